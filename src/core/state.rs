@@ -16,6 +16,7 @@
 //! | `history` | ended switches and their chain of hashes |
 //! | `restore` | how a cluster begins again with a state that was left |
 //! | `evidence`, `forecast`, `explain` | why a switch came, or does not come |
+//! | `excerpt` | a copy with one service, for previews and drills |
 //! | `news` | what people should know |
 
 mod apply;
@@ -23,6 +24,7 @@ mod due;
 mod effect;
 mod endpoints;
 mod evidence;
+mod excerpt;
 pub(super) mod explain;
 mod forecast;
 mod gates;

@@ -170,7 +170,8 @@ impl AdminService for Admin {
             by: by.name.clone(),
             reason: bounded(reason)?,
         };
-        let (mut state, _) = self.cluster.read(v1::Consistency::Linearizable, State::clone).await?;
+        let (mut state, _) =
+            self.cluster.read(v1::Consistency::Linearizable, |state: &State| state.excerpt(&service)).await?;
         let records = state.services.get(&service).map(|service| service.service.records.clone());
         let whole = records.into_iter().flatten().find(|record| !self.cluster.divides(record));
         if let Some(record) = whole.filter(|_| plan.steps.count() > 1) {

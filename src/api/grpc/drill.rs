@@ -38,7 +38,7 @@ pub async fn drill(
     };
     // The drill judges one state, whatever changes meanwhile.
     let mut seen = None;
-    cluster.with_state(&mut |state, info| seen = Some((state.clone(), info)));
+    cluster.with_state(&mut |state, info| seen = Some((state.excerpt(&service), info)));
     let (state, info) = seen.ok_or_else(|| Status::internal("the state was not shown"))?;
     let intent = intent(&state, &service, to.as_ref())?;
     let (messages, listening) = mpsc::channel(BUFFER);

@@ -111,7 +111,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// Applies the file to a copy of the state.
+    /// Applies the file to an excerpt of the state.
     fn new(state: &State, service: Service, source: String) -> Result<Self, Refusal> {
         let effect = state.effect(&service);
         let before = state.services.get(&service.name);
@@ -131,7 +131,10 @@ impl Plan {
         };
         let records = service.records.iter().filter(|record| !has_record(record)).cloned().collect();
 
-        let (name, mut after) = (service.name.clone(), state.clone());
+        if before.is_none_or(|before| before.service != service) {
+            state.check_beside_others(&service)?;
+        }
+        let (name, mut after) = (service.name.clone(), state.excerpt(&service.name));
         let (confirmed, by) = (effect.digest(), String::new());
         let action = Action::ApplyService { service: Box::new(service), source, by, confirmed };
         let next = Position { index: state.position.index + 1, ..state.position };

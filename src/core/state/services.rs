@@ -26,11 +26,7 @@ impl State {
             return Ok(Response::Unchanged);
         }
         check_times(service)?;
-        self.check_records(service)?;
-        let total = self.endpoints.len() + probe_count(service) - before.map_or(0, |old| probe_count(&old.service));
-        if total > ENDPOINTS_LIMIT {
-            return Err(Refusal::TooManyEndpoints(total));
-        }
+        self.check_beside_others(service)?;
         let before = before.cloned();
         let mut state = match &before {
             None => self.new_service(stamp, service, source),
@@ -61,8 +57,8 @@ impl State {
         Ok(Response::Done)
     }
 
-    /// Refuses a service that has a record of another service.
-    fn check_records(&self, service: &Service) -> Result<(), Refusal> {
+    /// Refuses a service that has a record of another service, or more probes than the others leave room for.
+    pub fn check_beside_others(&self, service: &Service) -> Result<(), Refusal> {
         for other in self.services.values().map(|state| &state.service).filter(|other| other.name != service.name) {
             if let Some(conflict) = service.conflicts(other).next() {
                 return Err(Refusal::RecordConflict {
@@ -73,7 +69,9 @@ impl State {
                 });
             }
         }
-        Ok(())
+        let replaced = self.services.get(&service.name).map_or(0, |before| probe_count(&before.service));
+        let total = self.endpoints.len() + probe_count(service) - replaced;
+        if total > ENDPOINTS_LIMIT { Err(Refusal::TooManyEndpoints(total)) } else { Ok(()) }
     }
 
     fn new_service(&self, stamp: Stamp, service: &Service, source: &str) -> ServiceState {

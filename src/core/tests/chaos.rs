@@ -82,6 +82,25 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
+    fn an_excerpt_answers_as_the_whole_state_does(script in prop::collection::vec(moves(), 1..20)) {
+        let mut app = service("app", &REGIONS);
+        let mut whole = Cluster::serving(&[app.clone(), service("shop", &REGIONS)]);
+        for step in &script {
+            play(&mut whole, step);
+        }
+        let mut part = whole.clone();
+        part.state = whole.state.excerpt(&app.name);
+        prop_assert_eq!(part.state.check(), Ok(()));
+        prop_assert_eq!(part.state.catalogue().endpoints.len(), REGIONS.len());
+        prop_assert_eq!(part.state.explain(&app.name, None), whole.state.explain(&app.name, None));
+
+        app.records[0].ttl = 30;
+        app.regions[0].probes[0].interval = Duration::from_secs(5);
+        prop_assert_eq!(part.apply_service(&app), whole.apply_service(&app));
+        prop_assert_eq!(part.service("app"), whole.service("app"));
+    }
+
+    #[test]
     fn invariants_hold(script in prop::collection::vec(moves(), 1..120)) {
         // The observations of the regions expire at different times.
         let mut app = service("app", &REGIONS);

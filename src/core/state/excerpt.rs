@@ -1,0 +1,49 @@
+//! A copy of the state with a single service, on which previews and drills try things.
+//!
+//! A copy of everything would take as much memory as all services together, and no entry can be applied while it is made.
+
+use std::collections::BTreeMap;
+
+use super::State;
+use crate::core::audit::Audit;
+use crate::core::names::ServiceName;
+use crate::core::notice::Notices;
+use crate::core::opinion::NodeObservations;
+
+impl State {
+    /// The state without the other services, audit entries, revocations and notices.
+    ///
+    /// Services do not affect each other, except in [`Self::check_beside_others`].
+    #[must_use]
+    pub fn excerpt(&self, name: &ServiceName) -> Self {
+        let own_endpoints = self.endpoints.iter().filter(|(_, endpoint)| endpoint.service == *name);
+        let endpoints = select(&self.endpoints, own_endpoints.map(|(id, _)| id));
+        let mut observations = BTreeMap::new();
+        for (node, all) in &self.observations {
+            let (blind, self_check) = (all.blind.clone(), all.self_check.clone());
+            let runs = select(&all.runs, endpoints.keys());
+            observations.insert(*node, NodeObservations { blind, runs, self_check, ..*all });
+        }
+        Self {
+            version: self.version.clone(),
+            voters: self.voters.clone(),
+            freeze: self.freeze.clone(),
+            services: select(&self.services, [name]),
+            removed: select(&self.removed, [name]),
+            observations,
+            endpoints,
+            audit: Audit::default(),
+            revocations: Vec::new(),
+            notices: Notices::default(),
+            ..*self
+        }
+    }
+}
+
+/// Copies the entries with these keys.
+fn select<'k, K: Ord + Clone + 'k, V: Clone>(
+    map: &BTreeMap<K, V>,
+    keys: impl IntoIterator<Item = &'k K>,
+) -> BTreeMap<K, V> {
+    keys.into_iter().filter_map(|key| Some((key.clone(), map.get(key)?.clone()))).collect()
+}
