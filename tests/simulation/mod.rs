@@ -43,7 +43,7 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate::{config::LogSection, core::Sabotage, runtime::telemetry};
@@ -53,6 +53,8 @@ use crate::simulation::run::{Outcome, run};
 
 /// Seeds that once found a bug.
 const REGRESSIONS: &str = include_str!("regressions.txt");
+/// A long run goes on until so many seeds have failed, so that one rare failure hides no other.
+const FAILURE_LIMIT: usize = 10;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -120,19 +122,19 @@ fn run_in_process(seed: u64) -> Result<Outcome, String> {
     })
 }
 
-/// Runs seeds in parallel, one per processor, until one fails. Returns the failure of the lowest failed seed.
-fn run_all(seeds: &[u64]) -> (Vec<Outcome>, Option<String>) {
-    let (next, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
+/// Runs seeds in parallel, one per processor, until `failure_limit` have failed. Returns the failures too, the lowest seed first.
+fn run_all(seeds: &[u64], failure_limit: usize) -> (Vec<Outcome>, Vec<String>) {
+    let next = AtomicUsize::new(0);
     let (outcomes, failed) = (Mutex::new(vec![]), Mutex::new(BTreeMap::new()));
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
             scope.spawn(|| {
-                while !stop.load(Ordering::Relaxed) {
+                while failed.lock().unwrap().len() < failure_limit {
                     let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) else { return };
                     match run_in_process(*seed) {
                         Ok(outcome) => outcomes.lock().unwrap().push(outcome),
                         Err(failure) => {
-                            stop.store(true, Ordering::Relaxed);
+                            println!("failed: seed {seed}");
                             failed.lock().unwrap().insert(*seed, failure);
                         }
                     }
@@ -140,7 +142,7 @@ fn run_all(seeds: &[u64]) -> (Vec<Outcome>, Option<String>) {
             });
         }
     });
-    (outcomes.into_inner().unwrap(), failed.into_inner().unwrap().into_values().next())
+    (outcomes.into_inner().unwrap(), failed.into_inner().unwrap().into_values().collect())
 }
 
 #[test]
@@ -154,14 +156,18 @@ fn no_seed_breaks_an_invariant() {
     let from = number("SIM_FROM").unwrap_or(0);
     let regressions = REGRESSIONS.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let count = usize::try_from(number("SIM_SEEDS").unwrap_or(200)).expect("a small number");
-    let seeds: Vec<u64> = regressions.filter(|_| from == 0).chain(from..).take(count).collect();
+    let first: Vec<u64> = regressions.filter(|_| from == 0).collect();
+    let others = (from..).filter(|seed| !first.contains(seed));
+    let seeds: Vec<u64> = first.iter().copied().chain(others).take(count).collect();
+    // One seed is enough to show that a broken rule is detected.
+    let failure_limit = if std::env::var_os("QUORATE_SABOTAGE").is_some() { 1 } else { FAILURE_LIMIT };
     let (began, used) = (Instant::now(), processor_time());
-    let (outcomes, failure) = run_all(&seeds);
+    let (outcomes, failures) = run_all(&seeds, failure_limit);
     let events = print_summary(&outcomes, began.elapsed(), processor_time().saturating_sub(used));
-    if let Some(failure) = failure {
-        panic!("\n{failure}");
-    }
+    let [p50, p99] = print_user_view(&outcomes);
+    assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
     let is_full = seeds.len() >= 200;
+    assert!(!is_full || p50 <= 1.2 && p99 <= 3.0, "users stay on a dead region too long: p50 {p50:.2}, p99 {p99:.2}");
     for outcome in outcomes.iter().take(if is_full { 6 } else { 1 }) {
         assert_eq!(run_in_process(outcome.seed).as_ref(), Ok(outcome), "a seed gave two different runs");
     }
@@ -175,8 +181,8 @@ fn no_seed_breaks_an_invariant() {
 
 /// Prints for how long users were left on a dead region while another one was alive, as a multiple of the policy's floor.
 ///
-/// A region that came back before the policy could notice its outage says nothing.
-fn print_user_view(outcomes: &[Outcome]) {
+/// A region that came back before the policy could notice its outage says nothing. Returns the median and the 99th percentile.
+fn print_user_view(outcomes: &[Outcome]) -> [f64; 2] {
     let mut outages = vec![];
     for outcome in outcomes {
         let noticeable = outcome.user_view.outages.iter().filter(|(ms, floor)| ms >= floor);
@@ -184,7 +190,7 @@ fn print_user_view(outcomes: &[Outcome]) {
         outages.extend(noticeable.map(|(ms, floor)| (*ms as f64 / *floor as f64, outcome.seed)));
     }
     outages.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let Some(last) = outages.len().checked_sub(1) else { return };
+    let Some(last) = outages.len().checked_sub(1) else { return [0.0; 2] };
     let [p50, p99, max] = [last / 2, last * 99 / 100, last].map(|i| outages[i].0);
     println!("{} outages; time on a dead region / floor: p50 {p50:.2}, p99 {p99:.2}, maximum {max:.2}", outages.len());
     let worst = outages.iter().rev().take(8).map(|(ratio, seed)| format!("{seed} ({ratio:.1})"));
@@ -196,6 +202,7 @@ fn print_user_view(outcomes: &[Outcome]) {
     for (cause, ms) in excluded {
         println!("{:>8} s excluded: {cause}", ms / 1000);
     }
+    [p50, p99]
 }
 
 /// Prints the totals of all runs. Returns how often each kind of event happened.
@@ -218,7 +225,6 @@ fn print_summary(outcomes: &[Outcome], took: Duration, used: Duration) -> BTreeM
         simulated.as_secs_f64() / used.as_secs_f64(),
     );
     println!("{switches} switches, {writes} writes, slowest detection of the last outage {} ms", slowest.as_millis());
-    print_user_view(outcomes);
     for (kind, count) in &events {
         println!("{count:>8} × {kind}");
     }

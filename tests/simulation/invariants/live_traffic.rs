@@ -3,6 +3,7 @@
 //! Judged by what users see: for how long a record answers a region that no site reaches, while all sites reach another one.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate::core::{Action, Actor, Cause, Refusal, RegionName, Response, RrSet, ServiceName, ServiceState};
 use quorate::raft::simulated::{AppliedEntry, Disk};
@@ -17,6 +18,8 @@ use crate::simulation::faults::Fault;
 const LIMIT: u64 = 10;
 /// How much longer than its rule `steady` may hold a switch, in ms: log time moves on only with the next report.
 const STEADY_SLACK: u64 = 1_500;
+/// The least time between two handovers.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What users saw in a run. Times are in ms.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,8 +143,9 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
     }
     let leader = view.disks.values().filter_map(Disk::leader).max().map(|(_, leader)| leader);
     let is_refused = view.truth.has_fault(|fault| matches!(fault, Fault::WrongKey(node) if Some(*node) == leader));
-    if is_refused && view.state().audit.entries.iter().any(|entry| entry.by == Actor::cluster()) {
-        return Some("a leader handed over less than 5 minutes ago");
+    let mut handovers = view.state().audit.entries.iter().filter(|entry| entry.by == Actor::cluster());
+    if is_refused && handovers.any(|entry| view.state().log_time < entry.at.at.after(HANDOVER_INTERVAL)) {
+        return Some("a leader handed over less than 30 s ago");
     }
     None
 }
