@@ -106,7 +106,6 @@ impl Cluster for Node {
 
     fn membership(&self) -> v1::ListMembersResponse {
         let status = self.raft.status();
-        let (hashed_at, state_hash) = self.raft.state_hash();
         let newest = median_applied(&status.members);
         let write_errors = |id: NodeId| {
             self.raft.with_state(|state| {
@@ -140,10 +139,15 @@ impl Cluster for Node {
             leader: status.leader,
             term: status.term,
             last_log_index: status.last_log.unwrap_or_default(),
-            applied_index: hashed_at.map_or(0, |position| position.index),
-            state_hash,
+            applied_index: status.applied.index,
+            state_hash: String::new(),
             answered_by: self.raft.id(),
         }
+    }
+
+    fn state_hash(&self) -> (u64, String) {
+        let (position, hash) = self.raft.state_hash();
+        (position.map_or(0, |position| position.index), hash)
     }
 
     async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError> {

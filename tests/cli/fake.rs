@@ -257,9 +257,13 @@ impl Cluster for Fake {
             term: 2,
             last_log_index: 8,
             applied_index: 7,
-            state_hash: "00ff".into(),
+            state_hash: String::new(),
             answered_by: 1,
         }
+    }
+
+    fn state_hash(&self) -> (u64, String) {
+        (7, "00ff".into())
     }
 
     async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError> {

@@ -259,7 +259,8 @@ impl AdminService for Admin {
     }
 
     async fn list_members(&self, _: Request<v1::ListMembersRequest>) -> Reply<v1::ListMembersResponse> {
-        let membership = compute(|| self.cluster.membership()).await;
+        let (applied_index, state_hash) = compute(|| self.cluster.state_hash()).await;
+        let membership = v1::ListMembersResponse { applied_index, state_hash, ..self.cluster.membership() };
         if membership.members.is_empty() {
             return Err(ClusterError::NotInitialised.into());
         }

@@ -132,8 +132,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// This node's state as a backup file.
     fn backup(&self) -> Bytes;
 
-    /// The members as this node sees them.
+    /// The members as this node sees them, without the hash of the state.
     fn membership(&self) -> v1::ListMembersResponse;
+
+    /// The index of the last applied entry, and the hash of the state after it. This reads the whole state.
+    fn state_hash(&self) -> (u64, String);
 
     /// Changes the membership, and waits until that is done. Only the leader can, but any node forms a new cluster.
     async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError>;
