@@ -201,9 +201,9 @@ impl SnapshotStorage {
         };
         let write = move || {
             let _writing = writing.lock().unwrap_or_else(PoisonError::into_inner);
-            let stored = fs::read(&path).ok().and_then(|bytes| decode(&bytes).ok());
+            let stored = fs::read(&path).ok().and_then(|bytes| decode(&bytes).ok()?.last);
             let last = decode(&bytes).map_err(invalid_data)?.last;
-            if stored.is_some_and(|stored| stored.last > last) {
+            if stored > last {
                 return Ok(());
             }
             files::replace(&path, &bytes)
