@@ -14,7 +14,7 @@ mod table;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, UdpSocket};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -57,7 +57,7 @@ fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).filter(|argument| argument != "--bench").collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["endpoints"] => return endpoints::serve().expect("serving endpoints"),
-        ["loop", address, path, count] => return programs::probe_loop(address, path, count),
+        ["loop", address, path, group] => return programs::probe_loop(address, path, group),
         _ => {}
     }
     let rounds = arguments.first().map_or(5, |text| text.parse().expect("the number of rounds"));
@@ -229,14 +229,19 @@ fn costs(table: &mut Table, rounds: u32) {
         }
         if count == 1_000 {
             let alone = programs::busy(&pids, WINDOW)[at];
-            for _ in 0..VIEWERS {
-                let mut events = nodes.nodes[at].get("/events", "");
+            let viewers: Vec<_> = (0..VIEWERS).map(|_| nodes.nodes[at].get("/events", "")).collect();
+            for viewer in &viewers {
+                let mut events = viewer.try_clone().expect("a second handle");
                 std::thread::spawn(move || io::copy(&mut events, &mut io::sink()));
             }
             sleep(WARM_UP);
             for _ in 0..rounds {
                 let added = programs::busy(&pids, WINDOW)[at] - alone;
                 table.add("100 open status pages, percent of a core", QUORATE, added * 100.0);
+            }
+            // The next size is measured without them.
+            for viewer in viewers {
+                let _ = viewer.shutdown(Shutdown::Both);
             }
         }
     }
@@ -266,6 +271,7 @@ fn costs(table: &mut Table, rounds: u32) {
         measure(&blackbox);
     }
     measure(&Peer::minimal_loop(target));
+    measure(&Peer::grouped_loop(target));
 }
 
 fn start(server: &DnsServer) -> Cluster {

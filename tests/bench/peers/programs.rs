@@ -8,6 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use nix::time::ClockId;
+use nix::unistd::Pid;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -21,6 +23,8 @@ struct Process(Child);
 impl Process {
     fn start(command: &mut Command, log: &Path) -> Self {
         let log = fs::File::create(log).expect("a log");
+        // It is meant for the compiler, and would make a peer with the same allocator use more memory.
+        command.env_remove("MALLOC_CONF");
         let command = command.stdin(Stdio::null()).stdout(log.try_clone().expect("a second handle")).stderr(log);
         Self(command.spawn().expect("the program to start"))
     }
@@ -118,25 +122,30 @@ impl Peer {
         let listens = || std::net::TcpStream::connect(peer.address).ok().map(drop);
         cluster::until("blackbox_exporter listens", Duration::from_secs(10), listens);
         let path = format!("/probe?module=web&target=http://{target}/west/health");
-        let driver = Self::requests("", peer.address, &path);
+        let driver = Self::requests("", peer.address, &path, 1);
         Some((peer, driver))
     }
 
     /// The least that a program can do: connect, ask, read.
     pub fn minimal_loop(target: SocketAddr) -> Self {
-        Self::requests("a minimal loop in Rust", target, "/west/health")
+        Self::requests("a minimal loop in Rust", target, "/west/health", 1)
     }
 
-    fn requests(name: &'static str, target: SocketAddr, path: &str) -> Self {
+    /// The same, but it wakes only every 50 ms, as Quorate does.
+    pub fn grouped_loop(target: SocketAddr) -> Self {
+        Self::requests("that loop in groups of 25", target, "/west/health", 25)
+    }
+
+    fn requests(name: &'static str, target: SocketAddr, path: &str, group: u32) -> Self {
         let mut command = Command::new(std::env::current_exe().expect("this program"));
-        command.args(["loop", &target.to_string(), path, "1000"]);
+        command.args(["loop", &target.to_string(), path, &group.to_string()]);
         Self::start(name, 0, tempfile::tempdir().expect("a directory"), &mut command)
     }
 }
 
-/// Sends this many requests every 2 s, each on a connection of its own, until it is killed.
-pub fn probe_loop(address: &str, path: &str, count: &str) {
-    let count: u32 = count.parse().expect("a number");
+/// Sends 1,000 requests every 2 s, each on a connection of its own, until it is killed. Those of a `group` begin together.
+pub fn probe_loop(address: &str, path: &str, group: &str) {
+    let (count, group) = (1_000, group.parse::<u32>().expect("a number"));
     let request = format!("GET {path} HTTP/1.0\r\nHost: app.example.com\r\n\r\n");
     let once = async || -> std::io::Result<bool> {
         let mut stream = TcpStream::connect(address).await?;
@@ -146,7 +155,7 @@ pub fn probe_loop(address: &str, path: &str, count: &str) {
         Ok(answer.starts_with(b"HTTP/1.1 200") || answer.starts_with(b"HTTP/1.0 200"))
     };
     let each = async |i: u32| {
-        tokio::time::sleep(Duration::from_secs(2) * i / count).await;
+        tokio::time::sleep(Duration::from_secs(2) * (i - i % group) / count).await;
         let mut ticks = tokio::time::interval(Duration::from_secs(2));
         loop {
             ticks.tick().await;
@@ -255,12 +264,10 @@ pub fn busy(pids: &[u32], span: Duration) -> Vec<f64> {
     spent().into_iter().zip(before).map(|(after, before)| (after - before) / elapsed).collect()
 }
 
-/// User and system time in seconds, as `/proc/PID/stat` says (fields 14 and 15, in ticks of 1/100 s on Linux).
+/// User and system time of all threads, in seconds.
 fn cpu_seconds(pid: u32) -> f64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("its stat");
-    let after_name = stat.rsplit_once(')').expect("a process name").1;
-    let ticks = after_name.split_whitespace().skip(11).take(2).map(|ticks| ticks.parse::<f64>().expect("ticks"));
-    ticks.sum::<f64>() / 100.0
+    let clock = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.try_into().expect("a pid"))).expect("its clock");
+    Duration::from(clock.now().expect("its processor time")).as_secs_f64()
 }
 
 /// Resident memory in MB of 10^6 bytes, as `/proc/PID/status` says.
