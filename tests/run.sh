@@ -310,7 +310,7 @@ select_part() {
                 ! contains "$part" $(folders_of "$binary") || break
             done
             # At full length it spends minutes in code, so that optimised dependencies pay.
-            [[ $binary$long != protocolyes ]] || echo --profile simulation
+            [[ $binary$long != protocolyes ]] || echo --profile bench
             echo --test "$binary" --
             [[ $part == "$binary" ]] || echo "$part::" ;;
     esac
@@ -379,7 +379,7 @@ run_everything() {
     build || status=1
     wait "$installation"
     ((status == 0)) || return 0
-    [[ $long == no ]] || build --profile simulation --test protocol || return 0
+    [[ $long == no ]] || build --profile bench --test protocol || return 0
     # Clusters must not wait for a processor, so what computes has a lower priority.
     lane 0 suite
     lane 10 unit protocol fuzz doc

@@ -1,12 +1,13 @@
 //! Logs one line for each event to stderr, as text or JSON. Panics are logged too.
 //!
-//! Types that hold a secret redact it. The environment variable `RUST_LOG` overrides the configured level, with the directives of
-//! `tracing_subscriber::EnvFilter` (`quorate=debug,openraft=info`).
+//! Types that hold a secret redact it. The environment variable `RUST_LOG` overrides the configured level, also for single modules
+//! (`quorate=debug,openraft=info`).
 
 use std::{backtrace::Backtrace, io, panic, panic::PanicHookInfo};
 
 use tracing::{Level, error, info};
-use tracing_subscriber::{EnvFilter, filter::ParseError, fmt, prelude::*};
+use tracing_subscriber::filter::{ParseError, Targets};
+use tracing_subscriber::{fmt, prelude::*};
 
 use crate::config::{LogFormat, LogSection};
 
@@ -39,10 +40,10 @@ pub fn init(log: &LogSection) -> Result<(), TelemetryError> {
 
 /// The configured level is for Quorate alone. Dependencies log warnings, and openraft errors: it warns of an absent peer at every
 /// heartbeat, and `raft/network.rs` logs that once. It also calls it an error when a node stops in order.
-fn filter(environment: Option<&str>, level: Level) -> Result<EnvFilter, ParseError> {
+fn filter(environment: Option<&str>, level: Level) -> Result<Targets, ParseError> {
     match environment.filter(|directives| !directives.trim().is_empty()) {
-        Some(directives) => EnvFilter::try_new(directives),
-        None => EnvFilter::try_new(format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}")),
+        Some(directives) => directives.parse(),
+        None => format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}").parse(),
     }
 }
 
