@@ -98,7 +98,7 @@
 //!
 //! # Time
 //!
-//! Wall clocks decide nothing, except for maintenance windows and the number of a new incarnation. Each command carries *log time*: milliseconds of the leader's monotonic
+//! Wall clocks decide only maintenance windows, practice windows and the number of a new incarnation. Each command carries *log time*: milliseconds of the leader's monotonic
 //! clock, added to the log time at the start of its term. Between two terms it stands still. An opinion counts only if
 //! its node has reported in the current term, and recently enough. So an election makes all opinions unknown: it can delay a failover and never
 //! cause one.

@@ -1,7 +1,7 @@
 //! Channels on which people get notices: chat, pagers, phones and your own programs.
 //!
-//! Nothing here decides what to tell, or tries again: `node/notices.rs` does. A message has a key, so that a receiver which gets it twice
-//! can tell.
+//! `node/notices.rs` decides what to send and when to retry. Each message has a key, so that a receiver can recognise a
+//! duplicate.
 
 use std::{collections::BTreeSet, fmt, path::PathBuf, time::Duration};
 
@@ -19,12 +19,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many messages a channel for people gets as one.
 const JOINED_LIMIT: usize = 20;
 
-/// One thing to tell.
+/// One message to people.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Message {
     /// Differs between any two messages, and is the same when one is repeated.
     pub key: String,
-    /// The same for the beginning and the end of something.
+    /// Links the message that announces an event to the message that ends it.
     pub subject: String,
     /// Whether it is over.
     pub is_over: bool,
@@ -48,7 +48,7 @@ impl Message {
     }
 }
 
-/// Where a channel leads.
+/// The destination of a channel.
 #[derive(Debug, Clone)]
 pub enum Target {
     /// A webhook of Slack, or of a chat that understands the same: Mattermost, Rocket.Chat, Discord (with `/slack` at the end).
@@ -145,7 +145,7 @@ impl Channel {
         !self.is_heartbeat() && self.config.topics.as_ref().is_none_or(|topics| topics.contains(topic.word()))
     }
 
-    /// How many messages it takes at once. People read a few lines more easily than as many messages; programs want each alone.
+    /// The size of a batch. People get several messages as one; programs get each separately.
     pub fn takes(&self) -> usize {
         match self.config.target {
             Target::Slack(_) | Target::Ntfy { .. } | Target::Exec { .. } => JOINED_LIMIT,

@@ -4,7 +4,7 @@
 //! are better than none.
 //!
 //! `…/lease` is for jobs, which must run in one region only. A quorum confirms each answer. The lease lasts `LEASE`, and after a
-//! switch the next region gets none before the last one of the region before it has ended:
+//! switch the new region gets no lease until the old region's last lease has ended:
 //!
 //! ```text
 //!    west: confirmed ──────── lease ────────┤
@@ -31,7 +31,7 @@ const LEASE: Duration = Duration::from_secs(30);
 /// Clocks may differ in speed by this much of a lease.
 const DRIFT: Duration = Duration::from_secs(1);
 
-/// Why a region has no answer of 200.
+/// Why the answer for a region is not HTTP 200.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Refusal {
     /// The request names something that is not there.
@@ -81,7 +81,7 @@ async fn lease(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) ->
         find(state, &names).and_then(|(service, region)| hold(state, service, &region))
     });
     let (epoch, _) = read.await.map_err(|why| Refusal::Unknown(why.to_string()))?;
-    // The answer took a while, and the lease began before it.
+    // The lease counts from the start of the request, so subtract the time that has passed.
     let left = LEASE.saturating_sub(began.elapsed());
     Ok(Json(json!({ "epoch": epoch?, "expires_in_ms": millis(left) })))
 }

@@ -256,7 +256,7 @@ fn remember(peer_addresses: &mut BTreeSet<IpAddr>, address: IpAddr) {
 /// A connection whose client has proved its identity.
 ///
 /// It ends when its place is needed, and when the CA is no longer trusted. Whether the certificate is still valid is checked at each
-/// call. Connections between nodes outlast it: to end them would stop failover.
+/// call. Connections between nodes stay open after a certificate expires, because closing them would stop failover.
 pub struct VerifiedConnection {
     stream: TlsStream<AcceptedConnection>,
     is_peer: bool,

@@ -39,7 +39,7 @@ const NODE_NAME: &str = "node.quorate.internal";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// An unreachable node must not use up the time that the next one needs.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often a node is asked that does not lead. An election may make it the leader meanwhile.
+/// How many times to ask a node that does not lead. An election may make it the leader meanwhile.
 const REDIRECTS: usize = 3;
 /// The pause before a node is asked again.
 const REDIRECT_PAUSE: Duration = Duration::from_millis(300);

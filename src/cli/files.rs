@@ -31,7 +31,7 @@ fn read_all(path: &Path, source: impl Read, limit: u64) -> Result<Vec<u8>, Failu
     Ok(bytes)
 }
 
-/// Begins a new file, which only its owner may read. It gets its name when it is complete: half of it looks like a whole one.
+/// Begins a new file, which only its owner may read. It gets its name only when complete, so that nobody uses a partial file.
 pub fn create(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(usage(format!("{} already exists", path.display())));

@@ -113,7 +113,7 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
         Command::Pause { service } => pause(service, false, session, screen).await,
         Command::Resume { service } => pause(service, true, session, screen).await,
         Command::Abort { service, reason } => {
-            // Without a rollout this would abort a switch, or say so in words about switches.
+            // Check first that there is a rollout. Otherwise the call below could abort an ordinary switch.
             current(&service, session).await?;
             let request = v1::AbortSwitchRequest { service: service.clone(), expected_epoch: None, reason };
             let answer = session.call(Kind::Write, request, Admin::abort_switch).await?;

@@ -20,7 +20,7 @@ use crate::core::{NodeId, Site};
 use crate::tls::Identity;
 use crate::{node, raft};
 
-/// A type of provider, who that is, and what to ask about its settings. `@` marks a secret.
+/// A provider's `type`, its description, and the questions for its settings. `@` marks a secret.
 type Provider = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
 
 /// The most used ones. The others are for people who edit the file.
@@ -118,7 +118,7 @@ pub fn run(setup: Setup, file: &Path) -> Result<()> {
     for (setting, value) in provider {
         match value {
             Setting::Plain(value) => {
-                // `rollouts=true` and `arguments=["a"]` are no texts.
+                // Write booleans and arrays without quotes: `rollouts=true`, `arguments=["a"]`.
                 let typed = value.parse().ok().filter(|value| matches!(value, Value::Bool(_) | Value::Array(_)));
                 writeln!(text, "{setting} = {}", typed.unwrap_or_else(|| Value::from(value)))?;
             }
@@ -305,7 +305,7 @@ fn is_person() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// What the option says, or else a person at the terminal.
+/// The value of the option. If it is missing, asks the person at the terminal.
 fn answer<T>(given: Option<T>, option: &str, question: &str, default: Option<T>) -> Result<T>
 where
     T: Clone + fmt::Display + FromStr<Err: fmt::Display>,

@@ -32,7 +32,7 @@ use crate::secret::{Environment, Secret};
 
 /// The secret of `[node]`, see [`Config::http_password`].
 const HTTP_PASSWORD: &str = "http_password";
-/// The page may be reached by many, and nothing limits how often they guess.
+/// The password must be long, because nothing limits how often a visitor may guess it.
 const HTTP_PASSWORD_LENGTH: usize = 12;
 
 /// The configuration of one node.

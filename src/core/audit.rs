@@ -99,7 +99,7 @@ pub enum AuditAction {
     },
     /// Change the members or the leader.
     Membership(MembershipChange),
-    /// Make one node the whole cluster, with a state that was left. A person asks for it on that node's machine.
+    /// Restore the cluster on one node, from a backup or that node's state. A person asks for it on that node's machine.
     RestoreCluster {
         node: NodeId,
         /// Where the state came from, in words.

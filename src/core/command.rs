@@ -34,7 +34,7 @@ pub struct Command {
     /// The leader's log time. The state takes the maximum of this and its own, so that log time never goes back.
     #[serde(rename = "t")]
     pub at: LogTime,
-    /// Wall time in ms since 1970. Only people and maintenance windows use it (see `window`).
+    /// Wall time in ms since 1970, for people and for the windows of maintenance and practice (see `window`).
     #[serde(rename = "w")]
     pub wall: u64,
     #[serde(rename = "a")]
@@ -145,12 +145,12 @@ pub enum Action {
     /// It is over.
     NoticeEnds {
         topic: Topic,
-        /// For people. Empty: there is nothing to tell.
+        /// The message for people. If it is empty, none is sent.
         text: String,
     },
     /// A rollout begins, goes on or pauses.
     Rollout { service: ServiceName, change: RolloutChange },
-    /// A channel has taken the notices up to this one.
+    /// The notices up to this one were delivered to a channel.
     NoticesDelivered {
         /// The channel's name in the nodes' configuration.
         channel: String,

@@ -11,15 +11,15 @@ use super::names::GuardName;
 pub struct Guard {
     /// Unique in the service.
     pub name: GuardName,
-    /// What it looks at.
+    /// Where its result comes from.
     pub source: GuardSource,
-    /// From one look to the next.
+    /// The time between two checks.
     pub interval: Duration,
     /// Whether traffic also returns when the result is unknown. Otherwise the rollout waits.
     pub unknown_returns: bool,
 }
 
-/// What a guard looks at.
+/// Where a guard's result comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardSource {
     /// A number in a JSON answer of the region's first HTTP endpoint.
@@ -31,11 +31,11 @@ pub enum GuardSource {
         /// What it must not exceed.
         limit: Limit,
     },
-    /// A program of the guard's name on the node: 0 is good, 1 is bad, everything else is unknown.
+    /// A program on the node, named like the guard. Exit code 0 passes, 1 fails, and anything else is unknown.
     Program,
 }
 
-/// What a value must not exceed. Below one of both is good enough: small numbers compare badly.
+/// The limits of a value. It passes if it is within either one, because the ratio of two small numbers means little.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limit {
     pub most: Option<Number>,
@@ -52,7 +52,7 @@ pub struct Number(pub f64);
 impl Eq for Number {}
 
 impl Limit {
-    /// Compares the new region's value with the limit. The old region's is needed only for a comparison of both.
+    /// Compares the new region's value with the limit. `old` is needed only for `times`.
     /// `None`: a value is not known.
     pub fn check(&self, new: Result<f64, String>, old: Result<f64, String>) -> (Option<bool>, String) {
         let checked = new.and_then(|value| {

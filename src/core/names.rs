@@ -124,7 +124,7 @@ macro_rules! number {
 number!(/// The number of a switch. It rises by one with each switch of a service; 0 before the first.
     Epoch, u64);
 number!(/// Which life of the cluster this is: 0, or the time in s since 1970 at which a person restored it last. Terms and epochs begin
-    /// with this number. So those of a restored cluster are above all that the nodes of the time before can reach.
+    /// above this number times `LENGTH`. So the nodes of an earlier incarnation cannot reach them.
     Incarnation, u64);
 number!(/// The number of an endpoint. A changed probe gets a new one.
     EndpointId, u32);

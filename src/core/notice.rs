@@ -1,4 +1,4 @@
-//! What the cluster tells people who have not asked: notices.
+//! Notices: the alerts that the cluster sends to people.
 //!
 //! A notice has a beginning and an end, for example when a region goes down and when it is up again. The leader puts both into the
 //! log before it sends them, and notes there what each channel has taken. So a leader that is lost in between loses nothing, and
@@ -107,7 +107,7 @@ impl Notice {
     }
 }
 
-/// All notices, and who has them.
+/// The notices, and how far they were delivered to each channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notices {
     /// What has begun and not ended, by the index of its notice.
@@ -136,7 +136,7 @@ impl Notices {
         self.switches.get(service).copied().unwrap_or_default()
     }
 
-    /// What a channel has not taken yet, the oldest first. A new channel learns what has not ended.
+    /// A channel's undelivered notices, the oldest first. A new channel gets those that are still open.
     pub fn pending(&self, channel: &str) -> Vec<Notice> {
         let is_pending = |notice: &&Notice| match self.delivered.get(channel) {
             Some(last) => notice.index > *last,
@@ -181,7 +181,7 @@ impl Notices {
         self.recent.push_back(Notice { index, topic, ends, text, wall: stamp.wall });
     }
 
-    /// A channel has taken everything up to this notice.
+    /// Records that all notices up to this one were delivered to a channel.
     pub(super) fn deliver(&mut self, channel: &str, up_to: u64) {
         let last = self.delivered.entry(channel.to_owned()).or_default();
         *last = up_to.max(*last);

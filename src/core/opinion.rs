@@ -161,7 +161,7 @@ impl NodeObservations {
             runs.remove(lost);
         }
         let self_check = report.self_check.clone().or_else(|| self.self_check.take().filter(|_| !is_full));
-        // A report that waited for a quorum is as old as it is: a leader that was cut off must not take it for fresh.
+        // The wait for a quorum counts towards a report's age: a leader that was cut off must not treat it as fresh.
         let received_at = LogTime(now.0.saturating_sub(report.waited));
         *self = Self { seq: report.seq, term, received_at, blind: report.blind.clone(), runs, self_check };
         true

@@ -82,7 +82,7 @@ pub enum Refusal {
          run `quoratectl service apply FILE`"
     )]
     ObserveOnly(ServiceName),
-    /// Also for a leader whose step is not due.
+    /// Also returned when a leader proposes a step that is not due.
     #[error("`{0}` has no running rollout: see `quoratectl rollout status {0}`")]
     NoRollout(ServiceName),
     #[error("a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort`")]

@@ -1,6 +1,6 @@
 //! Whose certificates the cluster refuses, although they are still valid.
 //!
-//! A revocation holds for every certificate of a name, also for a later one. Who gets a new certificate gets a new name with it.
+//! A revocation applies to every certificate of a name, also to later ones. So a replacement certificate needs a new name.
 
 use std::fmt;
 

@@ -86,7 +86,7 @@ pub enum RolloutChange {
     Complete,
     /// What a guard found.
     Guard {
-        /// When the last step was observed, as the site knew it before it looked. A later step makes the result worthless.
+        /// The rollout's `since` when the check began. The result is refused if another step was observed meanwhile.
         since: LogTime,
         result: GuardResult,
     },

@@ -14,7 +14,7 @@
 //! | `practice` | a real failover and the way back, every week |
 //! | `handover` | which node should lead if the leader cannot write |
 //! | `history` | ended switches and their chain of hashes |
-//! | `restore` | how a cluster begins again with a state that was left |
+//! | `restore` | how a cluster restarts from a backup or from a surviving node |
 //! | `evidence`, `forecast`, `explain` | why a switch came, or does not come |
 //! | `excerpt` | a copy with one service, for previews and drills |
 //! | `news` | what people should know |
@@ -91,7 +91,7 @@ pub struct State {
     next_endpoint: u32,
     /// What remains of removed services.
     removed: BTreeMap<ServiceName, RemovedService>,
-    /// The wall time of the last command. It is 0 unless a service has maintenance windows, the only use of it.
+    /// The wall time of the last command. It is 0 unless a service has a window for maintenance or practice.
     #[serde(default, skip_serializing_if = "is_default")]
     pub wall: u64,
     /// The administrative actions.
@@ -282,7 +282,7 @@ impl ServiceState {
         self.service.regions.iter().find(has_values).map(|region| &region.name)
     }
 
-    /// Whether the record mixes values of several regions, as an interrupted switch leaves it. Quorate never leaves a part alone.
+    /// Whether the record has only known values, perhaps of several regions as after an interrupted switch. A single share below 100% fails.
     pub fn is_partial_switch(&self, record: &Record, current: &RrSet) -> bool {
         let (parts, known) = (current.parts(), self.known_values(record).flatten().collect::<BTreeSet<_>>());
         let is_all_traffic = parts.len() > 1 || parts.iter().all(|part| part.percent == 100);

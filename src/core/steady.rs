@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::names::LogTime;
 
-/// From so many automatic switches an hour on, a service flaps.
+/// A service flaps if it has at least this many automatic switches in an hour.
 pub const FLAPPING: u32 = 3;
 /// How many automatic switches are remembered.
 const REMEMBERED: usize = 16;

@@ -1,8 +1,8 @@
 //! Maintenance windows: planned work, during which nothing switches automatically.
 //!
-//! Only maintenance windows use wall-clock time, because people plan by it. It is the leader's stamp of the last command, so
+//! Windows, also those for practice, use wall-clock time, because people plan by it. It is the leader's stamp of the last command, so
 //! that every node decides alike. A leader with a wrong clock may therefore block a switch that was due, or allow one that a
-//! window should have blocked. It never causes one: the verdict and every other rule use log time and must pass all the same.
+//! window should have blocked. It can also start a practice at the wrong time. Verdicts and all other rules use log time.
 //!
 //! There are two notations, both in UTC: `Sat 02:00-04:00` for every week, and an ISO 8601 interval for once.
 

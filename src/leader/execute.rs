@@ -334,7 +334,7 @@ impl<L: Log> Leader<L> {
         let fence_place = &provider.fence_place(record);
         let desired = DesiredRecord { record, rrset: &rrset, fence, fence_place, may_replace: overwrite };
         let mut last_problem = None;
-        // Between switches a person may change the record at this moment. The next reconciliation follows them.
+        // Without an open switch, write only once: a person may be changing the record. The next reconciliation handles that.
         let writes = if service.open.is_some() { WRITE_ATTEMPTS } else { 1 };
         // One more reading than writes, so that the last write is read back too.
         for attempt in 0..=writes {

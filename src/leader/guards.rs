@@ -11,7 +11,7 @@ use crate::core::{
     Action, Guard, GuardName, GuardResult, Region, Rollout, RolloutChange, ServiceName, ServiceState, State,
 };
 
-/// Looks where guards look.
+/// Runs the check of a guard.
 #[async_trait]
 pub trait Guards: Send + Sync {
     /// Compares the new region with the old one. Ends within the guard's interval.

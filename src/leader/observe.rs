@@ -7,7 +7,7 @@ use super::{Leader, LeadershipLost, Log, execute::DesiredState};
 use crate::core::{Action, Response, ServiceName};
 
 impl<L: Log> Leader<L> {
-    /// Asks the nameservers and ends the switch. One that does not follow in time is reported.
+    /// Asks the nameservers and ends the switch. Reports each nameserver that does not answer the new values in time.
     pub(super) async fn observe(&self, name: &ServiceName, desired: &DesiredState) -> Result<(), LeadershipLost> {
         let epoch = desired.switch.epoch;
         let checks = desired.records.iter().map(async |(record, rrset)| {

@@ -126,7 +126,7 @@ impl<L: Log> Leader<L> {
                 }
                 SyncStatus::Drift(text) => {
                     is_foreign |= reading.rrset.as_ref().is_some_and(|found| !service.is_ours(record, found));
-                    // Who gives the active region everything back ends a rollout.
+                    // An outside change that gives all traffic back to the active region ends the rollout.
                     let ends_rollout = service.share.is_some() && service.verdict(active) == Verdict::Up;
                     answered.extend(region.filter(|region| *region != active || ends_rollout));
                     drifts.push(text);
@@ -226,7 +226,7 @@ pub enum SyncStatus {
     Drift(String),
 }
 
-/// Compares a record that was read with the state. If `may_be_late_write`, other values are nobody's decision.
+/// Compares a record that was read with the state. If `may_be_late_write`, other values count as a late write, not as drift.
 pub fn compare(record: &Record, rrset: &RrSet, fence: &Fence, found: &Reading, may_be_late_write: bool) -> SyncStatus {
     match &found.fence {
         FenceReading::Present(theirs)

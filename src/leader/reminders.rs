@@ -27,7 +27,7 @@ pub struct Reminder {
 }
 
 impl Reminders {
-    /// Takes up the state; returns the services that have been away for one more week since the last call.
+    /// Reads the state; returns the services that have been away for one more week since the last call.
     pub fn update(&mut self, state: &State) -> Vec<Reminder> {
         let mut due = vec![];
         let mut weeks_now = BTreeMap::new();

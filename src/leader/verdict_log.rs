@@ -33,7 +33,7 @@ pub struct VerdictChange {
 }
 
 impl VerdictLog {
-    /// Takes up the state; returns what changed since the last call.
+    /// Reads the state; returns what changed since the last call.
     pub fn update(&mut self, state: &State) -> Vec<VerdictChange> {
         self.down.retain(|(service, region)| {
             state.services.get(service).is_some_and(|service| service.service.region(region).is_some())

@@ -81,11 +81,11 @@ impl CertificateSource {
     }
 }
 
-/// Checks without any connection what would keep the node from starting: the settings of its providers, and its certificate. A
-/// configuration that is checked elsewhere than on the node may have none.
+/// Checks the settings of the providers and the certificate, without any connection. A missing certificate is accepted, because
+/// the check may run on another machine than the node.
 ///
 /// # Errors
-/// What does not fit.
+/// The problem that would keep the node from starting.
 pub fn check(config: &Config) -> Result<(), RunError> {
     build(&config.providers, vec![]).map_err(RunError::Providers)?;
     if config.tls.certificate.exists() {
@@ -137,7 +137,7 @@ pub(super) async fn renew(source: CertificateSource, current: watch::Sender<Peer
     }
 }
 
-/// At each SIGHUP: has the certificates read again, and reads the credentials of the providers from the node's configuration.
+/// At each SIGHUP, triggers a reload of the certificates and reads the providers' credentials from the node's configuration.
 pub(super) async fn reload_on_hangup(mut hangups: Signal, file: PathBuf, providers: Replacer, reload: Arc<Notify>) {
     while hangups.recv().await.is_some() {
         reload.notify_one();

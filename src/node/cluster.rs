@@ -29,7 +29,7 @@ use crate::runtime::WallClock;
 const CATCH_UP: Duration = Duration::from_secs(5);
 /// A member that was not heard from for longer does not run, or is cut off.
 const SILENT: Duration = Duration::from_secs(5);
-/// A member that lacks more entries is reported: about half a minute of them.
+/// A member that lacks more entries than this counts as behind. They are about half a minute of the log.
 const BEHIND: u64 = 100;
 
 #[async_trait]

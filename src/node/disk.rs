@@ -1,6 +1,6 @@
 //! The free space on the disk of this node.
 //!
-//! A full disk stops consensus in the middle of a write. So the node warns in good time, and stops in order just before. The others go on.
+//! A full disk stops consensus in the middle of a write. So the node warns early, and shuts down cleanly before the disk is full.
 
 use std::{path::PathBuf, time::Duration};
 

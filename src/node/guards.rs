@@ -1,4 +1,4 @@
-//! Where the guards of rollouts look: a number in a region's JSON answer, or a program on this node.
+//! Runs the guards of rollouts: reads a number from a region's JSON answer, or runs a program on this node.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -10,10 +10,10 @@ use crate::leader::Guards;
 use crate::probe::{self, read_json};
 use crate::providers::custom::exec;
 
-/// The longest look.
+/// The longest time that one check may take.
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// Looks from this node.
+/// Checks guards from this node.
 pub struct GuardReader {
     /// Makes the requests.
     pub client: Arc<probe::Client>,

@@ -73,7 +73,7 @@ impl Node {
     }
 
     async fn hand_over(self: &Arc<Self>, to: NodeId, record: &Record, error: &str) {
-        // Its last check may be a minute old, and the provider down for everybody since.
+        // The other node's last check may be a minute old. The provider may have failed for all nodes since then.
         if let Err(why) = self.check_write(to, record).await {
             info!("no handover: node {to} cannot write {why}");
             return;
@@ -89,8 +89,8 @@ impl Node {
 
 /// The next zone to check, if one is due. New zones come first, and those where a service stalled.
 ///
-/// The record of the latest open switch stands for its zone, else one that was adopted. So a forgotten service whose record has a
-/// problem of its own hides nothing.
+/// A zone is checked with a record of the latest open switch, or else of an adopted service. So the broken record of a forgotten
+/// service does not decide the result for the whole zone.
 fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option<ZoneToCheck> {
     let rank =
         |service: &ServiceState| (service.open.as_ref().map(|open| open.authorised.index), service.active.is_some());

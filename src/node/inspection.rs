@@ -55,7 +55,7 @@ impl Node {
         NodeAnswer { node: member.id, site: member.member.site, voter: member.voter, found, took: began.elapsed() }
     }
 
-    /// Has a node check whether it could write the record now, as far as that shows without a write.
+    /// Asks a node whether it could write the record now. The node checks this without writing.
     pub(super) async fn check_write(&self, node: NodeId, record: &Record) -> Result<(), String> {
         let error = |why: String| format!("{record}: {why}");
         let mut members = self.raft.status().members.into_iter();

@@ -156,7 +156,7 @@ pub struct NodeDeps {
     pub providers: Providers,
     /// How the leader checks that the world sees a switch.
     pub nameservers: Arc<dyn Nameservers>,
-    /// The directory with the programs that rollouts check. Only what is in it can be run.
+    /// The directory with the programs of guards. No program outside it can be a guard.
     pub guard_programs: PathBuf,
     /// The time of day.
     pub wall: WallClock,
@@ -184,7 +184,7 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
         Some(address) => Some(Listener::bind(address).await.map_err(cannot_listen(address))?),
         None => None,
     };
-    // Before anything counts.
+    // Install the recorder of metrics before any counter is used.
     let counters = http_listener.is_some().then(metrics::install).transpose();
     let counters = counters.map_err(|error| RunError::Serve(error.to_string()))?;
     let history = start_history(&config);
@@ -340,7 +340,7 @@ fn controls(config: &Config, peers: watch::Receiver<bool>) -> Vec<Control> {
     configured.chain([Control::External { name: "peers".into(), works: peers }]).collect()
 }
 
-/// Tells the receivers only what is new.
+/// Stores the value, and wakes the receivers only if it has changed.
 fn update<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     sender.send_if_modified(|old| {
         let is_new = *old != value;

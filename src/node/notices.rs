@@ -1,4 +1,4 @@
-//! Tells people what they should know: the leader from the log, and each node by itself when it has no leader.
+//! Sends notices to people. The leader sends those in the log; a node without a leader sends its own alert.
 //!
 //! ```text
 //! state, members ─▶ news ─▶ entry in the log ─▶ each channel ─▶ entry: the channel has it
@@ -22,9 +22,9 @@ use crate::notify::{Channel, Message};
 use crate::proto::v1::MemberHealth;
 use crate::runtime::WallClock;
 
-/// How often the news are read at most, so that what belongs together is reported together.
+/// The shortest pause between two checks for news, so that related notices are sent together.
 const PAUSE: Duration = Duration::from_millis(300);
-/// How often they are read if nothing changes in the log.
+/// The pause between two checks if nothing changes in the log.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The pauses before a channel that failed is tried again.
 const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_mins(1)];
@@ -33,7 +33,7 @@ const WITHOUT_LEADER: Duration = Duration::from_mins(1);
 /// How often a dead man's switch is called.
 const HEARTBEAT: Duration = Duration::from_mins(1);
 
-/// How long something must last before people are reported. Much passes by itself.
+/// How long a problem must last before people are notified. Many problems end by themselves.
 fn patience(topic: &Topic) -> Duration {
     Duration::from_secs(match topic {
         Topic::RegionDown { .. } | Topic::Switch { .. } | Topic::Frozen(_) | Topic::Certificate(_) => 0,
@@ -72,7 +72,7 @@ impl Node {
         self.local_leader.borrow().is_some()
     }
 
-    /// While this node leads: puts into the log what begins and what ends.
+    /// While this node leads: commits the beginning and the end of each notice.
     async fn log_notices(self: Arc<Self>) {
         let mut applied = self.raft.applied();
         let mut since: BTreeMap<Topic, Instant> = BTreeMap::new();
@@ -92,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Compares the news with the notices that are `open`. `since` says for how long this leader has known each.
+    /// Compares the news with the notices that are `open`. `since` has the time at which this leader first saw each topic.
     async fn log_changes(
         &self,
         news: BTreeMap<Topic, String>,
@@ -135,7 +135,7 @@ impl Node {
         news
     }
 
-    /// While this node leads: sends a channel what it has not taken yet.
+    /// While this node leads: sends the channel its undelivered notices.
     async fn deliver(self: Arc<Self>, channel: Channel) {
         let mut applied = self.raft.applied();
         let mut failures = 0;
@@ -167,7 +167,7 @@ impl Node {
         }
     }
 
-    /// Sends as much as the channel takes at once. Returns the last notice that it has now.
+    /// Sends one batch. Returns the index of the last notice that was sent or that the channel does not want.
     async fn send_notices(&self, channel: &Channel, pending: &[Notice]) -> Result<u64, String> {
         let (cluster, incarnation) = (self.raft.cluster(), self.raft.with_state(|state| state.incarnation));
         let mut messages = vec![];
@@ -202,7 +202,7 @@ impl Node {
         sent
     }
 
-    /// Says by itself that this node has no leader, because the log cannot. It may be cut off itself, so it tries until it is over.
+    /// Alerts people directly when this node has no leader, because nothing can be committed then. Retries a channel that fails.
     async fn report_isolation(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
         let mut since: Option<Instant> = None;
         let mut reported: BTreeMap<String, String> = BTreeMap::new();
@@ -229,7 +229,7 @@ impl Node {
                     key: format!("{subject}-{id}-{is_alone}"),
                     subject: subject.clone(),
                     is_over: !is_alone,
-                    // It wakes the people whom an unprotected service wakes.
+                    // Without a leader no service is protected, so this uses the same topic.
                     topic: "not-protected",
                     service: None,
                     text,

@@ -91,7 +91,7 @@ impl Node {
         let (id, member) = self.other_leader().ok_or_else(|| self.no_leader())?;
         match self.raft.peers().read_index(id, &member, ANSWER_TIMEOUT).await {
             Ok(position) => Ok(position.index),
-            // Nothing was changed, whatever became of the call.
+            // A read changes nothing, however the call ended.
             Err(status) => Err(self.unavailable(describe(id, &member, &status), Some((id, member)))),
         }
     }

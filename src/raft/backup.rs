@@ -1,9 +1,9 @@
-//! Backups, and the way back from one: a single node continues a cluster whose other nodes are lost.
+//! Backup and restore: a single node continues a cluster whose other nodes are lost.
 //!
 //! A backup is the whole state as one node had it. A surviving node has such a state itself. Either becomes the snapshot in the store
 //! of a node that does not run. This node is then the only member, and others are added as usual.
 //!
-//! A restored cluster is a new [`Incarnation`](crate::core::Incarnation), and nodes of the time before may return:
+//! A restored cluster is a new [`Incarnation`](crate::core::Incarnation). Nodes of the old one may come back:
 //!
 //! * Its epochs begin above theirs, so DNS providers refuse their writes.
 //! * Its terms begin above theirs, so it refuses their messages. They refuse its own, because no honest term rises so far.
@@ -135,7 +135,7 @@ impl StoppedNode {
 
     /// What this node knows of its cluster; `None` if it was never in one. `now` is the wall time in ms since 1970.
     ///
-    /// This has every entry of the log. The last ones may have been committed, and only the lost nodes knew. So none is left out.
+    /// Applies every entry of the log: the last ones may be committed although only the lost nodes knew that.
     pub async fn own_state(&mut self, now: u64) -> io::Result<Option<Backup>> {
         let mut applied = self.applied.clone();
         let next = applied.last.map_or(0, |last| last.index() + 1);
@@ -157,9 +157,9 @@ impl StoppedNode {
         applied.state.restore(incarnation, stamp, &by, AuditAction::RestoreCluster { node: id, source, reason });
         let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)])).expect("the voter is a member");
         applied.apply(Entry { log_id: at, payload: EntryPayload::Membership(alone) }, None);
-        // This store may be another one than the node had, and the new members must accept it.
+        // The node may have a new store now. The old marks would make the new members refuse it.
         applied.stores.clear();
-        // A vote without a snapshot changes no state, so the renaming of the snapshot is the whole restoration.
+        // The vote alone changes no state. So the restore takes effect atomically, when the snapshot is renamed into place.
         self.log.save_vote(&Vote::new(term, id)).await?;
         files::replace(&self.dir.join(state_machine::FILE), &applied.encode())
     }

@@ -1,12 +1,12 @@
 //! Heartbeats and elections.
 //!
 //! openraft waits for each answer only until the next heartbeat is due, so distant sites would need slow heartbeats. And its voters wait
-//! for a random time before they stand, while no traffic can move. So here the leader sends more heartbeats, and the voters take turns:
+//! for a random time before an election, while no traffic can move. So here the leader sends more heartbeats, and the voters take turns:
 //!
 //! ```text
 //!  last heartbeat ──── lease ────┤ first voter stands ── turn ── second voter ── turn ── … ── lost leader ── turn ── first voter …
 //! ```
-//! An election begins with the question whether a quorum misses the leader too. So nobody disturbs one that is alive.
+//! To *stand* is to start an election. It begins with a pre-vote, which fails while a quorum still hears the leader.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{Raft, lease};
 
-/// How long a leader is silent before a voter misses it: for its lease, which begins when openraft has taken its last message.
+/// How long a voter waits for a silent leader: the lease, plus a margin because openraft starts the lease a little later.
 fn silence(round_trip: Duration) -> Duration {
     lease(round_trip) + round_trip / 8
 }
@@ -25,7 +25,7 @@ impl Raft {
     pub(super) async fn keep_a_leader(self) {
         let (round_trip, silence) = (self.0.round_trip, silence(self.0.round_trip));
         let mut leadership = self.leadership();
-        // Since when there was no heartbeat, and how often this node has stood since.
+        // When the heartbeats stopped, and how many elections this node has started since.
         let (mut silent_since, mut stood) = (Instant::now(), 0);
         loop {
             let now = Instant::now();
@@ -39,7 +39,7 @@ impl Raft {
                 }
                 match self.turn(stood).map(|turn| silent_since + silence + turn) {
                     None => (Ok(()), now + silence),
-                    // Sooner than a late turn, it may have heard from a leader again.
+                    // Wake up before a distant turn: a new heartbeat would reset the turns.
                     Some(turn) if turn > now => (Ok(()), turn.min(now + silence)),
                     Some(_) => {
                         stood += 1;
@@ -66,8 +66,8 @@ impl Raft {
         }
     }
 
-    /// Stands at once if this node has a vote, because the one that stood lacks entries and cannot win. As always, that takes a quorum
-    /// that misses the leader.
+    /// Starts an election at once if this node is a voter, because the candidate lacks entries and cannot win. The pre-vote
+    /// must still pass.
     pub(super) async fn stand_instead(&self) {
         if self.turn(0).is_some() {
             // An error means that consensus has ended.
@@ -75,7 +75,7 @@ impl Raft {
         }
     }
 
-    /// How long after the first voter this one stands for the `n`th time; `None` if it has no vote.
+    /// The delay from the first voter's first turn to this node's turn number `n`; `None` if it is not a voter.
     fn turn(&self, n: u32) -> Option<Duration> {
         let lost = self.leadership().borrow().leader.as_ref().map(|(id, _)| *id);
         let membership = self.0.openraft.metrics().borrow_watched().membership_config.clone();
@@ -83,7 +83,7 @@ impl Raft {
         voters.sort_by_key(|id| (Some(*id) == lost, *id));
         let (place, count) = (voters.iter().position(|id| *id == self.id())?, voters.len());
         let (place, count) = (u32::try_from(place).ok()?, u32::try_from(count).ok()?);
-        // Two nodes that disagree on the beginning could meet again and again, so later turns shift by an eighth or more.
+        // If two nodes count from different times, their turns could collide in every round. So later turns shift by a few eighths.
         let shift = n % 4 * (2 * place + 1) % 4;
         let turn = lease(self.0.round_trip);
         Some(turn * (place + n * count) + turn / 8 * shift)

@@ -32,7 +32,7 @@ pub(super) struct HeardLeader(Mutex<Heard>);
 
 #[derive(Debug, Default, Clone, Copy)]
 struct Heard {
-    /// When another leader sent something last.
+    /// When the leader's last message arrived.
     at: Option<Instant>,
     /// The term in which the leader handed over, and to whom.
     successor: Option<(u64, NodeId)>,
@@ -59,7 +59,7 @@ impl HeardLeader {
 }
 
 impl Raft {
-    /// The leader, unless it has been silent for so long that people should know.
+    /// The leader, unless it has been silent for `ANSWER_TIMEOUT`.
     pub fn live_leader(&self) -> Option<(NodeId, Member)> {
         self.leader_heard_within(ANSWER_TIMEOUT)
     }
@@ -78,7 +78,7 @@ impl Raft {
         leader.filter(|_| is_alive)
     }
 
-    /// Whether the log says that this node was removed from the cluster.
+    /// Whether the log says that node `id` was removed from the cluster.
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.0.state_machine.is_removed(id)
     }
@@ -105,7 +105,7 @@ impl Raft {
             return Err(Status::permission_denied(format!("node {caller} may not speak for node {named}")));
         }
         let (term, current) = (vote.leader_id.term, self.leadership().borrow().term);
-        // A node without members joins a cluster of any age.
+        // A node that has not joined a cluster yet accepts any term.
         let is_new = self.0.openraft.metrics().borrow_watched().membership_config.nodes().next().is_none();
         if !is_plausible(current, vote) && !is_new {
             return Err(Status::failed_precondition(format!("term {term} is too far ahead of term {current}")));
@@ -131,7 +131,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Checks the vote of a node that begins to send a snapshot. It is large, so nobody receives it for nothing.
+    /// Checks the sender's vote before the snapshot is received, because a snapshot is large.
     pub(super) fn check_snapshot_sender(&self, caller: NodeId, vote: &Vote) -> Result<(), Status> {
         self.check_leader(caller, vote)?;
         let Leadership { term, leader, .. } = self.leadership().borrow().clone();

@@ -56,7 +56,7 @@ use crate::history::recording::Recorder;
 use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
 use crate::tls::{Identity, PeerTls};
 
-/// How long a peer may take to answer or to accept a connection. One that is busy for less is not taken for dead.
+/// How long a peer may take to answer or to accept a connection before it counts as unreachable.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this time without a quorum, the outcome of a change is unknown.
 pub const OUTCOME_TIMEOUT: Duration = Duration::from_secs(4);
@@ -255,7 +255,7 @@ impl Raft {
     /// Waits until the entry at `index` is applied here.
     pub async fn wait_applied(&self, index: u64, timeout: Duration) -> Result<(), NotApplied> {
         let mut applied = self.applied();
-        // The first entry has index 0, and so has the position before it. Only the latter has term 0.
+        // Index 0 means the first entry, or that nothing is applied yet. In the second case the term is 0 too.
         let reached = applied.wait_for(|at| at.term > 0 && at.index >= index);
         match tokio::time::timeout(timeout, reached).await {
             Ok(Ok(_)) => Ok(()),
@@ -353,7 +353,7 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
     let (round_trip, lease) = (options.round_trip, lease(options.round_trip));
     let config = Config {
         cluster_name: "quorate".to_owned(),
-        // The first two only limit how long an answer may take: see `election`.
+        // The next two settings only limit how long an answer may take. `election` has its own timers.
         heartbeat_interval: ms(round_trip * 4),
         election_timeout_min: ms(round_trip * 9 / 2),
         election_timeout_max: ms(lease),

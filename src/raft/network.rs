@@ -60,7 +60,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The term for which this node stood last, and where the logs ended then.
+/// The last term in which this node was a candidate, and where its log and the voters' logs ended then.
 #[derive(Clone)]
 struct Candidacy {
     term: u64,
@@ -112,7 +112,7 @@ impl PeerClient {
         self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A client for consensus, in which a refused peer has no part.
+    /// A client for Raft's calls. Fails if the peer is refused.
     fn client(&self) -> Rpc<PeerStub> {
         if let Some(reason) = self.peers.statuses().refusal(self.target) {
             return Err(refused(explain(self.target, reason)));

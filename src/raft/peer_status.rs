@@ -7,13 +7,13 @@
 //! * A node sends the key with its calls. So nobody can call in its name with a copy of its certificate alone.
 //! * Peers remember the newest mark of each node. The leader adds it to the node's reports, so it survives restarts of the peers.
 //! * An answer to a status or vote request names the mark of the answering store, and the mark that its node knows of the caller's.
-//! * A node whose store lacks what its mark was is refused: nobody accepts or counts its votes, or sends it entries.
+//! * A node whose store has another key or fewer writes than its known mark is refused: its votes do not count, and it gets no entries.
 //!
 //! The answer to a status request also has hashes of the state. A node whose state differs from that of the majority is refused
 //! (invariant 8).
 //!
-//! Only durable writes count, so a node that loses others in a power cut is not refused. Marks are believed only in answers: the node
-//! gives them at its own address.
+//! Only durable writes count, so the loss of unsynced writes in a power cut is harmless. Marks are trusted only in answers, because
+//! those come from the node's own address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -52,7 +52,7 @@ pub(super) enum RefusalReason {
     StoreOutdated,
     /// After the same entry, its state is not that of the majority.
     StateDiffers,
-    /// It is no member any more.
+    /// It is no longer a member.
     Removed,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct PeerStatuses {
     refused: Mutex<BTreeMap<NodeId, RefusalReason>>,
 }
 
-/// What a node's program is.
+/// The version of a node's program.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Program {
     /// Its release. Empty if the node was never heard from.
@@ -241,7 +241,7 @@ impl PeerStatuses {
     }
 }
 
-/// Why a store with this mark is not the known one, or lacks some of it.
+/// Why a store with this mark must be refused: it has another id or fewer writes than the known one.
 fn compare(known: Option<StoreMark>, mark: StoreMark) -> Option<RefusalReason> {
     let known = known?;
     if known.id != mark.id {
@@ -267,7 +267,7 @@ fn differing_nodes(hashes: &BTreeMap<NodeId, BTreeMap<u64, String>>, voters: usi
 }
 
 impl Peers {
-    /// Waits until a node answers that is no member yet. It may have been started a moment ago.
+    /// Waits for an answer from a node that is not a member yet. It may have been started a moment ago.
     pub(super) async fn greet(&self, id: NodeId, member: &Member) -> Result<(), Status> {
         let until = Instant::now() + ANSWER_TIMEOUT * 2;
         loop {

@@ -142,7 +142,7 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
         let caller = self.caller(&request)?;
         let mut rpc = wire::vote_request_from_proto(request.into_inner()).map_err(invalid)?;
         self.raft.check_vote(caller, &rpc.vote)?;
-        // Only then does a vote pass over a leader that is alive.
+        // Only the successor that the leader named may get votes while that leader is alive.
         rpc.leadership_transfer &= self.raft.is_successor(caller);
         let answer = self.raft.openraft().vote(rpc).await.map_err(stopped)?;
         Ok(Response::new(self.vote_response(caller, &answer)))

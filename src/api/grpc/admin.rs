@@ -182,7 +182,7 @@ impl AdminService for Admin {
         if !plan_only {
             self.propose(by, action.clone()).await?;
         }
-        // The answer is the same with and without the change.
+        // Compute the answer on the copy of the state, so that a dry run and a real start answer alike.
         if let Applied::Refused(refusal) = state.apply(state.position, &Command::stamped(state.log_time, 0, action)) {
             return Err(refusal.into());
         }

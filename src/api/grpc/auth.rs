@@ -4,8 +4,8 @@
 //! may call its peers and read as a viewer. It can never change anything through the public API.
 //!
 //! TLS checks a certificate when the connection is made. Connections stay open for days, so each call is checked for what may have
-//! happened since: a revocation, the removal of a node, and the expiry of a person's certificate. An expired node goes on over its
-//! open connections, because the cluster needs it more than it needs the date.
+//! happened since: a revocation, the removal of a node, and the expiry of a person's certificate. A node whose certificate has
+//! expired keeps its open connections, because the cluster may need it for a quorum.
 
 use std::future::{Ready, ready};
 use std::sync::Arc;

@@ -44,7 +44,7 @@ pub enum ClusterError {
     },
     #[error("no answer within {}: the outcome is unknown", crate::core::human_duration(*.after))]
     OutcomeUnknown {
-        /// How long was waited.
+        /// How long this node waited.
         after: Duration,
     },
     /// A membership change that the state forbids. Nothing was changed.
@@ -84,7 +84,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// A refusal by the state is not an error here but [`Response::Refused`].
     async fn propose(&self, action: Action) -> Result<Response, ClusterError>;
 
-    /// Fails and names the leader, if another node leads. Other nodes answer an inspection of the leader only.
+    /// Fails and names the leader, if another node leads. While there is a leader, only it may ask other nodes for an inspection.
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {
         Ok(())
     }

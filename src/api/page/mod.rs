@@ -30,7 +30,7 @@ use super::{grpc::Cluster, http::LIFETIME, reads::compute};
 
 /// How often viewers get what changed.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A stream of events ends in order before its connection does. The browser then opens the next one by itself.
+/// A stream of events ends cleanly before its connection reaches its time limit. The browser then opens the next one.
 const STREAM_LIFETIME: Duration = LIFETIME.saturating_sub(Duration::from_secs(10));
 /// How long a browser waits before that, in ms.
 const RETRY: &str = "retry: 500\n\n";
@@ -134,7 +134,7 @@ async fn update(cluster: Arc<dyn Cluster>, latest: Arc<watch::Sender<Update>>, v
         latest.send_replace(Update { number, changes, everything });
         before = events;
         let next = sleep(INTERVAL);
-        // They are most of what viewers get, and probes are seldom more frequent.
+        // Fetch the checks only every second time: they are most of the data, and probes seldom run more often.
         if number % 2 == 0 {
             checks = cluster.recent_checks().await;
         }

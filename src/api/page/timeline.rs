@@ -54,7 +54,7 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
             }
         }
     }
-    // A region that was never down has no beginning.
+    // Log time 0 marks a region that was never down. That is not an event.
     for ((at, service, region, is_down), wall_ms) in changes.into_iter().filter(|(key, _)| key.0 > LogTime::default()) {
         let change = if is_down { "went down" } else { "came back up" };
         events.push(Event {

@@ -76,7 +76,7 @@ pub async fn run(command: Command, connection: connect::Options, screen: &mut Sc
     }
 }
 
-/// What AWS said, as an exit code and a way on.
+/// Turns an error of AWS into an exit code and a hint.
 fn failure(dynamodb: &DynamoDb, table: &Table, fault: &AwsError) -> Failure {
     let clock_is_off = dynamodb.clock().problem();
     let Table { table, region } = table;

@@ -66,7 +66,7 @@ pub struct Problem {
     pub path: Path,
     pub message: String,
     pub hint: Option<String>,
-    /// The other fields without which it would not be wrong. Where one of them could not be read, neither can this be said.
+    /// The other fields that this problem depends on. If one of them is unreadable, the problem is not reported.
     pub because: Vec<Path>,
 }
 

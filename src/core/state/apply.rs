@@ -126,7 +126,7 @@ impl State {
         result.unwrap_or_else(Response::Refused)
     }
 
-    /// Keeps wall time for maintenance windows, the only use of it. It may go back, as clocks do; a dry run has none.
+    /// Keeps wall time for the windows of maintenance and practice. It may go back, as clocks do; a dry run has none.
     pub(super) fn keep_wall(&mut self, wall: u64) {
         let needs_wall = |policy: &Policy| !policy.windows.is_empty() || policy.practice.is_some();
         if !self.services.values().any(|state| needs_wall(&state.service.policy)) {
@@ -171,7 +171,7 @@ impl State {
     fn revoke(&mut self, stamp: Stamp, holder: &Holder, by: &str) -> Result<Response, Refusal> {
         match holder {
             _ if self.is_revoked(holder) => return Ok(Response::Unchanged),
-            // The quorum would need a node that nobody listens to.
+            // A revoked voter would still count towards the size of the quorum, but could not vote.
             Holder::Node(id) if self.voters.contains_key(id) => return Err(Refusal::IsMember(*id)),
             _ if self.revocations.len() >= REVOCATIONS_LIMIT => return Err(Refusal::TooManyRevocations),
             _ => {}
@@ -186,7 +186,7 @@ impl State {
         if intent.cause == Cause::Withdraw && state.open.as_ref().is_some_and(|open| self.has_reason(state, open)) {
             return Err(Refusal::SwitchOpen(state.epoch));
         }
-        // A rollout is checked as a whole: `due` and this must agree.
+        // A switch of a rollout is accepted only if it is the one that is due now.
         let due = self.rollout_intent(state);
         let intent = match &intent.cause {
             Cause::Rollout { .. } | Cause::TakeBack { .. } => {
@@ -235,7 +235,7 @@ impl State {
         }
         state.stalled = None;
         state.open = Some(switch);
-        // A person decides here for a restored cluster too.
+        // After a restore, a manual switch also confirms that the cluster may write this service's records.
         state.unconfirmed &= !is_manual;
         if state.is_only_observed() {
             state.end_unwritten(stamp);

@@ -112,8 +112,8 @@ impl State {
 }
 
 impl ServiceState {
-    /// Whether the history ends with this switch of a service that Quorate only observes. One outage is one such switch, because
-    /// Quorate would then serve another region, as long as that one is not down too.
+    /// Whether this switch was already simulated, for a service that Quorate only observes. An outage gets one simulated switch,
+    /// unless the target of that switch goes down too.
     fn was_simulated(&self, intent: &Intent) -> bool {
         let reason_since = match intent.cause {
             Cause::Failover => self.target().and_then(|active| self.down_since(active)),

@@ -13,11 +13,11 @@ use crate::core::report::{Catalogue, Endpoint, Outcome, Run};
 use crate::core::sabotage::Sabotage;
 use crate::core::service::{Probe, Service};
 
-/// A node that has not reported for so long sees nothing.
+/// A node that has not reported for this long counts as silent.
 const SILENT: Duration = Duration::from_secs(10);
 
 impl EndpointState {
-    /// Whether the probe has passed from a quorum of the sites.
+    /// Whether the probe has passed from a majority of the sites.
     fn is_proven(&self, sites: &BTreeSet<Site>) -> bool {
         let passed = sites.iter().filter(|site| !self.unproven.contains(*site)).count();
         passed * 2 > sites.len()
@@ -34,7 +34,7 @@ impl State {
         })
     }
 
-    /// What to tell while too few sites see anything for a verdict on a region.
+    /// A warning if so many sites are silent or blind that the rest cannot reach a verdict on the region.
     pub fn few_witnesses(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
         let (sites, needed) = (self.sites(), self.tally(service, region).needed);
         let seeing = sites.iter().filter(|site| self.sees(site)).count();
@@ -61,7 +61,7 @@ impl State {
         Catalogue { endpoints }
     }
 
-    /// The endpoints that a node has just seen fail, where all nodes should look at once: the policy has `confirm`.
+    /// The endpoints that have just begun to fail, in services with `confirm`. All nodes should probe them at once.
     pub fn unconfirmed_failures(&self) -> BTreeSet<EndpointId> {
         let quick = self.services.values().filter(|service| service.service.policy.confirm.is_some());
         let endpoints = quick.flat_map(|service| service.endpoints.iter().flatten().map(move |id| (service, id)));

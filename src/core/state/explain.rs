@@ -126,7 +126,7 @@ impl State {
             format!("No switch: {active} stays active")
         };
 
-        // What users get comes first.
+        // Begin with the region that DNS still sends users to.
         let unwritten = service.open.as_ref().filter(|open| open.written.is_none() && service.stalled.is_some());
         let left = unwritten.and_then(|open| open.from.as_ref()).filter(|from| *from != active);
         let users = left.map(|from| {
@@ -140,7 +140,7 @@ impl State {
             .filter(|result| !result.permits())
             .map(|result| format!("{}: {}", result.rule, result.detail))
             .collect();
-        // While a switch leads to a living region, nobody asks for another one.
+        // During a switch, blocking rules matter only if its target is failing.
         if !blocking.is_empty() && (service.open.is_none() || is_failing) {
             conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
             if tally.verdict() == Verdict::Down && service.open.is_none() && !service.service.observe_only {

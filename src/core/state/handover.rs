@@ -35,7 +35,7 @@ impl State {
                 able.push((observations.received_at, *node));
             }
         }
-        // A node that went down is not the one that reported last.
+        // Choose the node that reported last: it is the most likely to be alive.
         able.into_iter().max().map(|(_, node)| node)
     }
 }

@@ -1,4 +1,4 @@
-//! What people should know now, in their words.
+//! Finds the events and problems that need a notice, and writes their texts.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,7 +9,7 @@ use crate::core::switch::{Cause, Switch, SwitchStatus};
 use crate::core::text::human_duration;
 use crate::core::verdict::Verdict;
 
-/// A switch that ended earlier is no news any more.
+/// A switch that was authorised longer ago than this gets no notice.
 const STALE: Duration = Duration::from_mins(10);
 
 impl State {
@@ -64,7 +64,7 @@ impl State {
         news
     }
 
-    /// The switches without a notice whose beginning or end is still news, and those that are under way.
+    /// The switches that move traffic and are news: recent ones without a notice, and the last announced one while it is open.
     fn switches_to_tell<'s>(
         &'s self,
         name: &ServiceName,
@@ -90,7 +90,7 @@ impl State {
         Some(self.explain(name, None)?.conclusion)
     }
 
-    /// What to tell when this is over. Empty: nothing.
+    /// The message for the end of a topic. If it is empty, none is sent.
     pub fn end_of_news(&self, topic: &Topic) -> String {
         let Some(name) = topic.service() else {
             return match topic {

@@ -18,7 +18,7 @@ impl State {
             return None;
         }
         let intent = if let Some((home, by, arrived)) = service.practice_away() {
-            // The way back needs no window, which may have closed, and no policy: a new file may lack it.
+            // Traffic returns even if the window has closed, or a new service file has no `practice`.
             if self.log_time < arrived.after(STAY) {
                 return None;
             }
@@ -36,7 +36,7 @@ impl State {
 }
 
 impl ServiceState {
-    /// No practice begins any more in the window that is open at `wall`.
+    /// Prevents any further practice in the window that is open at `wall`.
     pub(super) fn end_practice(&mut self, wall: u64) {
         let window = self.service.policy.practice.as_ref().map(|practice| &practice.window);
         self.practised = window.and_then(|window| window.open_at(wall)).unwrap_or(self.practised);

@@ -1,4 +1,4 @@
-//! How a cluster begins again with a state that was left, after most of its nodes were lost.
+//! Restarts a cluster from a backup or from a surviving node's state, after most of its nodes were lost.
 
 use super::State;
 use crate::core::audit::{Actor, AuditAction, AuditOutcome};
@@ -8,7 +8,7 @@ use crate::core::sentence::Sentence;
 use crate::core::switch::Stamp;
 
 impl State {
-    /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; a wrong clock does not lead back.
+    /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.
     pub fn next_incarnation(&self, wall: u64) -> Incarnation {
         Incarnation(wall / 1_000).max(Incarnation(self.incarnation.0 + 1))
     }

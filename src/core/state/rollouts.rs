@@ -24,7 +24,7 @@ impl ServiceState {
         self.rollout.as_ref().filter(is_running)
     }
 
-    /// The last switch replaced the rollout.
+    /// Marks a running rollout as ended by the last switch.
     pub(super) fn end_rollout(&mut self) {
         let is_running = self.running_rollout().is_some();
         if let Some(rollout) = self.rollout.as_mut().filter(|_| is_running) {
@@ -177,7 +177,7 @@ impl State {
         if let Some(drift) = &service.drift {
             return Err(format!("the record was changed outside Quorate: {drift}"));
         }
-        // After the last step nobody needs it any more.
+        // After the last step the old region has no traffic, so it may be down.
         if rollout.done < rollout.plan.steps.count() && service.verdict(&rollout.from) == Verdict::Down {
             return Err(format!("{} is down, so a failover gives everything to {}", rollout.from, rollout.plan.to));
         }
@@ -185,7 +185,7 @@ impl State {
         if rollout.done > 0 && !left.is_zero() {
             return Err(format!("{} left", human_duration(left)));
         }
-        // What was found before the last step says nothing about it.
+        // Only the results of guards since the last step count.
         let found = |guard: &Guard| rollout.guards.get(&guard.name).filter(|(_, at)| *at >= rollout.since);
         let blocks = |guard: &&Guard| found(guard).is_none() || self.guard_outcome(rollout, guard) != RuleOutcome::Pass;
         let Some(guard) = service.service.guards.iter().find(blocks) else { return Ok(()) };
@@ -210,7 +210,7 @@ impl State {
         })
     }
 
-    /// The services whose rollout is complete, which nobody has noted yet.
+    /// The services whose rollout has finished but is not marked as complete yet.
     pub fn finished_rollouts(&self) -> Vec<ServiceName> {
         let over = self.services.iter().filter(|(_, service)| self.is_rollout_over(service));
         over.map(|(name, _)| name.clone()).collect()

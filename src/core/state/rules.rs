@@ -91,7 +91,7 @@ impl State {
     /// Whether the candidate has been up long enough: see [`steady`](crate::core::steady).
     fn steady(&self, service: &ServiceState, to: &Region, cause: &Cause) -> RuleResult {
         let Some(up_since) = service.up_since(&to.name) else {
-            // `candidate-up` says so.
+            // The rule `candidate-up` already blocks a region that is not up.
             return RuleResult::new(Rule::Steady, true, Sentence::NotUp(to.name.clone()));
         };
         let (recent, steady) = (&service.recent, service.service.policy.steady);
@@ -101,7 +101,7 @@ impl State {
             let down_since = service.target().and_then(|active| service.down_since(active));
             recent.failover_at(self.log_time, steady, up_since, down_since.unwrap_or(self.log_time))
         };
-        // A region that was never down has no beginning.
+        // Log time 0 marks a region that was never down.
         let was_never_down = up_since == LogTime::default() && *cause == Cause::Failover;
         // A rollout gave it a part of the traffic: it can have the rest too.
         let has_traffic = service.share.as_ref().is_some_and(|share| share.region == to.name);

@@ -36,7 +36,7 @@ impl State {
         if effect.digest() != confirmed && !Sabotage::Unconfirmed.active() {
             return Err(Refusal::Unconfirmed(effect));
         }
-        // Traffic does not move because somebody wrote a file.
+        // Applying a file during a practice window must not start a practice.
         state.end_practice(stamp.wall);
         state.endpoints = self.number_endpoints(before.as_ref(), service);
         self.services.insert(service.name.clone(), state);
@@ -157,7 +157,7 @@ fn revise(
         (service.observe_only, service.records.clone(), regions.collect::<Vec<_>>())
     };
     if let Some(rollout) = before.running_rollout().filter(|_| in_dns(service) != in_dns(&before.service)) {
-        // Before the first step it changed nothing, and may wait for just this correction.
+        // Before its first step a rollout has changed nothing, so the file may change. The rollout may even need this change.
         if rollout.done > 0 {
             return Err(Refusal::RolloutUnderWay(rollout.plan.to.clone()));
         }
@@ -186,7 +186,7 @@ fn revise(
     if state.answers(target) == before.answers(target) {
         return Ok(state);
     }
-    // The person confirmed what DNS will answer, so this decides for a restored cluster too.
+    // The person confirmed what DNS will answer. So a restored cluster may write these records again.
     state.unconfirmed = false;
     // The open switch may have written the old values already.
     state.written.extend(before.answers(target));

@@ -70,7 +70,7 @@ pub enum OpenError {
         why: String,
         hint: &'static str,
     },
-    /// The cluster has moved on.
+    /// The cluster version is newer than this program knows.
     #[error(transparent)]
     UnknownVersion(#[from] UnknownVersion),
     #[error("cannot read the store in {dir}")]
