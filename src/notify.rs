@@ -146,7 +146,7 @@ impl Channel {
     }
 
     /// The size of a batch. People get several messages as one; programs get each separately.
-    pub fn takes(&self) -> usize {
+    pub fn batch_size(&self) -> usize {
         match self.config.target {
             Target::Slack(_) | Target::Ntfy { .. } | Target::Exec { .. } => JOINED_LIMIT,
             _ => 1,

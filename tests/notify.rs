@@ -53,7 +53,7 @@ async fn each_type_says_it_as_its_receiver_expects() {
     let cluster = "prod".parse().unwrap();
     for channel in channels(&text, &url) {
         let messages = [message(false), message(true)];
-        channel.send(&cluster, &messages[..channel.takes().min(2)]).await.unwrap();
+        channel.send(&cluster, &messages[..channel.batch_size().min(2)]).await.unwrap();
         let call = calls.lock().unwrap().pop().unwrap();
         let both = "⚠ app: region west is down\n✔ app: region west is down";
         match channel.name.as_str() {

@@ -42,7 +42,7 @@ pub enum Refusal {
     Restored(RegionName),
     #[error("the record is adopted already")]
     Adopted,
-    #[error("the cluster would have {0} endpoints, {ENDPOINTS_LIMIT} are the most")]
+    #[error("the cluster would have {0} endpoints, and the limit is {ENDPOINTS_LIMIT}")]
     TooManyEndpoints(usize),
     #[error("no switch is under way, epoch {0} is over: to move the service, start a switch")]
     NothingToAbort(Epoch),
@@ -89,6 +89,6 @@ pub enum Refusal {
     RolloutUnderWay(RegionName),
     #[error("`{0}` is preferred, so traffic would return there by itself: set failback = \"manual\" first")]
     WouldFailBack(RegionName),
-    #[error("this change takes {length} bytes in the log, {limit} are the most: make it smaller")]
+    #[error("this change takes {length} bytes in the log, and the limit is {limit}: make it smaller")]
     TooLong { length: usize, limit: usize },
 }

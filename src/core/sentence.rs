@@ -92,9 +92,9 @@ pub enum Sentence {
     OlderThanVerdict(RegionName),
     #[error("older than the outage")]
     OlderThanOutage,
-    #[error("older than the outage, for none was taken long before it")]
+    #[error("older than the outage, because heartbeat writes failed long before it")]
     MuchOlderThanOutage,
-    #[error("old, and {region} has taken none for {}", human_duration(*.silent))]
+    #[error("old, and {region} has accepted no heartbeat for {}", human_duration(*.silent))]
     OldAndRefused { region: RegionName, silent: Duration },
     #[error("{} ({text})", compare(*.bound, *.limit))]
     Lag { bound: Option<Duration>, limit: Option<Duration>, text: Box<Sentence> },

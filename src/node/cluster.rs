@@ -68,8 +68,8 @@ impl Cluster for Node {
         }
     }
 
-    fn divides(&self, record: &Record) -> bool {
-        self.inspect_context.providers.get(&record.provider).is_some_and(|provider| provider.divides(record))
+    fn supports_weights(&self, record: &Record) -> bool {
+        self.inspect_context.providers.get(&record.provider).is_some_and(|provider| provider.supports_weights(record))
     }
 
     fn is_removed(&self, id: NodeId) -> bool {

@@ -260,7 +260,7 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
     tasks.spawn(node.clone().check_zones());
     tasks.spawn(node.clone().log_membership_outcomes());
     tasks.spawn(node.clone().raise_version());
-    tasks.spawn(node.clone().tell_people(config.node.site.clone(), channels));
+    tasks.spawn(node.clone().run_notifications(config.node.site.clone(), channels));
 
     let stop = CancellationToken::new();
     let api = grpc::api(node.clone(), stop.clone()).await.map_err(|error| RunError::Serve(error.to_string()))?;

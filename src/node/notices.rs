@@ -34,7 +34,7 @@ const WITHOUT_LEADER: Duration = Duration::from_mins(1);
 const HEARTBEAT: Duration = Duration::from_mins(1);
 
 /// How long a problem must last before people are notified. Many problems end by themselves.
-fn patience(topic: &Topic) -> Duration {
+fn notice_delay(topic: &Topic) -> Duration {
     Duration::from_secs(match topic {
         Topic::RegionDown { .. } | Topic::Switch { .. } | Topic::Frozen(_) | Topic::Certificate(_) => 0,
         Topic::Stuck(_) | Topic::Blocked(_) | Topic::Drift(_) => 10,
@@ -46,7 +46,7 @@ fn patience(topic: &Topic) -> Duration {
 
 impl Node {
     /// Tells people what happens, on all channels, until dropped.
-    pub(super) async fn tell_people(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
+    pub(super) async fn run_notifications(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
         describe_counter!("quorate_notifications_total", "Messages to people, by channel and result");
         if channels.is_empty() {
             // Nobody would read the notices.
@@ -63,7 +63,7 @@ impl Node {
             }
         }
         while let Some(ended) = tasks.join_next().await {
-            ended.expect("telling people never ends");
+            ended.expect("notifications never end");
         }
     }
 
@@ -101,12 +101,12 @@ impl Node {
     ) {
         since.retain(|topic, _| news.contains_key(topic));
         for topic in open.iter().filter(|topic| !news.contains_key(topic)).cloned() {
-            let text = self.raft.with_state(|state| state.end_of_news(&topic));
+            let text = self.raft.with_state(|state| state.resolved_text(&topic));
             let _ = self.commit(Action::NoticeEnds { topic, text }).await;
         }
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if !open.contains(&topic) && began.elapsed() >= patience(&topic) {
+            if !open.contains(&topic) && began.elapsed() >= notice_delay(&topic) {
                 let _ = self.commit(Action::NoticeBegins { topic, text }).await;
             }
         }
@@ -173,7 +173,7 @@ impl Node {
         let mut messages = vec![];
         let mut up_to = 0;
         for notice in pending {
-            if messages.len() == channel.takes() {
+            if messages.len() == channel.batch_size() {
                 break;
             }
             up_to = notice.index;

@@ -129,9 +129,9 @@ impl Inspector {
         self.0.writes_atomically(record)
     }
 
-    /// As [`Provider::divides`].
-    pub fn divides(&self, record: &Record) -> bool {
-        self.0.divides(record)
+    /// As [`Provider::supports_weights`].
+    pub fn supports_weights(&self, record: &Record) -> bool {
+        self.0.supports_weights(record)
     }
 
     /// As [`Provider::fence_place`].

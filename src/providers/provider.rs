@@ -68,7 +68,7 @@ pub trait Provider: Send + Sync + fmt::Debug {
     }
 
     /// Whether the record can have [parts](crate::core::Part): other values for a part of the traffic.
-    fn divides(&self, _: &Record) -> bool {
+    fn supports_weights(&self, _: &Record) -> bool {
         false
     }
 

@@ -98,8 +98,8 @@ impl Provider for Replaceable {
         self.current().forgets()
     }
 
-    fn divides(&self, record: &Record) -> bool {
-        self.current().divides(record)
+    fn supports_weights(&self, record: &Record) -> bool {
+        self.current().supports_weights(record)
     }
 
     fn fence_place(&self, record: &Record) -> String {

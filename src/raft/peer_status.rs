@@ -196,7 +196,7 @@ impl PeerStatuses {
         }
     }
 
-    /// This node shows itself as refused if all that answered refuse it. One dishonest peer cannot cause that.
+    /// This node shows itself as refused if all that answered refuse it. One honest answer prevents that.
     fn check_own_refusal(&self, answered: &BTreeMap<NodeId, bool>) {
         let heard = self.heard();
         let answered = answered.iter().filter(|(_, has_answered)| **has_answered);

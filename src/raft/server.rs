@@ -152,7 +152,7 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
         let caller = self.caller(&request)?;
         let rpc = wire::vote_request_from_proto(request.into_inner()).map_err(invalid)?;
         self.raft.check_vote(caller, &rpc.vote)?;
-        self.raft.near_end_of_lease().await;
+        self.raft.wait_for_lease_end().await;
         let log_end = rpc.last_log_id;
         let answer = self.raft.openraft().pre_vote(rpc).await.map_err(stopped)?;
         if answer.last_log_id > log_end {

@@ -23,7 +23,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 /// A connection of either kind.
 pub type Connection = Box<dyn Io>;
 
-/// The wall clock. It serves people and schedules; no decision of the cluster depends on it.
+/// The wall clock. It serves people, schedules and the windows of a policy. No verdict depends on it.
 #[derive(Debug, Clone, Default)]
 pub struct WallClock {
     #[cfg(feature = "testing")]

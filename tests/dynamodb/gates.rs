@@ -159,7 +159,7 @@ async fn the_evidence_of_a_failover_states_the_bound_of_lost_writes() {
     // A heartbeat that is not answered is noticed after its time limit. With the usual probes that is long before the
     // verdict; with those of this test the verdict could come first.
     stage.until_lag("heartbeats fail", |lag| {
-        lag["lag_detail"].as_str().is_some_and(|text| text.contains("has taken none for"))
+        lag["lag_detail"].as_str().is_some_and(|text| text.contains("has accepted no heartbeat for"))
     });
     stage.regions.west.set(Health::BlackHole);
     watch.until(EAST, SOON);

@@ -176,7 +176,7 @@ async fn more_and_fewer(bench: &Bench<'_>) -> Outcome {
 /// Each step of a rollout reads back, and the next switch makes the record whole again.
 async fn divide(bench: &Bench<'_>) -> Outcome {
     let (provider, [a, b, _]) = (bench.subject.provider(), bench.subject.values());
-    if !provider.divides(&bench.subject.record()) {
+    if !provider.supports_weights(&bench.subject.record()) {
         return Outcome::NotApplicable("its records have no weights: a rollout moves all traffic at once");
     }
     bench.fresh().await;

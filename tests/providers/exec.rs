@@ -81,7 +81,7 @@ impl Stage {
 
 fn config(program: &Path) -> ExecConfig {
     let timeout = Duration::from_secs(30);
-    ExecConfig { program: program.into(), arguments: vec![], grade: Grade::B, timeout, divides: true }
+    ExecConfig { program: program.into(), arguments: vec![], grade: Grade::B, timeout, supports_weights: true }
 }
 
 fn fault_file(of: Operation) -> &'static str {

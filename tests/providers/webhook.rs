@@ -87,7 +87,7 @@ fn config(address: SocketAddr) -> WebhookConfig {
         secret: Secret::new(SECRET),
         grade: Grade::B,
         timeout: Duration::from_secs(30),
-        divides: true,
+        supports_weights: true,
     }
 }
 

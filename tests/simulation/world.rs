@@ -301,7 +301,7 @@ impl Provider for SimulatedProvider {
         LONGEST
     }
 
-    fn divides(&self, _: &Record) -> bool {
+    fn supports_weights(&self, _: &Record) -> bool {
         true
     }
 

@@ -173,7 +173,7 @@ impl AdminService for Admin {
         let (mut state, _) =
             self.cluster.read(v1::Consistency::Linearizable, |state: &State| state.excerpt(&service)).await?;
         let records = state.services.get(&service).map(|service| service.service.records.clone());
-        let whole = records.into_iter().flatten().find(|record| !self.cluster.divides(record));
+        let whole = records.into_iter().flatten().find(|record| !self.cluster.supports_weights(record));
         if let Some(record) = whole.filter(|_| plan.steps.count() > 1) {
             let why = format!("{record} has no weights, so its traffic can only move at once: use `--steps 100`");
             return Err(invalid_field("steps", why));

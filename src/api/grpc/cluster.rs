@@ -90,7 +90,7 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Whether the record's provider can give a part of the traffic other values.
-    fn divides(&self, _: &Record) -> bool {
+    fn supports_weights(&self, _: &Record) -> bool {
         true
     }
 

@@ -33,7 +33,7 @@ pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::Prev
     let make_plan = |state: &State| {
         let plan = Plan::new(state, service, toml)?;
         let region = plan.service.service.regions.first();
-        let blindness = region.and_then(|region| state.few_witnesses(&plan.service, &region.name));
+        let blindness = region.and_then(|region| state.too_few_sites_warning(&plan.service, &region.name));
         Ok::<_, Refusal>((plan, blindness))
     };
     let (plan, _) = cluster.read(v1::Consistency::Linearizable, make_plan).await?;

@@ -14,9 +14,9 @@ pub(super) fn webhook(table: &Table<'_, '_>, environment: Environment<'_>) -> Op
     let secret = secret(table, "secret", environment);
     let grade = grade(table);
     let timeout = timeout(table, CALL_TIMEOUT);
-    let divides = table.boolean("rollouts").unwrap_or_default();
+    let supports_weights = table.boolean("rollouts").unwrap_or_default();
     let (url, secret, grade, timeout) = (url?, secret?, grade?, timeout?);
-    Some(ProviderSettings::Webhook(WebhookConfig { url, secret, grade, timeout, divides }))
+    Some(ProviderSettings::Webhook(WebhookConfig { url, secret, grade, timeout, supports_weights }))
 }
 
 pub(super) fn exec(table: &Table<'_, '_>, _: Environment<'_>) -> Option<ProviderSettings> {
@@ -24,9 +24,9 @@ pub(super) fn exec(table: &Table<'_, '_>, _: Environment<'_>) -> Option<Provider
     let arguments = table.texts("arguments");
     let grade = grade(table);
     let timeout = timeout(table, CALL_TIMEOUT);
-    let divides = table.boolean("rollouts").unwrap_or_default();
+    let supports_weights = table.boolean("rollouts").unwrap_or_default();
     let (program, grade, timeout) = (program?, grade?, timeout?);
-    Some(ProviderSettings::Exec(ExecConfig { program, arguments, grade, timeout, divides }))
+    Some(ProviderSettings::Exec(ExecConfig { program, arguments, grade, timeout, supports_weights }))
 }
 
 /// The grade that the author of the program claims.

@@ -178,7 +178,7 @@ fn windows(at: &Path, written: &[String], findings: &mut Findings) -> Vec<Window
     let texts = written.iter().enumerate().take(MAX_WINDOWS);
     let windows: Vec<_> = texts.filter_map(|(i, text)| read_window(&at.index(i), text, findings)).collect();
     if written.len() > MAX_WINDOWS {
-        findings.problem(at, format!("{} maintenance windows, {MAX_WINDOWS} are the most", written.len()));
+        findings.problem(at, format!("{} maintenance windows, and the limit is {MAX_WINDOWS}", written.len()));
     }
     if !window::leave_time(&windows) {
         let problem = findings.problem(at, "these maintenance windows leave no time in which anything could fail over");

@@ -35,12 +35,12 @@ impl State {
     }
 
     /// A warning if so many sites are silent or blind that the rest cannot reach a verdict on the region.
-    pub fn few_witnesses(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
+    pub fn too_few_sites_warning(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
         let (sites, needed) = (self.sites(), self.tally(service, region).needed);
         let seeing = sites.iter().filter(|site| self.sees(site)).count();
         let is_enough = u32::try_from(seeing).map_or(true, |seeing| seeing >= needed);
         let sites = sites.len();
-        (!is_enough).then(|| format!("only {seeing} of {sites} sites can see anything now, and {needed} must agree"))
+        (!is_enough).then(|| format!("only {seeing} of {sites} sites report probe results, and {needed} must agree"))
     }
 
     /// Every endpoint that the nodes must probe.
@@ -262,7 +262,7 @@ impl State {
     pub fn not_protected(&self, service: &ServiceState) -> Option<String> {
         let sites = self.sites();
         let mut reasons = vec![];
-        reasons.extend(service.target().and_then(|active| self.few_witnesses(service, active)));
+        reasons.extend(service.target().and_then(|active| self.too_few_sites_warning(service, active)));
         for region in &service.service.regions {
             for (i, (_, id)) in service.probes(&region.name).enumerate() {
                 let Some(endpoint) = self.endpoints.get(id).filter(|endpoint| !endpoint.is_proven(&sites)) else {

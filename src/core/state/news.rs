@@ -35,7 +35,7 @@ impl State {
                     news.insert(topic, format!("{name}: region {region} is down{sites}"));
                 }
             }
-            for switch in self.switches_to_tell(name, service) {
+            for switch in self.switches_to_announce(name, service) {
                 let topic = Topic::Switch { service: name.clone(), epoch: switch.epoch };
                 news.insert(topic, switch.describe(name));
             }
@@ -65,7 +65,7 @@ impl State {
     }
 
     /// The switches that move traffic and are news: recent ones without a notice, and the last announced one while it is open.
-    fn switches_to_tell<'s>(
+    fn switches_to_announce<'s>(
         &'s self,
         name: &ServiceName,
         service: &'s ServiceState,
@@ -91,11 +91,11 @@ impl State {
     }
 
     /// The message for the end of a topic. If it is empty, none is sent.
-    pub fn end_of_news(&self, topic: &Topic) -> String {
+    pub fn resolved_text(&self, topic: &Topic) -> String {
         let Some(name) = topic.service() else {
             return match topic {
                 Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
-                Topic::Node(id) => format!("node {id} is well again"),
+                Topic::Node(id) => format!("node {id} is healthy again"),
                 Topic::Certificate(id) => format!("node {id} has a new certificate"),
                 _ => String::new(),
             };
@@ -137,7 +137,7 @@ impl State {
                 format!("{active} is active, and no failover is blocked any more{frozen}")
             }
             Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
-            Topic::Drift(_) => "the record answers what it should again".to_owned(),
+            Topic::Drift(_) => "the record is in sync again".to_owned(),
             Topic::NotProtected(_) => "protected again".to_owned(),
             Topic::Rollout(_) => "the rollout does not wait any more".to_owned(),
             Topic::Node(_) | Topic::Certificate(_) => String::new(),

@@ -11,7 +11,7 @@ fn tell(cluster: &mut Cluster) -> Vec<String> {
     }
     let open: Vec<Topic> = cluster.state.notices.open().cloned().collect();
     for topic in open.into_iter().filter(|topic| !news.contains_key(topic)) {
-        let text = cluster.state.end_of_news(&topic);
+        let text = cluster.state.resolved_text(&topic);
         cluster.apply(Action::NoticeEnds { topic, text });
     }
     let pending = cluster.state.notices.pending("chat");
@@ -78,6 +78,6 @@ fn a_site_that_sees_nothing_protects_nothing() {
     cluster.report(1, vec![], Some("its controls fail".into()));
     assert_eq!(why(&cluster), None, "two sites are enough");
     cluster.report(2, vec![], Some("its controls fail".into()));
-    assert_eq!(why(&cluster).unwrap(), "only 1 of 3 sites can see anything now, and 2 must agree");
+    assert_eq!(why(&cluster).unwrap(), "only 1 of 3 sites report probe results, and 2 must agree");
     assert!(cluster.state.news().contains_key(&Topic::NotProtected("app".parse().unwrap())));
 }

@@ -169,7 +169,7 @@ fn heartbeats_that_failed_long_before_the_outage_bound_nothing() {
     cluster.pass_time(Duration::from_secs(3600));
     measure(&mut cluster, usable(), seen(1000, Some(2000)));
     let detail = result(&cluster, Rule::GateLag).detail.to_string();
-    assert!(detail.contains("59 m 59 s old, and west has taken none for 59 m 58 s"), "{detail}");
+    assert!(detail.contains("59 m 59 s old, and west has accepted no heartbeat for 59 m 58 s"), "{detail}");
     west_dies(&mut cluster);
     measure(&mut cluster, usable(), seen(1000, Some(2000)));
     let held = result(&cluster, Rule::GateLag);

@@ -50,7 +50,7 @@ pub struct ExecConfig {
     /// How long each run may take.
     pub timeout: Duration,
     /// Whether it can write parts of the traffic.
-    pub divides: bool,
+    pub supports_weights: bool,
 }
 
 /// A provider that is a program.
@@ -234,8 +234,8 @@ impl Provider for Exec {
         true
     }
 
-    fn divides(&self, _: &Record) -> bool {
-        self.config.divides
+    fn supports_weights(&self, _: &Record) -> bool {
+        self.config.supports_weights
     }
 
     fn fence_place(&self, record: &Record) -> String {
@@ -250,7 +250,7 @@ impl Provider for Exec {
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        change.check_values(|value| self.config.divides || !matches!(value, RecordValue::Part(_)))?;
+        change.check_values(|value| self.config.supports_weights || !matches!(value, RecordValue::Part(_)))?;
         let stdout = self.ask(&protocol::write(self.service.as_ref(), change), CallKind::Write).await?;
         protocol::receipt(&stdout).map_err(|error| {
             ProviderError::Indeterminate(excerpt(&format!("{} gave {error}", self.config.program.display())))

@@ -43,7 +43,7 @@ pub struct WebhookConfig {
     /// How long each request may take.
     pub timeout: Duration,
     /// Whether it can write parts of the traffic.
-    pub divides: bool,
+    pub supports_weights: bool,
 }
 
 /// A provider that is an HTTP endpoint.
@@ -135,8 +135,8 @@ impl Provider for Webhook {
         true
     }
 
-    fn divides(&self, _: &Record) -> bool {
-        self.config.divides
+    fn supports_weights(&self, _: &Record) -> bool {
+        self.config.supports_weights
     }
 
     fn fence_place(&self, record: &Record) -> String {
@@ -151,7 +151,7 @@ impl Provider for Webhook {
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        change.check_values(|value| self.config.divides || !matches!(value, RecordValue::Part(_)))?;
+        change.check_values(|value| self.config.supports_weights || !matches!(value, RecordValue::Part(_)))?;
         let answer = self.call(&protocol::write(self.service.as_ref(), change), CallKind::Write).await?;
         protocol::receipt(&answer.body).map_err(|error| {
             ProviderError::Indeterminate(excerpt(&format!("the webhook {} gave {error}", self.config.url)))

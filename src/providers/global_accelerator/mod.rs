@@ -180,7 +180,7 @@ impl Provider for Accelerator {
         false
     }
 
-    fn divides(&self, _: &Record) -> bool {
+    fn supports_weights(&self, _: &Record) -> bool {
         true
     }
 

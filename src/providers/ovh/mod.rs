@@ -193,7 +193,7 @@ impl Provider for Ovh {
     }
 
     /// Servers of UDP farms have no weight.
-    fn divides(&self, record: &Record) -> bool {
+    fn supports_weights(&self, record: &Record) -> bool {
         !record.rtype.is_in_dns() && !record.name.as_str().starts_with("udp-")
     }
 

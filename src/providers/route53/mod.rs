@@ -251,7 +251,7 @@ impl Provider for Route53 {
     }
 
     /// With a set identifier, the weights belong to people.
-    fn divides(&self, record: &Record) -> bool {
+    fn supports_weights(&self, record: &Record) -> bool {
         record.rtype.is_in_dns() && self.config.set_identifier.is_none()
     }
 

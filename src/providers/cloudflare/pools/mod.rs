@@ -171,7 +171,7 @@ impl Provider for CloudflarePools {
         balancer::divide(wanted)
     }
 
-    fn divides(&self, _: &Record) -> bool {
+    fn supports_weights(&self, _: &Record) -> bool {
         true
     }
 
