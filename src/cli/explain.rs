@@ -47,7 +47,9 @@ fn describe(answer: &ExplainResponse) -> String {
 /// The rule that blocks longest, and until when.
 fn blocked_by(answer: &ExplainResponse) -> String {
     // Nothing blocks a failover that nobody needs.
-    let Some(rule) = answer.blocked_by.as_ref().filter(|rule| **rule != Rule::ActiveDown.as_str()) else {
+    let is_unneeded =
+        |rule: &RuleResult| rule.rule == Rule::ActiveDown.as_str() && rule.outcome() != v1::RuleOutcome::Pass;
+    let Some(rule) = answer.blocked_by.as_ref().filter(|_| !answer.rules.iter().any(is_unneeded)) else {
         return String::new();
     };
     let until = match answer.earliest_in_ms {

@@ -33,8 +33,9 @@ pub enum Command {
     /// Creates or replaces services, and shows first what changes
     #[command(
         after_help = "Examples:\n  quoratectl service apply app.toml\n  quoratectl service apply app.toml --dry-run\n\n\
-        A `!` marks what needs a confirmation: traffic moves, a record has no failover any more, or a new\n\
-        probe fails at most nodes. Without a terminal and without --yes, nothing is changed (exit code 3)."
+        A `!` marks what needs a confirmation: traffic moves, a record has no failover any more, a new\n\
+        probe fails at most nodes, or a region changes its address and its probe does not.\n\
+        Without a terminal and without --yes, nothing is changed (exit code 3)."
     )]
     Apply(Apply),
     /// The names of all services

@@ -136,7 +136,11 @@ impl<L: Log> Leader<L> {
         if !answered.is_empty() {
             match self.log.with_state(|state| state.answer_outside_change(service, &answered)) {
                 Ok(intent) => match self.propose(Action::Authorise(intent)).await? {
-                    Response::Refused(why) => drifts.push(why.to_string()),
+                    Response::Refused(why) => {
+                        drifts.push(why.to_string());
+                        let command = self.log.with_state(|state| state.switch_command(service, active));
+                        drifts.extend(command.map(|command| format!("`{command}` writes the record again")));
+                    }
                     // `execute_switch` logs what follows.
                     _ => {
                         warn!(service = %name, "{}", drifts.join("; "));

@@ -31,8 +31,8 @@ async fn a_typo_in_the_active_region_needs_a_confirmation() {
     let world = World::new().await;
     let file = edited(&world, "\"203.0.113.10\"]", TYPO);
     let change = "app would be changed\n\
-        ! traffic moves: app.example.com A at ovh-main: 203.0.113.10 (TTL 60 s) -> 203.0.113.1 (TTL 60 s)\n  \
-        no probe of eu-west-3 reaches 203.0.113.1, so nobody would notice a typing error there\n    \
+        ! traffic moves: app.example.com A at ovh-main: 203.0.113.10 (TTL 60 s) -> 203.0.113.1 (TTL 60 s)\n\
+        ! no probe of eu-west-3 reaches 203.0.113.1, so nobody would notice a typing error there\n    \
         hint: probe that address, with the `host` that eu-west-3 expects\n";
     let dry = world.run(&["service", "apply", "--dry-run", &file]).await.ends(0);
     assert_eq!(dry.out, change);
@@ -50,15 +50,26 @@ async fn a_typo_in_the_active_region_needs_a_confirmation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_typo_in_the_standby_region_needs_a_confirmation() {
+    let world = World::new().await;
+    let file = edited(&world, "\"198.51.100.20\"]", "\"198.51.100.2\"]");
+    let said = world.run(&["service", "apply", &file]).await.ends(3);
+    assert!(said.out.contains("! no probe of us-east-1 reaches 198.51.100.2,"), "{}", said.out);
+    assert_eq!(applied(&world).await, GOOD);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_harmless_change_asks_nothing() {
     let world = World::new().await;
     // Nothing must be read, so a dead provider does not matter.
     *world.fake.unreachable.lock().unwrap() = Some((vec![1, 2, 3], "no answer".into()));
     let said = world.run(&["service", "apply", &edited(&world, "fall = 3", "fall = 4")]).await.ends(0);
     assert_eq!(said.out, "app: changed\n");
-    // A region that is not active gets an address that no probe reaches.
-    let said =
-        world.run(&["service", "apply", &edited(&world, "\"198.51.100.20\"]", "\"198.51.100.21\"]")]).await.ends(0);
+    // A region that is not active gets one more address, which no probe reaches.
+    let said = world
+        .run(&["service", "apply", &edited(&world, "\"198.51.100.20\"]", "\"198.51.100.20\", \"198.51.100.21\"]")])
+        .await
+        .ends(0);
     assert!(said.out.contains("no probe of us-east-1 reaches 198.51.100.21") && said.out.ends_with("app: changed\n"));
     // The TTL changes DNS, and moves nobody.
     let said = world.run(&["service", "apply", &edited(&world, "ttl = 60", "ttl = 30")]).await.ends(0);

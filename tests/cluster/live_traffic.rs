@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::cluster::failover::nsupdate;
+use crate::cluster::preview::needs_yes;
 use crate::cluster::stage::{Health, INTERVAL, POLICY, Regions, Watch, with_defaults};
 use crate::common::cluster::{Answer, Cluster, EAST, FENCE, RECORD, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
@@ -76,6 +77,7 @@ async fn a_lower_threshold_counts_what_was_seen() {
             |opinion: &Value| opinion["reason"].as_str().is_some_and(|why| !why.starts_with(['0', '1', '2']));
         opinions.iter().all(is_failing).then_some(())
     });
+    needs_yes(&cluster, &regions.service(POLICY), "switch", &["app switches to east at once"]);
     let began = Instant::now();
     apply(&cluster, &regions.service(POLICY)).ok();
     watch.until(EAST, SOON);

@@ -24,7 +24,7 @@ fn to_confirm(answer: &Answer, subject: &str) -> Vec<String> {
 
 /// The file is refused without `--yes`, for a reason on this subject with these words.
 #[track_caller]
-fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) {
+pub fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) {
     let answer = apply(cluster, toml, &[]);
     assert!(answer.exit == 3 && answer.stderr.contains("add --yes"), "{answer:?}");
     let reasons = to_confirm(&answer, subject);

@@ -42,7 +42,8 @@ pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::Prev
     let mut changes = plan.known_changes();
     changes.extend(plan.new_records(&answers));
     changes.extend(plan.new_probes(&answers));
-    changes.extend(join_all(plan.new_regions.iter().map(untested_values)).await.into_iter().flatten());
+    let untested = plan.new_regions.iter().map(|region| untested_values(region, plan.old_region(&region.name)));
+    changes.extend(join_all(untested).await.into_iter().flatten());
     changes.extend(answers.iter().filter_map(|answer| {
         let why = answer.found.as_ref().err()?;
         let detail = format!("node {} ({}) did not answer: {why}", answer.node, answer.site);
@@ -101,8 +102,11 @@ pub async fn preview_removal(
 struct Plan {
     result: v1::ApplyResult,
     effect: Effect,
-    /// The service as it would be.
+    /// The service as it is, and as it would be.
+    old_service: Option<Service>,
     service: ServiceState,
+    /// The automatic switch that the file causes or brings forward: where to, and after what time.
+    earlier_switch: Option<(RegionName, Duration)>,
     /// The records and the probes that the service did not have.
     records: Vec<Record>,
     probes: Vec<(RegionName, Probe)>,
@@ -142,8 +146,17 @@ impl Plan {
             Response::Refused(refusal) => return Err(refusal),
             response => apply_result(&response, before.is_some()),
         };
+        let planned = state.planned_switch(&name);
+        let earlier_switch = after
+            .planned_switch(&name)
+            .filter(|(to, wait)| planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait));
+        let old_service = before.map(|before| before.service.clone());
         let service = after.services.remove(&name).ok_or(Refusal::NoService(name))?;
-        Ok(Self { result, effect, service, records, probes, new_regions })
+        Ok(Self { result, effect, old_service, service, earlier_switch, records, probes, new_regions })
+    }
+
+    fn old_region(&self, name: &RegionName) -> Option<&Region> {
+        self.old_service.as_ref()?.region(name)
     }
 
     /// Has every member read the new records and run the new probes.
@@ -194,6 +207,15 @@ impl Plan {
             let wait = human_duration(failback_wait(service.service.policy.steady));
             let detail = format!("traffic returns to {region} by itself, once {region} has been up for {wait}");
             changes.push(change("failback", None, detail, "", true));
+        } else if let Some((to, wait)) = &self.earlier_switch {
+            let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
+            changes.push(change(
+                "switch",
+                None,
+                format!("traffic moves: with this file, {name} switches to {to} {when}"),
+                "",
+                true,
+            ));
         }
         changes
     }
@@ -297,7 +319,8 @@ impl Plan {
                 continue;
             }
             let detail = format!("a new probe of {region} fails: {failures}");
-            let hint = format!("correct the probe or repair {region}: it is not protected until the probe passes");
+            let hint =
+                format!("correct the probe or repair {region}: a probe that has never passed causes no failover");
             changes.push(change("probe", None, detail, &hint, !passes_at_most));
         }
         if passing > 0 {
@@ -310,7 +333,9 @@ impl Plan {
 }
 
 /// The addresses of a region that no probe reaches. Nobody would notice a typing error in them.
-async fn untested_values(region: &Region) -> Option<ServiceChange> {
+///
+/// If the probes still go to an address that the `old` region had instead, it probably is one, and needs a confirmation.
+async fn untested_values(region: &Region, old: Option<&Region>) -> Option<ServiceChange> {
     let hosts: BTreeSet<&str> =
         region.probes.iter().filter_map(|probe| probe.check.target()).map(|target| &*target.host).collect();
     let mut reached = BTreeSet::new();
@@ -318,16 +343,21 @@ async fn untested_values(region: &Region) -> Option<ServiceChange> {
         // A name that cannot be resolved here may lead to any address. Its probe says so, if it fails.
         reached.extend(found.ok()?.ok()?.map(|address| address.ip()));
     }
-    let is_untested = |value: &&RecordValue| match value {
-        RecordValue::A(address) => !reached.contains(&IpAddr::from(*address)),
-        RecordValue::Aaaa(address) => !reached.contains(&IpAddr::from(*address)),
-        _ => false,
-    };
-    let untested: Vec<_> = region.values.values().flatten().filter(is_untested).map(ToString::to_string).collect();
+    let untested: Vec<_> = addresses(region).difference(&reached).map(ToString::to_string).collect();
     let (name, values) = (&region.name, untested.join(", "));
     let detail = format!("no probe of {name} reaches {values}, so nobody would notice a typing error there");
     let hint = format!("probe that address, with the `host` that {name} expects");
-    (!untested.is_empty()).then(|| change("value", None, detail, &hint, false))
+    let probes_old_address = old.is_some_and(|old| !(&addresses(old) - &addresses(region)).is_disjoint(&reached));
+    (!untested.is_empty()).then(|| change("value", None, detail, &hint, probes_old_address))
+}
+
+fn addresses(region: &Region) -> BTreeSet<IpAddr> {
+    let address = |value: &RecordValue| match *value {
+        RecordValue::A(address) => Some(address.into()),
+        RecordValue::Aaaa(address) => Some(address.into()),
+        _ => None,
+    };
+    region.values.values().flatten().filter_map(address).collect()
 }
 
 fn change(subject: &str, record: Option<&Record>, detail: String, hint: &str, confirm: bool) -> ServiceChange {

@@ -258,6 +258,12 @@ impl State {
         }
     }
 
+    /// Whether no probe of the region has passed from any site, nor follows one that has.
+    pub(super) fn was_never_reached(&self, service: &ServiceState, region: &RegionName) -> bool {
+        let mut endpoints = service.probes(region).filter_map(|(_, id)| self.endpoints.get(id));
+        endpoints.all(|endpoint| endpoint.replaces.is_none() && endpoint.unproven == self.sites())
+    }
+
     /// Why the outage of a region may not be noticed yet. A region is protected once a quorum of sites has seen its probes pass.
     pub fn not_protected(&self, service: &ServiceState) -> Option<String> {
         let sites = self.sites();

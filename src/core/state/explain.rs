@@ -1,6 +1,7 @@
 //! Why a service switches or does not, in words that an operator can act on.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::forecast::{blocked_by, forecast_all};
 use super::{ServiceState, State};
@@ -44,7 +45,8 @@ impl State {
         let Some(active) = service.target() else {
             let reason = service.stalled.as_ref().map(ToString::to_string).or(service.drift.clone());
             let reason = reason.unwrap_or_else(|| "its provider has not been read yet".to_owned());
-            return Some(Explanation::without_switch(format!("The record is not adopted yet: {reason}.")));
+            let advice = self.overwrite_advice(service).unwrap_or_default();
+            return Some(Explanation::without_switch(format!("The record is not adopted yet: {reason}.{advice}")));
         };
         if to == Some(active) {
             return Some(Explanation::without_switch(service.refuse_target(active).to_string()));
@@ -76,12 +78,29 @@ impl State {
             explanation.conclusion.push_str(&format!(" This is practice: traffic returns to {home} after a minute."));
         }
         if let Some(drift) = &service.drift {
-            explanation.conclusion.push_str(&format!(" The record was changed outside Quorate: {drift}."));
+            // This comes first: the active region's health says nothing while DNS answers something else.
+            let advice = self.overwrite_advice(service).unwrap_or_default();
+            explanation.conclusion.insert_str(0, &format!("The record was changed outside Quorate: {drift}.{advice} "));
         }
         if let Some(why) = self.not_protected(service) {
             explanation.conclusion.push_str(&format!(" Not protected yet: {why}."));
         }
         Some(explanation)
+    }
+
+    /// How a person replaces values of no region, if a record has such values and some region is not down.
+    fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
+        let command =
+            service.target().into_iter().chain(service.others()).find_map(|to| self.switch_command(service, to))?;
+        (service.has_foreign_values && !service.service.observe_only).then(|| format!(" To overwrite it: `{command}`."))
+    }
+
+    /// Where an automatic switch will move the traffic if nothing changes, and after what time.
+    pub fn planned_switch(&self, name: &ServiceName) -> Option<(RegionName, Duration)> {
+        self.services.get(name).filter(|service| !service.is_only_observed())?;
+        let Explanation { intent, due, due_at, .. } = self.explain(name, None)?;
+        let wait = if due { Duration::ZERO } else { due_at?.since(self.log_time) };
+        Some((intent?.to, wait))
     }
 
     /// The rule that blocks a failover although the active region is down.
@@ -120,6 +139,11 @@ impl State {
             let has_standby = service.others().any(|region| service.verdict(region) == Verdict::Up);
             let warning = if has_standby { "" } else { " No other region is up, so none could take over." };
             return format!("{health}. No switch is planned.{warning}");
+        } else if is_failing && tally.verdict() == Verdict::Undecided && self.was_never_reached(service, active) {
+            let command = self.switch_command(service, to).filter(|_| !service.service.observe_only);
+            let advice =
+                command.map(|command| format!(". If {active} is really down: `{command}`")).unwrap_or_default();
+            format!("No switch: the probes of {active} have never passed, so their failures do not count{advice}")
         } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
             format!("No switch yet: one to {to} could come in {} at the earliest", time_left(at))
         } else {
@@ -129,6 +153,8 @@ impl State {
         // Begin with the region that DNS still sends users to.
         let unwritten = service.open.as_ref().filter(|open| open.written.is_none() && service.stalled.is_some());
         let left = unwritten.and_then(|open| open.from.as_ref()).filter(|from| *from != active);
+        // After drift, or after a switch that was never written, DNS may answer something else.
+        let left = left.filter(|from| service.drift.is_none() && service.active.as_ref() == Some(from));
         let users = left.map(|from| {
             let state = if service.verdict(from) == Verdict::Down { ", which is down" } else { "" };
             format!("DNS still answers {from}{state}. ")

@@ -109,3 +109,35 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
     }
     assert!(answer(&cluster, &eu).is_ok());
 }
+
+fn conclusion(cluster: &Cluster) -> String {
+    cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion
+}
+
+#[test]
+fn a_service_that_is_created_during_an_outage_says_how_to_leave_it() {
+    let mut cluster = Cluster::three();
+    cluster.apply_service(&service("app", &["eu", "us"]));
+    let (service, to) = ("app".parse().unwrap(), "eu".parse().unwrap());
+    cluster.apply(Action::Authorise(Intent { service, epoch: Epoch(1), to, cause: Cause::Adopt }));
+    cluster.settle("app");
+    for node in [1, 2, 3] {
+        cluster.sees(node, EU, Fail, 9);
+        cluster.sees(node, US, Pass, 2);
+    }
+    let text = conclusion(&cluster);
+    assert!(text.contains("do not count. If eu is really down: `quoratectl switch start app --to us`."), "{text}");
+}
+
+#[test]
+fn drift_is_explained_first_and_with_its_command() {
+    let mut not_adopted = Cluster::three();
+    not_adopted.apply_service(&service("app", &["eu", "us"]));
+    for mut cluster in [app(), not_adopted] {
+        let text = Some("it answers 192.0.2.99".to_owned());
+        cluster.apply(Action::Drift { service: "app".parse().unwrap(), text, is_foreign: true });
+        let text = conclusion(&cluster);
+        assert!(text.starts_with("The record ") && text.contains("--override drift`"), "{text}");
+        assert!(text.contains("192.0.2.99. To overwrite it: `quoratectl switch start app --to eu "), "{text}");
+    }
+}
