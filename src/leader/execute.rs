@@ -1,19 +1,18 @@
 //! Executes the open switch of a service: conditional writes under a renewed lease, then the nameservers' answers.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
-use super::plan::{DesiredRecord, WriteDecision, decide_write, may_act, may_replace};
+use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE, telemetry};
 use crate::core::{
-    Action, DriftPolicy, Epoch, Fence, Record, Response, RrSet, Rule, Sabotage, ServiceName, ServiceState, State,
-    Switch, clip, human_duration,
+    Action, DriftPolicy, Epoch, Fence, Record, Response, RrSet, Rule, ServiceName, ServiceState, State, Switch, clip,
+    human_duration,
 };
 use crate::providers::{Grade, Provider, ProviderError, Reading, for_service};
 
@@ -408,34 +407,6 @@ impl<L: Log> Leader<L> {
             Err(error) => {
                 outcomes.replace(record, before.after_failed_write(&error));
                 Err(error)
-            }
-        }
-    }
-
-    /// Runs `work` while a quorum keeps confirming this leader, and drops it when the last confirmation expires.
-    ///
-    /// A write therefore never outlives the lease. A provider that needs longer than one lease to answer still gets the time,
-    /// as long as this leader stays confirmed.
-    async fn under_lease<T>(&self, work: impl Future<Output = T>) -> Result<T, LeadershipLost> {
-        if Sabotage::NoReadIndex.active() {
-            return Ok(work.await);
-        }
-        let confirm = || async {
-            let lease = self.log.confirm().await?;
-            if may_act(self.term, Some(lease)) { Ok(lease) } else { Err(LeadershipLost) }
-        };
-        let mut lease = confirm().await?;
-        tokio::pin!(work);
-        loop {
-            let renewal = async {
-                sleep(lease.until.saturating_duration_since(Instant::now()) / 2).await;
-                confirm().await
-            };
-            tokio::select! {
-                biased;
-                done = &mut work => return Ok(done),
-                () = sleep_until(lease.until) => return Err(LeadershipLost),
-                renewed = renewal => lease = renewed?,
             }
         }
     }

@@ -11,6 +11,7 @@
 
 mod execute;
 mod guards;
+mod lease;
 mod measure;
 mod observe;
 pub mod plan;

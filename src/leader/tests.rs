@@ -1,6 +1,7 @@
 //! A leader against a log and a provider that fail at every step in turn.
 
 mod clock;
+mod distant_sites;
 mod long_reports;
 mod mass_failover;
 mod partial_writes;
@@ -363,7 +364,6 @@ async fn a_leader_whose_confirmation_is_of_another_term_writes_nothing() {
     assert_eq!(world.writes(), []);
 }
 
-/// A write's deadline is never longer than what remains of the last confirmed lease.
 #[tokio::test(start_paused = true)]
 async fn a_write_is_dropped_when_its_lease_is_not_renewed() {
     let mut world = World::switching(u32::MAX, Fault::Before);
@@ -384,7 +384,7 @@ async fn a_write_is_dropped_when_its_lease_is_not_renewed() {
         () = tokio::time::sleep(Duration::from_secs(60)) => panic!("the write goes on without a lease"),
     }
     let held = dropped.lock().unwrap().unwrap() - began;
-    assert!(held <= LEASE + Duration::from_millis(100), "{held:?}");
+    assert!(held <= LEASE + lease::LONGEST_GAP + Duration::from_millis(100), "{held:?}");
 }
 
 fn abort(world: &World) -> Response {

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use crate::common::cluster::{Cluster, Place, ZONE, rfc2136};
+use crate::cluster::stage::{Health, POLICY, Regions, Watch, with_defaults};
+use crate::common::cluster::{Cluster, EAST, Place, SOON, WEST, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
+use crate::common::link::Link;
 
 /// How long a follower stands still, and how long it then runs.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -29,4 +31,22 @@ async fn distance_and_a_paused_follower_cause_no_election() {
         std::thread::sleep(PAUSE);
     }
     assert_eq!((cluster.leader(), term(&cluster)), (leader, before), "another leader was elected");
+}
+
+/// Quick elections need a short lease. Here each call to the DNS server takes longer than that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn distant_sites_write_to_a_slow_provider() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let link = Link::slow(server.address(), Duration::from_millis(300)).await;
+    let provider = rfc2136(link.address, server.address());
+    let place = Place { latency: Duration::from_millis(100), timing: "", ..Place::local(provider) };
+    let (regions, cluster) = (Regions::start().await, Cluster::start(vec![place; 3]));
+    cluster.apply(&with_defaults(&regions.service(POLICY)));
+    let watch = Watch::begin(server.address());
+    watch.until(WEST, SOON);
+    let died = regions.west.set(Health::Closed);
+    let moved = watch.until(EAST, SOON).duration_since(died);
+    println!("MEASURED 200 ms between sites, 600 ms to the DNS server: outage to dig {} ms", moved.as_millis());
+    assert_eq!(watch.end(), [WEST, EAST]);
 }
