@@ -288,15 +288,10 @@ impl Raft {
     /// Waits until consensus stops, and returns the reason. If it was not [`Raft::shutdown`] but a full disk, for example,
     /// the node must stop.
     pub async fn stopped(&self) -> String {
-        let mut metrics = self.0.openraft.metrics();
-        loop {
-            if let Err(fatal) = &metrics.borrow_watched().running_state {
-                return fatal.to_string();
-            }
-            if metrics.changed().await.is_err() {
-                return "consensus ended".to_owned();
-            }
-        }
+        // This channel closes with consensus. Unlike the metrics, it does not wake the caller at every heartbeat.
+        let _ = self.leadership().wait_for(|_| false).await;
+        let running = self.0.openraft.metrics().borrow_watched().running_state.clone();
+        running.err().map_or_else(|| "consensus ended".to_owned(), |fatal| fatal.to_string())
     }
 
     /// The member with this id, if this node knows it.
@@ -341,7 +336,7 @@ impl Raft {
 
 /// How long a voter that heard from the leader elects no other.
 fn lease(round_trip: Duration) -> Duration {
-    round_trip * 5
+    round_trip * 9 / 2
 }
 
 fn known_leader(to: ForwardToLeader<TypeConfig>) -> Option<(NodeId, Member)> {
@@ -355,7 +350,7 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
         cluster_name: "quorate".to_owned(),
         // The next two settings only limit how long an answer may take. `election` has its own timers.
         heartbeat_interval: ms(round_trip * 4),
-        election_timeout_min: ms(round_trip * 9 / 2),
+        election_timeout_min: ms(round_trip * 17 / 4),
         election_timeout_max: ms(lease),
         enable_elect: false,
         install_snapshot_timeout: ms(SNAPSHOT_PATIENCE),
