@@ -131,9 +131,9 @@ impl Peer {
         Self::requests("a minimal loop in Rust", target, "/west/health", 1)
     }
 
-    /// The same, but it wakes only every 50 ms, as Quorate does.
+    /// The same, but it wakes only every 100 ms, as Quorate does.
     pub fn grouped_loop(target: SocketAddr) -> Self {
-        Self::requests("that loop in groups of 25", target, "/west/health", 25)
+        Self::requests("that loop in groups of 50", target, "/west/health", 50)
     }
 
     fn requests(name: &'static str, target: SocketAddr, path: &str, group: u32) -> Self {
