@@ -45,6 +45,8 @@ HELP
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The servers of Debian live where an unprivileged PATH may not look.
 export PATH="$PATH:/usr/sbin:/sbin" CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
+# Python packages are installed without bytecode, so Python must keep what it compiles.
+unset PYTHONDONTWRITEBYTECODE
 
 # The names in the [[test]] or [[bench]] tables of Cargo.toml.
 names_of() {
@@ -380,13 +382,12 @@ run_everything() {
     wait "$installation"
     ((status == 0)) || return 0
     [[ $long == no ]] || build --profile bench --test protocol || return 0
-    # Clusters must not wait for a processor, so what computes has a lower priority.
-    lane 0 suite
-    lane 10 unit protocol fuzz doc
+    # Clusters must not wait for a processor, so what only computes has the lowest priority. The torture runs beside no other
+    # cluster: starved nodes would be one more fault, and one that no history shows.
+    lane 0 suite torture
+    lane 19 unit protocol fuzz doc
     wait "${lanes[@]}" || true
     lanes=()
-    # It has the machine for itself: starved nodes would be one more fault, and one that no history shows.
-    run_part torture
 }
 
 run_bench() {

@@ -37,7 +37,8 @@ pub fn environment(packages: &[&str]) -> Option<PathBuf> {
             false
         }
     };
-    let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check"];
+    // Python compiles the few modules that a test imports by itself.
+    let pip = ["-m", "pip", "install", "--no-compile", "--quiet", "--disable-pip-version-check"];
     let made = run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv))
         && run(Command::new(bin.join("python")).args(pip).args(packages))
         && fs::write(&whole, "").is_ok();

@@ -168,7 +168,8 @@ fn no_seed_breaks_an_invariant() {
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
     let is_full = seeds.len() >= 200;
     assert!(!is_full || p50 <= 1.2 && p99 <= 3.0, "users stay on a dead region too long: p50 {p50:.2}, p99 {p99:.2}");
-    for outcome in outcomes.iter().take(if is_full { 6 } else { 1 }) {
+    // Some seeds run a second time.
+    for outcome in outcomes.iter().take((seeds.len() / 5).min(6)) {
         assert_eq!(run_in_process(outcome.seed).as_ref(), Ok(outcome), "a seed gave two different runs");
     }
     let runs: BTreeSet<_> = outcomes.iter().map(|outcome| (outcome.seed, outcome.fingerprint)).collect();
