@@ -146,7 +146,10 @@ fn outages(table: &mut Table, phase: Duration) {
         table.add(killed, "etcd", etcd.lose_leader().as_secs_f64());
     }
     let place = Place { timing: "", latency: Duration::from_millis(50), ..Place::local(provider(&server)) };
-    let took = lose_leader(&mut Cluster::start(vec![place; 3])).as_secs_f64();
+    let mut nodes = Cluster::start(vec![place; 3]);
+    // In its first second, the followers of a cluster are not connected to each other yet.
+    sleep(WARM_UP + phase);
+    let took = lose_leader(&mut nodes).as_secs_f64();
     table.add("kill -9 of the leader, with 100 ms between question and answer, s", QUORATE, took);
 }
 
@@ -228,6 +231,7 @@ fn costs(table: &mut Table, rounds: u32) {
             table.add(memory, QUORATE, largest);
         }
         if count == 1_000 {
+            compare_with_loop(table, &pids, west, rounds);
             let alone = programs::busy(&pids, WINDOW)[at];
             let viewers: Vec<_> = (0..VIEWERS).map(|_| nodes.nodes[at].get("/events", "")).collect();
             for viewer in &viewers {
@@ -272,6 +276,18 @@ fn costs(table: &mut Table, rounds: u32) {
     }
     measure(&Peer::minimal_loop(target));
     measure(&Peer::grouped_loop(target));
+}
+
+/// Measures the nodes and the minimal loop during the same seconds, because the speed of a virtual machine drifts.
+fn compare_with_loop(table: &mut Table, nodes: &[u32], target: SocketAddr, rounds: u32) {
+    let minimal = Peer::minimal_loop(target);
+    sleep(WARM_UP);
+    for _ in 0..rounds {
+        let mut spent = programs::busy(&[nodes, &[minimal.pid()]].concat(), WINDOW);
+        let of_loop = spent.pop().expect("the loop's share");
+        let busiest = spent.into_iter().fold(0.0, f64::max);
+        table.add("processor time of the busiest node / the minimal loop, side by side", QUORATE, busiest / of_loop);
+    }
 }
 
 fn start(server: &DnsServer) -> Cluster {
