@@ -32,12 +32,11 @@ use tokio::sync::OnceCell;
 use crate::core::{clock_difference, excerpt, innermost};
 use crate::secret::Secret;
 
-/// How long connecting may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many seconds the clocks may differ. AWS accepts signatures that are up to 5 minutes off, some services up to 15:
 /// this warns a little before.
 pub const CLOCK_LIMIT: u64 = 240;
-/// What to do about clocks that differ by more.
+/// The hint for clocks that differ by more than [`CLOCK_LIMIT`].
 pub const SET_THE_CLOCK: &str = "AWS refuses what is signed more than 5 minutes off: set this machine's clock by NTP";
 
 /// One pool of connections for the whole process.
@@ -55,7 +54,7 @@ const NO_CREDENTIALS: &str =
 pub struct Settings {
     /// The endpoint of all regions, instead of AWS's own.
     pub endpoint_url: Option<String>,
-    /// Endpoints by region, which precede `endpoint_url`.
+    /// Endpoints by region. They override `endpoint_url`.
     pub endpoints: BTreeMap<String, String>,
     /// Access keys; without them, AWS's standard chain finds the credentials.
     pub keys: Option<Keys>,
@@ -63,7 +62,6 @@ pub struct Settings {
     pub profile: Option<String>,
 }
 
-/// A pair of access keys.
 #[derive(Debug, Clone)]
 pub struct Keys {
     pub id: Secret,
@@ -81,7 +79,6 @@ pub struct Access {
 }
 
 impl Access {
-    /// Uses these settings for every client.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self { settings: Arc::new(settings), loaded: Arc::default() }
@@ -179,7 +176,6 @@ pub enum AwsError {
 }
 
 impl AwsError {
-    /// Translates an error of the SDK.
     pub fn from_sdk<E: ProvideErrorMetadata + Error + 'static>(error: &SdkError<E, Response>) -> Self {
         if let Some(why) = missing_credentials(error) {
             return Self::NotSent(why);

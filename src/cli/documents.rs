@@ -5,10 +5,7 @@ use std::{io, path::Path};
 use clap::Command;
 use clap_complete::Shell;
 
-/// Writes them into a directory.
-///
-/// # Errors
-/// The directory cannot be written.
+/// Writes the documents into a directory.
 pub fn write(program: Command, directory: &Path) -> io::Result<()> {
     let mut program = without_help(program);
     let name = program.get_name().to_owned();

@@ -46,7 +46,7 @@ fn describe(answer: &ExplainResponse) -> String {
 
 /// The rule that blocks longest, and until when.
 fn blocked_by(answer: &ExplainResponse) -> String {
-    // Nothing blocks a failover that nobody needs.
+    // Name no blocking rule unless the active region is down.
     let is_unneeded =
         |rule: &RuleResult| rule.rule == Rule::ActiveDown.as_str() && rule.outcome() != v1::RuleOutcome::Pass;
     let Some(rule) = answer.blocked_by.as_ref().filter(|_| !answer.rules.iter().any(is_unneeded)) else {

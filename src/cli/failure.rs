@@ -60,11 +60,9 @@ impl Exit {
 /// Why a command failed.
 #[derive(Debug)]
 pub struct Failure {
-    /// The exit code.
     pub exit: Exit,
     /// What went wrong, in one line.
     pub message: String,
-    /// Details.
     pub more: Box<More>,
 }
 
@@ -98,7 +96,6 @@ pub fn usage(message: impl Into<String>) -> Failure {
 }
 
 impl Failure {
-    /// A failure of this kind.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self { exit, message: message.into(), more: Box::default() }
     }

@@ -151,10 +151,7 @@ fn explain(error: &ConfigError) -> String {
     texts.join("; ")
 }
 
-/// Creates the store of a node, and says how it joins its cluster.
-///
-/// # Errors
-/// It exists, or cannot be written.
+/// Creates the store of a node, and says how it joins its cluster. Fails if the store exists.
 pub fn create_store(node: &NodeSection) -> Result<()> {
     let NodeSection { cluster, id, data, site, advertise, .. } = node;
     become_owner(data).context("cannot become the user of the node")?;
@@ -167,7 +164,7 @@ pub fn create_store(node: &NodeSection) -> Result<()> {
     Ok(())
 }
 
-/// Files that disappear again, unless this list is cleared.
+/// Files that are deleted on drop, unless the list is cleared first.
 struct NewFiles(Vec<PathBuf>);
 
 impl NewFiles {
@@ -254,7 +251,6 @@ fn own_address() -> Option<String> {
     Some(socket.local_addr().ok()?.ip().to_string())
 }
 
-/// A setting of a provider.
 enum Setting {
     Plain(String),
     Secret(String),

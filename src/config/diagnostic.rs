@@ -101,13 +101,11 @@ impl Problems {
         Some(Self { file: "input".to_owned(), listed: all, unlisted })
     }
 
-    /// A single problem.
     #[must_use]
     pub fn one(problem: Diagnostic) -> Self {
         Self { file: "input".to_owned(), listed: vec![problem], unlisted: 0 }
     }
 
-    /// Sets the name of the file.
     #[must_use]
     pub fn in_file(self, file: impl Into<String>) -> Self {
         Self { file: file.into(), ..self }

@@ -38,11 +38,8 @@ const HTTP_PASSWORD_LENGTH: usize = 12;
 /// The configuration of one node.
 #[derive(Debug)]
 pub struct Config {
-    /// `[node]`
     pub node: NodeSection,
-    /// `[tls]`
     pub tls: TlsSection,
-    /// `[timing]`
     pub timing: Timing,
     /// `[[control]]`: independent endpoints. A node that cannot reach them declares itself blind.
     pub controls: Vec<Probe>,
@@ -50,9 +47,7 @@ pub struct Config {
     pub probes: Networks,
     /// `[provider.NAME]`
     pub providers: BTreeMap<ProviderName, ProviderConfig>,
-    /// `[log]`
     pub log: LogSection,
-    /// `[dynamodb]`
     pub dynamodb: DynamodbSection,
     /// `[history]`; `None` when it is off.
     pub history: Option<HistorySection>,
@@ -126,7 +121,6 @@ impl Default for Timing {
 pub struct LogSection {
     /// The least severe level that is logged.
     pub level: tracing::Level,
-    /// How a line looks.
     pub format: LogFormat,
 }
 
@@ -136,7 +130,6 @@ impl Default for LogSection {
     }
 }
 
-/// How a log line looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
     Text,
@@ -149,7 +142,6 @@ pub enum LogFormat {
 pub enum ConfigError {
     #[error("cannot read {}: {error}{}", path.display(), if error.kind() == io::ErrorKind::NotFound { "; `quorated setup` creates it" } else { "" })]
     Unreadable { path: PathBuf, error: io::Error },
-    /// The text has errors.
     #[error(transparent)]
     Wrong(#[from] Problems),
 }

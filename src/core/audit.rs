@@ -68,7 +68,7 @@ pub enum AuditAction {
     /// Apply a service file.
     ApplyService {
         service: ServiceName,
-        /// The lines that the file lost and got; empty for a new service.
+        /// The removed and added lines of the file; empty for a new service.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         changes: String,
     },

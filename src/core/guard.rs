@@ -39,7 +39,7 @@ pub enum GuardSource {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limit {
     pub most: Option<Number>,
-    /// So many times the value of the old region.
+    /// The limit as a multiple of the old region's value.
     pub times: Option<Number>,
 }
 

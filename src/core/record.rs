@@ -32,7 +32,7 @@ pub enum RecordError {
     Value {
         value: String,
         rtype: RecordType,
-        /// What would have been one.
+        /// What a valid value looks like.
         expected: &'static str,
     },
     #[error("`{0}` is not an alias: write alias:ZONE:NAME, with the id of the hosted zone that contains NAME")]
@@ -151,15 +151,11 @@ impl fmt::Display for RecordType {
 /// One value of a record, in canonical form, so that equal values are equal texts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RecordValue {
-    /// An A record's address.
     A(Ipv4Addr),
-    /// An AAAA record's address.
     Aaaa(Ipv6Addr),
-    /// A CNAME record's target.
     Cname(DomainName),
     /// An A or AAAA record that the provider resolves itself.
     Alias(Alias),
-    /// One member of a pool.
     Member(Member),
     /// Values that only a part of the traffic gets. Only a rollout writes them.
     Part(Part),

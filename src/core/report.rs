@@ -96,7 +96,6 @@ pub enum Outcome {
 /// One answer of one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
-    /// Pass or fail.
     pub outcome: Outcome,
     /// Why it failed, in words (`status 503, expected 200`); empty when it passed. It contains no secret and no body.
     pub reason: String,
@@ -196,7 +195,7 @@ pub struct Report {
     /// number that a refusal names.
     #[serde(rename = "s")]
     pub seq: u64,
-    /// The report that this one is a change of; `None` for a full one.
+    /// The report that this delta builds on; `None` for a full report.
     #[serde(rename = "b", default, skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
     /// Why the node is blind: its opinions are unknown then, and it sends no runs.

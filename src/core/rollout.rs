@@ -109,7 +109,7 @@ impl fmt::Display for RolloutChange {
 pub enum RolloutStatus {
     /// It goes on by itself.
     Running,
-    /// A person paused it. It still returns by itself.
+    /// A person paused it. Traffic still returns automatically if the new region is worse.
     Paused,
     /// All traffic has moved, and that went well.
     Complete,

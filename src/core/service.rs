@@ -118,11 +118,8 @@ impl fmt::Display for Target {
 /// The kinds of probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Check {
-    /// An HTTP request.
     Http(HttpCheck),
-    /// A TCP connection.
     Tcp(TcpCheck),
-    /// A DNS query.
     Dns(DnsCheck),
     /// The standard gRPC health check (`grpc.health.v1.Health/Check`).
     Grpc(GrpcCheck),
@@ -183,11 +180,8 @@ pub struct HttpCheck {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Scalar {
-    /// true or false
     Bool(bool),
-    /// A whole number.
     Integer(i64),
-    /// A text.
     Text(String),
 }
 
@@ -206,9 +200,7 @@ pub struct TcpCheck {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DnsCheck {
     pub target: Target,
-    /// The name asked for.
     pub name: DomainName,
-    /// The type asked for.
     pub rtype: RecordType,
     /// The expected answer; if empty, any answer with a value passes.
     pub values: BTreeSet<RecordValue>,
@@ -238,7 +230,8 @@ pub struct DynamodbCheck {
 pub struct Policy {
     /// Consecutive failures that make a site's opinion down.
     pub fall: u32,
-    /// How long these failures take when every site probes faster to have certainty; `None`: the intervals of the probes.
+    /// How long `fall` failures take when the sites probe faster to confirm one; `None`: the probes keep their
+    /// intervals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirm: Option<Duration>,
     /// Consecutive successes that make a site's opinion up.
@@ -291,7 +284,6 @@ pub enum Quorum {
     Majority,
     /// This many, or a majority if that is more.
     AtLeast(u32),
-    /// Every site.
     All,
 }
 

@@ -70,7 +70,7 @@ pub struct State {
     /// Which rules apply.
     #[serde(default, skip_serializing_if = "is_default")]
     pub version: ClusterVersion,
-    /// Which life of the cluster this is.
+    /// Distinguishes a restored cluster from the cluster before the restore.
     #[serde(default, skip_serializing_if = "is_default")]
     pub incarnation: Incarnation,
     /// The cluster's clock.

@@ -56,8 +56,8 @@ pub enum Cause {
     },
     /// An operator aborted the open switch: back to the region that was active before it.
     ///
-    /// No rule blocks an abort, because it only undoes what is not over yet, and the operator knows better than the verdict
-    /// about the region that was left. The evidence keeps the results of the rules.
+    /// No rule blocks an abort: it only undoes an unfinished switch, and the operator's judgement overrides the
+    /// verdict. The evidence keeps the results of the rules.
     Abort {
         /// The name in the operator's certificate.
         by: String,
@@ -139,13 +139,10 @@ impl Cause {
 /// When an entry was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Log time.
     pub at: LogTime,
     /// Wall time in ms since 1970, for people only.
     pub wall: u64,
-    /// The term of the entry.
     pub term: u64,
-    /// The index of the entry.
     pub index: u64,
 }
 

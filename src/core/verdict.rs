@@ -36,7 +36,7 @@ pub struct CurrentVerdict {
 pub struct Decided {
     /// Up, or else down.
     pub is_up: bool,
-    /// The log time at which the verdict became the other one.
+    /// The log time of the last change between up and down.
     pub since: LogTime,
 }
 

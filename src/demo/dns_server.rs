@@ -170,7 +170,6 @@ impl DnsServer {
         Ok(Self { address, shared, _listeners: listeners })
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -24,7 +24,7 @@ pub struct Expected {
 /// The state hashes seen, by log index and node.
 pub type Hashes = BTreeMap<u64, BTreeMap<NodeId, String>>;
 
-/// Everything that must never happen and did, in words.
+/// Describes each violation of an invariant.
 pub fn violations(expected: &Expected, updates: &[Update], switches: &[SwitchLine], hashes: &Hashes) -> Vec<String> {
     let mut found = vec![];
     let written = judge_updates(expected, updates, &mut found);
@@ -58,7 +58,7 @@ fn judge_updates(expected: &Expected, updates: &[Update], found: &mut Vec<String
     for (number, update) in (1..).zip(updates) {
         match update.outcome {
             ResponseCode::NoError => {}
-            // Its condition did not hold. That is what conditions are for.
+            // The update's condition was false, so this refusal is correct.
             ResponseCode::NXRRSet | ResponseCode::YXRRSet => continue,
             other => {
                 found.push(format!("update {number} was refused with {other}, not for its condition (2)"));

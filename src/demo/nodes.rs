@@ -34,7 +34,6 @@ pub const KEY_NAME: &str = "quorate-demo";
 const SITES: [&str; 3] = ["paris", "frankfurt", "dublin"];
 /// The certificates are valid for this many days.
 const DAYS: u32 = 1;
-/// How long one call to a node may take.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The nodes and their files. Dropping it kills the nodes and removes the files.
@@ -44,11 +43,9 @@ pub struct Nodes {
     directory: TempDir,
 }
 
-/// One node.
 pub struct Node {
     pub id: NodeId,
     pub site: &'static str,
-    /// Where it serves gRPC.
     pub grpc: SocketAddr,
     /// Where it serves its status page.
     pub http: SocketAddr,
@@ -100,7 +97,6 @@ impl Nodes {
         &self.nodes
     }
 
-    /// The nodes that run.
     pub fn running(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|node| node.process.is_some())
     }
@@ -203,19 +199,16 @@ impl Nodes {
         )
     }
 
-    /// Where the nodes' files are.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 }
 
 impl Node {
-    /// The administration.
     pub fn admin(&self) -> AdminServiceClient<Channel> {
         AdminServiceClient::new(self.channel.clone())
     }
 
-    /// The verdicts and switches.
     pub fn verdicts(&self) -> VerdictServiceClient<Channel> {
         VerdictServiceClient::new(self.channel.clone())
     }

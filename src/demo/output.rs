@@ -81,11 +81,10 @@ pub struct Summary {
     pub ratio: f64,
     /// The switches, the oldest first.
     pub switches: Vec<SwitchLine>,
-    /// What must never happen and did.
+    /// The violations of invariants.
     pub violations: Vec<String>,
 }
 
-/// One switch in the summary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct SwitchLine {
     pub epoch: u64,
@@ -158,7 +157,6 @@ impl Output {
         }
     }
 
-    /// Prints the result.
     pub fn summary(&self, summary: &Summary) -> io::Result<()> {
         if self.format == Format::Json {
             let event = Event { event: &Kind::Summary.word(), at_ms: None, text: "", fields: summary };

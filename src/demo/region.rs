@@ -13,7 +13,6 @@ use tokio::task::{JoinHandle, JoinSet};
 /// Whether a region answers, and if not, how it fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
-    /// It answers.
     Up,
     /// It accepts connections and requests, and never answers them.
     BlackHole,
@@ -21,13 +20,13 @@ pub enum Health {
     Closed,
 }
 
-/// So many arrivals are kept: one for each site of the largest cluster.
+/// How many arrival times are kept: one for each site of the largest cluster.
 const KEPT_PROBES: usize = 5;
 
 #[derive(Debug)]
 struct Status {
     health: Health,
-    /// When the first probes arrived since the region has this health.
+    /// When the first probes arrived after the last change of health.
     probes: Vec<Instant>,
 }
 
@@ -50,12 +49,10 @@ impl Region {
         Ok(Self { name: name.to_owned(), address, status, server })
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -34,7 +34,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// After this many failures a site reports a region down.
 const FALL: u32 = 3;
-/// Each thing that the demo waits for takes seconds. What takes this long is stuck.
+/// Each step takes seconds, so a step that takes this long is stuck.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Everything that runs.
@@ -328,7 +328,7 @@ impl Story {
         self.wait_for(what, |story| is_done(&story.verdicts).then_some(story.verdicts.at)).await
     }
 
-    /// Waits until there is something to find.
+    /// Waits until `find` returns a value.
     async fn wait_for<T>(&mut self, what: &str, find: impl Fn(&Self) -> Option<T>) -> Result<T> {
         let wait = Wait::new(what);
         loop {

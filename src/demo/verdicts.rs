@@ -38,7 +38,7 @@ impl VerdictWatch {
         Self { messages, index: 0, at: Instant::now(), now: ServiceVerdict::default(), _followers: followers }
     }
 
-    /// Waits for newer verdicts, and returns those before.
+    /// Waits for newer verdicts, and returns the previous ones.
     pub async fn change(&mut self) -> ServiceVerdict {
         while let Some((index, at, verdict)) = self.messages.recv().await {
             if index > self.index || self.now.service.is_empty() {

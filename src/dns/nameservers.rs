@@ -40,7 +40,6 @@ pub struct NameserverAnswer {
     pub elapsed: Duration,
 }
 
-/// A nameserver's answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     Values {
@@ -88,8 +87,8 @@ struct Target {
 }
 
 impl NameserverClient {
-    /// `configured` has the nameservers of a provider's zones that are not looked up. `resolvers` are asked for NS
-    /// records; if there are none, the system's resolvers are.
+    /// `configured` lists nameservers by provider. For other providers, the client asks `resolvers` for the NS records.
+    /// If `resolvers` is empty, it uses those of the system.
     #[must_use]
     pub fn new(configured: BTreeMap<ProviderName, Vec<ServerAddress>>, resolvers: Vec<ServerAddress>) -> Self {
         Self { configured, resolvers }

@@ -14,8 +14,8 @@ use crate::secret::Secret;
 
 /// How many seconds the two clocks may differ, as recommended by RFC 8945 §10.
 pub(crate) const FUDGE: u16 = 300;
-/// The minimum length of a key in bytes. RFC 8945 §8 demands the length of the digest, and `tsig-keygen` makes no
-/// shorter keys.
+/// The minimum length of a key in bytes. RFC 8945 §8 recommends more: the length of the digest, which `tsig-keygen`
+/// uses.
 const KEY_MIN: usize = 16;
 
 /// The signature algorithms. Weaker ones are not supported (RFC 8945 §6 keeps SHA-1 only for old peers).
@@ -23,13 +23,10 @@ const KEY_MIN: usize = 16;
 pub enum Algorithm {
     /// `hmac-sha256`, which every server knows.
     HmacSha256,
-    /// `hmac-sha384`.
     HmacSha384,
-    /// `hmac-sha512`.
     HmacSha512,
 }
 
-/// A text that is no algorithm.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a TSIG algorithm: use hmac-sha256, hmac-sha384 or hmac-sha512")]
 pub struct AlgorithmError(String);
@@ -113,7 +110,6 @@ impl Key {
         Ok(Self { name: name.clone(), signer })
     }
 
-    /// The key's name.
     pub(crate) fn name(&self) -> &DomainName {
         &self.name
     }
@@ -143,7 +139,7 @@ impl Key {
     /// Decodes the answer to a message that was signed with `request_mac`. A wrong signature is an error. A missing one
     /// is not: the caller decides what an unsigned answer is worth.
     pub(crate) fn verify(&self, bytes: &[u8], request_mac: &[u8]) -> Result<Reply, String> {
-        // Decode first: that refuses malformed messages, over which hickory's verification stumbles.
+        // Decode first, because hickory's verification cannot handle malformed messages.
         let message = Message::from_vec(bytes).map_err(|error| format!("the answer is no DNS message: {error}"))?;
         let Some(tsig) = message.signature.as_ref().map(|record| record.data.clone()) else {
             return Ok(Reply { message, authentic: false, error: None, seconds_ahead: None });

@@ -27,7 +27,6 @@ pub struct ServerAddress {
     port: u16,
 }
 
-/// A text that names no DNS server.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a DNS server: use an address or host name, with a port if it is not 53: 192.0.2.53:5300, [2001:db8::53]:53, ns1.example.net"
@@ -169,7 +168,6 @@ pub(crate) async fn ask_udp(server: SocketAddr, message: &[u8], deadline: Instan
     timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err("no answer in time".to_owned()))
 }
 
-/// The name in hickory's type.
 pub(crate) fn wire_name(name: &DomainName) -> Result<Name, String> {
     let mut wire = Name::from_ascii(name.as_str()).map_err(|error| format!("{name}: {error}"))?;
     wire.set_fqdn(true);
@@ -186,7 +184,6 @@ pub(crate) fn wire_type(rtype: RecordType) -> Result<WireType, String> {
     }
 }
 
-/// The value in hickory's type.
 pub(crate) fn wire_value(value: &RecordValue) -> Result<RData, String> {
     Ok(match value {
         RecordValue::A(address) => RData::A(rdata::A(*address)),

@@ -11,7 +11,6 @@ use crate::providers::Finding;
 /// What is known when a switch is rehearsed.
 #[derive(Debug)]
 pub struct Rehearsal<'a> {
-    /// The state that was read.
     pub state: &'a State,
     /// The switch that would be proposed.
     pub intent: &'a Intent,
@@ -26,7 +25,6 @@ pub struct Rehearsal<'a> {
 /// A finding of the drill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrillFinding {
-    /// What was found.
     pub finding: Finding,
     /// The node that found it; `None` if it follows from the state.
     pub seen_from: Option<(NodeId, Site)>,
@@ -130,7 +128,7 @@ impl Rehearsal<'_> {
         findings
     }
 
-    /// The leader's findings in full. Of the other nodes only what does not pass, because any of them may lead in an outage.
+    /// All findings of the leader, and those of other nodes that do not pass. Any node may lead during an outage.
     fn records(&self) -> Vec<DrillFinding> {
         let mut findings = vec![];
         for answer in self.answers {

@@ -41,7 +41,6 @@ const RECORDS_LIMIT: usize = 64;
 /// How long one node's inspection may take, with the call to it. What takes longer is reported as unknown.
 pub const INSPECTION_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// What to inspect.
 #[expect(clippy::struct_excessive_bools, reason = "each asks for something of its own")]
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InspectionRequest {
@@ -105,7 +104,7 @@ pub struct ChannelResult {
     /// Its name in the configuration.
     pub name: String,
     pub kind: String,
-    /// Why it did not.
+    /// Why the test message failed; `None` if it was delivered.
     pub failure: Option<String>,
 }
 
@@ -143,7 +142,6 @@ pub struct RecordFindings {
     pub service: Option<ServiceName>,
     /// The record or table, in words.
     pub record: String,
-    /// What was found.
     pub findings: Vec<Finding>,
 }
 
@@ -171,7 +169,6 @@ pub struct ProbeResult {
     pub probe: usize,
     /// Why it failed; `None` if it passed.
     pub failure: Option<String>,
-    /// How long it took.
     pub took: Duration,
 }
 
@@ -184,22 +181,18 @@ pub struct NodeAnswer {
     pub voter: bool,
     /// What it found, or why it did not answer.
     pub found: Result<NodeFindings, String>,
-    /// How long it took.
     pub took: Duration,
 }
 
 /// What an inspection works with.
 #[derive(Clone)]
 pub struct InspectContext {
-    /// This node.
     pub node: NodeId,
     /// The cluster, as fences name it.
     pub cluster: ClusterId,
     /// The providers, without a way to write.
     pub providers: Inspectors,
-    /// Asks the nameservers.
     pub nameservers: Arc<dyn Nameservers>,
-    /// Makes probes.
     pub prober: Arc<probe::Client>,
     /// Reads tables.
     pub tables: DynamoDb,
@@ -212,7 +205,6 @@ pub struct InspectContext {
 pub struct InspectedServices(Vec<ServiceState>);
 
 impl InspectedServices {
-    /// The requested services.
     #[must_use]
     pub fn of(state: &State, request: &InspectionRequest) -> Self {
         let requested = state
@@ -223,12 +215,10 @@ impl InspectedServices {
         Self(requested.map(|service| ServiceState { history: [].into(), ..service.clone() }).collect())
     }
 
-    /// The services' records.
     fn records(&self) -> impl Iterator<Item = (&ServiceState, &Record)> {
         self.0.iter().flat_map(|service| service.service.records.iter().map(move |record| (service, record)))
     }
 
-    /// The services' regions.
     fn regions(&self) -> impl Iterator<Item = &Region> {
         self.0.iter().flat_map(|service| &service.service.regions)
     }

@@ -42,7 +42,7 @@ pub(super) async fn inspect(
     findings
 }
 
-/// A record that cannot be read is unknown, but it is known that a switch would stall.
+/// If the record cannot be read, a switch would stall.
 pub(super) fn unreadable(why: &impl std::fmt::Display) -> Finding {
     Finding::fail(
         WRITE,

@@ -17,7 +17,6 @@ const LONGEST: Duration = Duration::from_secs(10);
 pub struct GuardReader {
     /// Makes the requests.
     pub client: Arc<probe::Client>,
-    /// Where this node is.
     pub site: Site,
     /// As [`NodeDeps::guard_programs`](super::NodeDeps::guard_programs).
     pub programs: PathBuf,

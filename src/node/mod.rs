@@ -75,7 +75,6 @@ pub enum RunError {
     Tls(#[from] TlsError),
     #[error("{}: this certificate is for {found}, set `certificate` and `key` of [tls] to those of {wanted}", path.display())]
     OtherCertificate {
-        /// The certificate's file.
         path: PathBuf,
         /// The certificate's identity.
         found: Box<Identity>,

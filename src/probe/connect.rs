@@ -33,7 +33,7 @@ const LOOKUPS: usize = 32;
 const NAMES: usize = 4096;
 /// How many addresses of one name are tried.
 const ADDRESSES: usize = 16;
-/// What a read counts at least, in bytes, because many small reads cost as much as few large ones.
+/// Each read counts as at least this many bytes, because many small reads cost as much as a few large ones.
 const READ_COST: usize = 512;
 
 /// The system's resolver with a short cache. Many endpoints under one name cost one lookup, and a name that hangs one
@@ -184,7 +184,7 @@ impl AsyncWrite for Bounded {
         Pin::new(&mut self.stream).poll_flush(context)
     }
 
-    /// Nothing: the connection is closed as soon as it is dropped.
+    /// Does nothing: dropping the connection closes it.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

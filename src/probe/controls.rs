@@ -21,7 +21,6 @@ const EXTERNAL_INTERVAL: Duration = Duration::from_millis(500);
 /// How many failing controls the reason of a blindness names.
 const NAMED: usize = 3;
 
-/// One control.
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "a node has a handful of them")]
 pub enum Control {
@@ -55,8 +54,7 @@ type IndexedResult = (usize, Result<(), String>);
 
 /// A change of the controls.
 pub(super) enum ControlChange {
-    /// The node became blind, with the reason, the reason changed, or (`None`) it is blind no more. The initial blindness is
-    /// not sent.
+    /// Why the node is blind now; `None` when it recovers. The initial blindness is not sent.
     Blind(Option<String>, Instant),
     /// The name of each control, and why it fails, if it does.
     Results(Vec<(String, Option<String>)>),

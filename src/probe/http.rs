@@ -22,7 +22,7 @@ use crate::core::{HttpCheck, RegionName};
 
 /// The longest head of a response that is read, in bytes.
 const HEAD_LIMIT: usize = 64 * 1024;
-/// What an informational response (RFC 9110 §15.2) counts, in bytes. A server may send several before its answer, not many.
+/// Each informational response (RFC 9110 §15.2) counts as this many bytes, so that a server can send only a few.
 const INFORMATION_COST: usize = 16 * 1024;
 
 /// Sends the request, and follows as many redirects within the same host as configured.

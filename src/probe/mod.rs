@@ -44,7 +44,6 @@ pub use self::client::Client;
 pub use self::controls::Control;
 pub use self::report_tracker::{ENDED_LIMIT, RECENT_CHECKS, RecentCheck, ReportTracker};
 
-/// The parts of a prober.
 #[derive(Debug)]
 pub struct Options {
     pub node: NodeId,

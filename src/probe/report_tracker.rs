@@ -18,8 +18,8 @@ use crate::core::{
     Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Report, Run, SELF_CHECK_LIMIT, SelfCheck, clean,
 };
 
-/// How many ended runs of one endpoint are kept until a report with them is accepted. Older ones are dropped: an endpoint
-/// that changes more often than this while no leader answers has formed no opinion by them.
+/// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
+/// so often are too short to form an opinion.
 pub const ENDED_LIMIT: usize = 8;
 
 /// How many checks of each endpoint are kept for people to see.
@@ -30,7 +30,6 @@ pub const RECENT_CHECKS: usize = 20;
 pub struct RecentCheck {
     /// Whether the endpoint answered as configured.
     pub passed: bool,
-    /// How long the check took.
     pub took: Duration,
 }
 

@@ -91,7 +91,7 @@ struct Slot {
     started: Option<Instant>,
     /// When the next probe at the offset is due.
     regular: Instant,
-    /// When the next probe is due: then, or sooner.
+    /// When the next probe is due: at `regular`, or sooner.
     next: Instant,
     /// Counts how long its probes take.
     durations: Histogram,

@@ -19,7 +19,7 @@ pub(super) async fn check(client: &Client, check: &TcpCheck, progress: &Progress
     // On the heap, or a probe of any kind would need as much memory.
     let mut chunk = vec![0; 4096];
     loop {
-        // Searches only the new bytes, and before them as many as the beginning of the text may take.
+        // Searches only the new bytes, with an overlap, because the text may span two reads.
         let search_from = answer.len().saturating_sub(expected.len());
         let room = chunk.len().min(BODY_LIMIT - answer.len());
         let read = if room == 0 { 0 } else { stream.read(&mut chunk[..room]).await.map_err(Failure::Broken)? };

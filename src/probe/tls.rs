@@ -104,7 +104,7 @@ pub(super) fn check_validity(certificate: &CertificateDer<'_>, now: Duration, wa
     }
 }
 
-/// Accepts any certificate of whose key the server has proof, because the service file says `insecure`.
+/// For `insecure` probes: accepts any certificate if the server proves that it has the key.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

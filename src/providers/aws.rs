@@ -12,15 +12,15 @@ use crate::aws::{AwsError, CLOCK_LIMIT, Clock, SET_THE_CLOCK};
 use crate::core::excerpt;
 use crate::dns::backoff::Backoff;
 
-/// What to do about credentials that are missing, …
+/// The hint for missing credentials.
 const NO_CREDENTIALS: &str = "give this node credentials: access keys of the provider, a `profile`, or AWS's own chain \
                               (environment, ~/.aws, instance role)";
-/// … out of date, …
+/// The hint for expired credentials.
 const EXPIRED: &str =
     "the credentials have expired, or this machine's clock is off: renew them, and set the clock by NTP";
-/// … not known to AWS, …
+/// The hint for an access key that AWS does not know.
 const UNKNOWN_KEY: &str = "AWS does not know the access key: check it, and that it is active";
-/// … or whose secret is another.
+/// The hint for a wrong secret key.
 const WRONG_SECRET: &str = "check the secret access key, and this machine's clock";
 /// The codes by which AWS asks to wait; nothing was done.
 const THROTTLED: [&str; 7] = [

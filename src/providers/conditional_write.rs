@@ -61,7 +61,6 @@ impl FenceReading {
 /// Writes `rrset` and `fence` if the record still is exactly as `expected`, and nothing otherwise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConditionalWrite {
-    /// Which record.
     pub record: Record,
     /// The reading that the write depends on. Its fence is `Absent` or `Present`.
     pub expected: Reading,

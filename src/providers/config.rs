@@ -64,7 +64,6 @@ pub struct BuildError {
 /// What a node needs to read, write and check its records.
 #[derive(Debug, Clone)]
 pub struct Dns {
-    /// They read and write records.
     pub providers: Providers,
     /// Asks the nameservers what clients get.
     pub nameservers: NameserverClient,

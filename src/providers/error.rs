@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::http::CallKind;
 use crate::core::Record;
 
-/// What a call to a provider returns.
 pub type Result<T, E = ProviderError> = std::result::Result<T, E>;
 
 /// Why a provider could not be read or written. No variant carries a credential.

@@ -28,7 +28,6 @@ pub struct BaseUrl(Url);
 /// Why a text is no base URL. Does not show the text, because people put passwords there.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BaseUrlError {
-    /// No URL.
     #[error("{0}")]
     Malformed(String),
     #[error("a base URL has no query")]
@@ -76,7 +75,6 @@ impl fmt::Display for BaseUrl {
 /// Whether a call that failed may have changed something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallKind {
-    /// It only reads.
     Read,
     /// It changes something.
     Write,
@@ -124,7 +122,7 @@ pub(super) fn retry_after(headers: &header::HeaderMap) -> Option<Duration> {
     Some(seconds.min(RETRY_AFTER_LIMIT))
 }
 
-/// The meaning of an error status that may pass without anybody's help.
+/// Translates an error status that may be temporary.
 pub(super) fn temporary_error(
     status: u16,
     message: String,
@@ -138,7 +136,8 @@ pub(super) fn temporary_error(
     }
 }
 
-/// Trusts the authorities of this machine. Reading them takes longer than a call, so that all clients share them.
+/// Trusts the certificate authorities of this machine. All clients share them, because loading them takes longer than a
+/// call.
 static TLS: LazyLock<Result<ClientConfig, String>> = LazyLock::new(|| {
     let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()

@@ -79,8 +79,8 @@ impl Finding {
         }
     }
 
-    /// Compares the clock of `server` with this node's. More than `limit` seconds apart fail; from half of that on, the
-    /// finding passes with the hint.
+    /// Compares the clock of `server` with this node's. A difference above `limit` seconds fails. From half of `limit`,
+    /// the finding passes with the hint.
     pub fn clock(server: &str, seconds_ahead: i64, limit: u64, hint: &str) -> Self {
         let (seconds, detail) = (seconds_ahead.unsigned_abs(), clock_difference(server, seconds_ahead));
         if seconds > limit {
@@ -109,10 +109,10 @@ pub(super) fn zones<'r>(records: impl IntoIterator<Item = &'r Record>) -> BTreeS
 #[derive(Debug, Clone)]
 pub struct Inspector(Arc<dyn Provider>);
 
-/// The configured providers, without the way to write.
+/// The configured providers, read-only.
 pub type Inspectors = BTreeMap<ProviderName, Inspector>;
 
-/// Takes the way to write away from the providers.
+/// Wraps the providers so that callers cannot write.
 pub fn read_only(providers: &Providers) -> Inspectors {
     providers.iter().map(|(name, provider)| (name.clone(), Inspector(provider.clone()))).collect()
 }
@@ -124,57 +124,46 @@ impl Inspector {
         Self(super::for_service(&self.0, service))
     }
 
-    /// As [`Provider::writes_atomically`].
     pub fn writes_atomically(&self, record: &Record) -> bool {
         self.0.writes_atomically(record)
     }
 
-    /// As [`Provider::supports_weights`].
     pub fn supports_weights(&self, record: &Record) -> bool {
         self.0.supports_weights(record)
     }
 
-    /// As [`Provider::fence_place`].
     pub fn fence_place(&self, record: &Record) -> String {
         self.0.fence_place(record)
     }
 
-    /// As [`Provider::kind`].
     pub fn kind(&self) -> &'static str {
         self.0.kind()
     }
 
-    /// As [`Provider::grade`].
     pub fn grade(&self) -> Grade {
         self.0.grade()
     }
 
-    /// As [`Provider::longest_request`].
     pub fn longest_request(&self) -> Duration {
         self.0.longest_request()
     }
 
-    /// As [`Provider::normalize`].
     pub fn normalize(&self, wanted: &RrSet) -> RrSet {
         self.0.normalize(wanted)
     }
 
-    /// As [`Provider::read`].
     pub async fn read(&self, record: &Record) -> Result<Reading> {
         self.0.read(record).await
     }
 
-    /// As [`Provider::check_permissions`].
     pub async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
         self.0.check_permissions(record).await
     }
 
-    /// As [`Provider::check_region_values`].
     pub async fn check_region_values(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
         self.0.check_region_values(record, regions).await
     }
 
-    /// As [`Provider::policy`].
     pub fn policy(&self, records: &[Record]) -> Vec<Grant> {
         self.0.policy(records)
     }

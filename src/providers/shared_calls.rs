@@ -34,7 +34,7 @@ impl<Request, Answer> SharedCalls<Request, Answer> {
             turn = self.turn.lock() => turn,
         };
         let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
-        // Nobody sends for a caller that has given up.
+        // Skip the requests of cancelled callers.
         let (requests, senders): (Vec<_>, Vec<_>) =
             waiting.into_iter().filter(|(_, sender)| !sender.is_closed()).unzip();
         if !requests.is_empty() {

@@ -106,7 +106,6 @@ pub struct Leadership {
     pub term: u64,
     /// The leader of this term, if known.
     pub leader: Option<(NodeId, Member)>,
-    /// Whether this node is the leader.
     pub is_leader: bool,
 }
 

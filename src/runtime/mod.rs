@@ -74,17 +74,13 @@ pub fn channel(endpoint: &Endpoint) -> Channel {
     endpoint.connect_lazy()
 }
 
-/// A listener.
 pub enum Listener {
-    /// The system's.
     System(tokio::net::TcpListener),
-    /// The simulation's.
     #[cfg(feature = "testing")]
     Simulated(turmoil::net::TcpListener),
 }
 
 impl Listener {
-    /// Listens on an address.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         #[cfg(feature = "testing")]
         if turmoil::in_simulation() {
@@ -93,7 +89,6 @@ impl Listener {
         Ok(Self::System(tokio::net::TcpListener::bind(address).await?))
     }
 
-    /// Accepts the next connection.
     pub async fn accept(&self) -> io::Result<AcceptedConnection> {
         match self {
             Self::System(listener) => {
@@ -111,7 +106,6 @@ impl Listener {
     }
 }
 
-/// An accepted connection.
 pub struct AcceptedConnection {
     /// The client's address.
     pub from: SocketAddr,
@@ -129,7 +123,7 @@ mod accepted {
     use super::AcceptedConnection;
 
     impl Connected for AcceptedConnection {
-        /// Tonic shows the caller's certificate only beside this type.
+        /// Tonic provides the caller's certificate only with this type.
         type ConnectInfo = TcpConnectInfo;
         fn connect_info(&self) -> TcpConnectInfo {
             TcpConnectInfo { local_addr: None, remote_addr: Some(self.from) }

@@ -14,7 +14,6 @@ use crate::config::{LogFormat, LogSection};
 /// The environment variable with filter directives.
 pub const ENVIRONMENT: &str = "RUST_LOG";
 
-/// Why logging could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
     #[error("{ENVIRONMENT}: {0}")]

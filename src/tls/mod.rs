@@ -73,7 +73,6 @@ pub enum Identity {
     /// A person or program that calls the API.
     Person {
         cluster: ClusterId,
-        /// The person's role.
         role: Role,
         /// The person's name: at most 64 letters, digits, `.`, `-`, `_` and `@`.
         name: String,
@@ -91,13 +90,11 @@ pub enum IdentityError {
         "`{0}` is not an identity: use quorate://<cluster>/node/<id> or quorate://<cluster>/<viewer|operator|admin>/<name>"
     )]
     Uri(String),
-    /// The name of the cluster is invalid.
     #[error(transparent)]
     Cluster(#[from] NameError),
 }
 
 impl Identity {
-    /// The cluster of this identity.
     pub fn cluster(&self) -> &ClusterId {
         match self {
             Self::Node { cluster, .. } | Self::Person { cluster, .. } => cluster,
@@ -208,7 +205,6 @@ impl fmt::Debug for PeerTls {
 pub enum TlsError {
     #[error("{}: {error}{}", path.display(), remedy(error))]
     File { path: PathBuf, error: io::Error },
-    /// The certificate has no valid identity.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// A certificate or key cannot be parsed, or the key belongs to another certificate.
@@ -261,12 +257,10 @@ impl PeerTls {
         Self::new(read(ca)?, read(certificate)?, read(key)?)
     }
 
-    /// The identity in the certificate.
     pub fn identity(&self) -> &Identity {
         &self.0.identity
     }
 
-    /// When the certificate expires.
     pub fn expires(&self) -> SystemTime {
         self.0.expires
     }

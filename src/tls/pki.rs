@@ -28,7 +28,6 @@ const SKEW: Duration = Duration::hours(1);
 /// The longest validity, in days.
 const MAX_DAYS: u32 = 36_500;
 
-/// The files of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CertificateFiles {
     pub certificate: PathBuf,

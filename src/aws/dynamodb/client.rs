@@ -64,8 +64,8 @@ impl DynamoDb {
         &self.clock
     }
 
-    /// Checks whether this node may write a heartbeat, without writing it. AWS checks the permissions before the
-    /// condition, which cannot hold.
+    /// Checks whether this node may write a heartbeat, without writing it. The write's condition is always false, and
+    /// AWS checks the permissions first.
     pub async fn may_write(&self, table: &Table, key: &HeartbeatKey) -> Result<(), AwsError> {
         let put = self.client(&table.region).await.put_item().table_name(&table.table).set_item(Some(attributes(key)));
         let put = put.condition_expression(format!("attribute_exists({NEVER})"));

@@ -13,7 +13,6 @@ pub struct KeySchema {
     pub range: Option<(String, KeyType)>,
 }
 
-/// The types that a key may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyType {
     /// `S`
@@ -24,7 +23,6 @@ pub enum KeyType {
     Binary,
 }
 
-/// The value of a key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyValue {
     /// `S`
@@ -58,7 +56,8 @@ impl HeartbeatKey {
 }
 
 impl KeyType {
-    /// The text as a key of this type. As a number it is a part of its hash, negative because identifiers are not.
+    /// The text as a key of this type. A numeric key is a part of the text's hash. It is negative, so that it differs
+    /// from usual ids.
     fn value(self, text: &str) -> KeyValue {
         match self {
             Self::Text => KeyValue::Text(text.to_owned()),

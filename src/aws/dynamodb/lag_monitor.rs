@@ -22,7 +22,7 @@ use crate::core::{ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
 
 /// How often a usable replica is asked for its status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
-/// How often any other replica is.
+/// How often an unusable replica is asked for its status.
 const UNUSABLE_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One table between two AWS regions, which may be one and the same.
@@ -120,7 +120,7 @@ impl<T: Clone + Default + Send + Sync + 'static> Background<T> {
     }
 }
 
-/// What the region written to does with heartbeats.
+/// How the region that receives the writes answers them.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 enum HeartbeatState {
     /// It accepts them, or none was written yet.
@@ -128,7 +128,7 @@ enum HeartbeatState {
     Accepted,
     /// It limits their number, so it is up.
     Throttled,
-    /// It does not answer, since the write that began then.
+    /// It does not answer. `since` is when the first unanswered write began.
     Unavailable { since: LogTime },
     /// It refuses them, so nothing can be measured.
     Refused(String),
@@ -174,7 +174,7 @@ fn is_throttling(code: &str) -> bool {
 struct ReplicaState {
     /// The newest heartbeat of this term, as of the last answer.
     newest: Option<LogTime>,
-    /// Why there is none; empty before the first answer.
+    /// Why `newest` is `None`; empty before the first answer.
     none_because: String,
     /// When the region answered last.
     answered: Option<Instant>,
@@ -222,7 +222,6 @@ impl ReplicaState {
     }
 }
 
-/// Writes a heartbeat at every interval.
 async fn write_heartbeats(
     tables: Arc<dyn Tables>,
     author: HeartbeatAuthor,
@@ -288,7 +287,7 @@ async fn observe_replica(
 
 fn ticks(every: Duration) -> tokio::time::Interval {
     let mut ticks = interval(every);
-    // After a delay, missed heartbeats are not caught up on.
+    // After a delay, missed heartbeats are skipped.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }

@@ -34,7 +34,6 @@ pub use key::{HeartbeatKey, KeySchema, KeyType, KeyValue};
 pub struct Description {
     /// The table's status in the region that answered.
     pub status: String,
-    /// The names and types of its keys.
     pub keys: KeySchema,
     /// Its replicas by region; some answers leave out the region that answered.
     pub replicas: BTreeMap<String, ReplicaLine>,

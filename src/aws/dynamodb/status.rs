@@ -3,12 +3,10 @@
 //! The statuses are those of Amazon DynamoDB's API reference: `TableStatus` of `TableDescription`, and `ReplicaStatus`
 //! of `ReplicaDescription`.
 
-/// The explanation of a status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatusExplanation {
     /// Items can be read and written there.
     pub usable: bool,
-    /// What it means.
     pub means: &'static str,
     /// What to do; empty when nothing is to be done.
     pub advice: &'static str,

@@ -120,7 +120,7 @@ impl<'t> Document<'t> {
         span
     }
 
-    /// Whether there are so many problems that the next one is only counted, which this call does.
+    /// If the list of problems is full, counts one more and returns `true`.
     fn only_counts(&self) -> bool {
         let mut findings = self.findings.borrow_mut();
         let is_full = findings.problems.len() >= MAX_KEPT;

@@ -77,17 +77,14 @@ impl<'d, 't> Table<'d, 't> {
         self.open.set(true);
     }
 
-    /// The place of this table.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// A text.
     pub fn text(&self, key: &str) -> Option<String> {
         self.get(key)?.text()
     }
 
-    /// A whole number.
     pub fn integer(&self, key: &str) -> Option<i64> {
         self.get(key)?.integer()
     }
@@ -97,7 +94,6 @@ impl<'d, 't> Table<'d, 't> {
         self.get(key)?.number()
     }
 
-    /// `true` or `false`.
     pub fn boolean(&self, key: &str) -> Option<bool> {
         self.get(key)?.boolean()
     }
@@ -112,7 +108,6 @@ impl<'d, 't> Table<'d, 't> {
         self.get(key).map(|value| value.texts()).unwrap_or_default()
     }
 
-    /// A table.
     pub fn table<T>(&self, key: &str, read: impl FnOnce(&Table<'d, 't>) -> T) -> Option<T> {
         self.get(key)?.table(read)
     }
@@ -145,7 +140,7 @@ impl<'d, 't> Table<'d, 't> {
         self.document.problem(self.path.clone(), span, message.into(), hint.map(str::to_owned));
     }
 
-    /// Runs after [`Self::refuse_unknown`]: a misspelt key is not missing as well.
+    /// Runs after [`Self::refuse_unknown`], so that a misspelt key is not also reported as missing.
     fn refuse_missing(&self) {
         for Needed { keys, message, hint } in self.needed.take() {
             let path = self.path.key(&keys[0]);

@@ -25,7 +25,6 @@ impl<'d, 't> Value<'d, 't> {
         Self { path: self.path.index(0), ..self.clone() }
     }
 
-    /// Its place.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -45,7 +44,6 @@ impl<'d, 't> Value<'d, 't> {
         self.written.get_ref()
     }
 
-    /// A text.
     pub fn text(&self) -> Option<String> {
         let text = self.raw().as_str();
         if text.is_none() {
@@ -54,7 +52,6 @@ impl<'d, 't> Value<'d, 't> {
         text.map(str::to_owned)
     }
 
-    /// A whole number.
     pub fn integer(&self) -> Option<i64> {
         let Some(integer) = self.raw().as_integer() else {
             self.wrong_type("a whole number", self.raw().is_str().then_some("leave the quotes out"));
@@ -80,7 +77,6 @@ impl<'d, 't> Value<'d, 't> {
         text.parse().ok()
     }
 
-    /// `true` or `false`.
     pub fn boolean(&self) -> Option<bool> {
         let boolean = self.raw().as_bool();
         if boolean.is_none() {
@@ -135,7 +131,6 @@ impl<'d, 't> Value<'d, 't> {
         array.iter().enumerate().map(item).collect()
     }
 
-    /// A table.
     pub fn table<T>(&self, read: impl FnOnce(&Table<'d, 't>) -> T) -> Option<T> {
         let Some(table) = self.raw().as_table() else {
             self.wrong_type("a table", None);

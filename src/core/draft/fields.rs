@@ -60,9 +60,9 @@ pub struct RecordDraft {
     pub zone: Option<String>,
     /// Required: relative to the zone; `@` or empty for the zone itself; absolute when it ends with a dot.
     pub name: Option<String>,
-    /// Required: A, AAAA or CNAME.
+    /// Required: A, AAAA, CNAME or POOL.
     pub rtype: Option<String>,
-    /// Required, in seconds.
+    /// In seconds. Required, except for a POOL, which must have none.
     pub ttl: Option<i64>,
 }
 

@@ -73,7 +73,6 @@ pub struct Problem {
 /// What is allowed but worth knowing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
-    /// The field.
     pub path: Path,
     /// What it leads to.
     pub message: String,

@@ -21,9 +21,10 @@ pub struct Explanation {
     pub rules: Vec<RuleForecast>,
     /// Whether it would be authorised now.
     pub due: bool,
-    /// When it is due if nothing changes; `None` if time alone does not bring it.
+    /// When it is due if nothing changes; `None` if waiting is not enough.
     pub due_at: Option<LogTime>,
-    /// When it could be due if all sites observe what it takes; `None` while it waits for a person or an event.
+    /// When it could be due if all sites make the necessary observations; `None` while it waits for a person or an
+    /// event.
     pub forecast: Option<LogTime>,
     /// The rule that blocks it longest: one that waits for a person or an event, else the one that clears last.
     pub blocked_by: Option<Rule>,

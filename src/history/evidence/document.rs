@@ -21,14 +21,13 @@ pub struct ExportInfo {
     pub term: u64,
     /// Wall time in ms since 1970.
     pub wall_ms: u64,
-    /// The version of the program.
     pub program: String,
 }
 
 /// Writes the document with all ended switches; `service` and `epoch` select some of them.
 ///
-/// Together they may take more memory than a node should use. So only one switch at a time is in memory as JSON, and each is made
-/// twice: the hash of the document comes before them.
+/// To save memory, only one switch at a time exists as JSON. Each is serialised twice, because the document's hash
+/// comes before the switches.
 pub fn export(
     state: &State,
     info: &ExportInfo,

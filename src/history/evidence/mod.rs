@@ -27,7 +27,7 @@ use serde::Serialize;
 pub use document::{ExportInfo, canonical_text, export};
 pub use verify::{ServiceSummary, Summary, check_continuation, check_head, verify};
 
-/// What a file says that it is.
+/// The name of the format, which every file contains.
 const FORMAT: &str = "quorate evidence";
 /// The version that is written, and the only one that is read.
 const VERSION: u64 = 1;
@@ -37,7 +37,6 @@ const VERSION: u64 = 1;
 pub struct Fault {
     /// Where: `app, epoch 7, /evidence/rules/3`, or a line and column.
     pub at: String,
-    /// What.
     pub what: String,
 }
 

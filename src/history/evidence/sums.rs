@@ -21,7 +21,7 @@ pub(super) fn check(document: &Map<String, Value>) -> Vec<Fault> {
     };
     let computed = sums(&content(document));
     let stored_hash = document.get("hash").and_then(Value::as_str);
-    // Whether somebody changed the sums or the content: one of them still has the hash.
+    // If the content still matches the hash, any difference comes from a changed sum.
     let content_is_intact = stored_hash == Some(&hash(&computed));
     let pointers: BTreeSet<&String> = stored.keys().chain(computed.keys()).collect();
     let mut faults = vec![];

@@ -11,7 +11,7 @@ use super::record::{Record, VERSION};
 /// No CBOR item begins with these two bytes, and no text contains the first.
 const MARK: [u8; 2] = [0xff, 0x51];
 const HEADER: usize = 2 + 4 + 4;
-/// The longest body, in bytes: as the longest snapshot.
+/// The longest body in bytes, equal to the limit for snapshots.
 const MAX_BODY: usize = 256 * 1024 * 1024;
 /// How much [`Items`] reads at once.
 const CHUNK: usize = 256 * 1024;
@@ -77,13 +77,11 @@ enum Frame<'a> {
 }
 
 impl Decoder {
-    /// An empty one.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds bytes.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.done > 0 {
             self.buffer.drain(..self.done);

@@ -12,7 +12,6 @@ pub(super) const VERSION: u32 = 1;
 /// The first record of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentHeader {
-    /// The version of the format.
     pub version: u32,
     pub cluster: ClusterId,
     /// The node that recorded.
@@ -41,7 +40,6 @@ pub enum Record {
         /// Wall time at which it was copied, in ms since 1970.
         #[serde(rename = "w")]
         wall: u64,
-        /// The state, with its position.
         #[serde(rename = "s")]
         state: Box<State>,
     },

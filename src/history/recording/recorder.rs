@@ -25,10 +25,11 @@ const QUEUE: usize = 256;
 const BUFFER: usize = 64 * 1024;
 /// How long a record waits for others at most.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// A segment has at most this part of all bytes, and at most so many.
+/// A segment is limited to the configured size divided by this, and to [`SEGMENT_BYTES`].
 const SEGMENT_PART: u64 = 8;
 const SEGMENT_BYTES: u64 = 8 * 1024 * 1024;
-/// How long a segment goes on. Damage costs the rest of its segment, because each entry needs the state before it.
+/// The longest time that a segment covers. Damage makes the rest of a segment useless, because each entry needs the
+/// state before it.
 const SEGMENT_SPAN: Duration = Duration::from_hours(1);
 /// Below this much free space nothing is recorded: the log and its snapshots need it.
 const RESERVED_BYTES: u64 = 64 * 1024 * 1024;
@@ -267,7 +268,7 @@ impl Writer {
         segment.flushed = Instant::now();
         metrics::counter!("quorate_history_bytes_total").increment(segment.buffer.len() as u64);
         segment.buffer.clear();
-        // A state is long and rare.
+        // Only a state needs a large buffer, and states are rare.
         segment.buffer.shrink_to(BUFFER);
         Ok(())
     }

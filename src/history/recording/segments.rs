@@ -21,7 +21,6 @@ pub struct Segment {
     pub modified: SystemTime,
 }
 
-/// The path of the segment with this number.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{PREFIX}{number:08}"))
 }

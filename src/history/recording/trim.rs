@@ -9,7 +9,7 @@ pub struct Trimmer {
     from: u64,
     to: u64,
     has_begun: bool,
-    /// Of the newest record.
+    /// The wall time of the newest record.
     wall: u64,
     /// What was recorded before the stretch.
     header: Option<SegmentHeader>,

@@ -23,7 +23,6 @@ struct PolicyFile {
 /// Why a policy cannot be tried on this recording.
 #[derive(Debug, thiserror::Error)]
 pub enum CandidateError {
-    /// The file is wrong.
     #[error("{0}")]
     Wrong(Problems),
     #[error("the recording has no service `{wanted}`; it has {}", list(.known))]
@@ -135,7 +134,7 @@ pub(super) fn differences(old: &Policy, new: &Policy) -> Vec<(Setting, Setting)>
 }
 
 fn settings(policy: &Policy) -> [Setting; 13] {
-    // Without `..`, so that the compiler asks for a key that is added.
+    // No `..` here, so that a new field causes a compile error.
     let Policy {
         fall,
         confirm,

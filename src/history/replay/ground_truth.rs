@@ -140,7 +140,7 @@ impl GroundTruth {
         let mut touch = |id: EndpointId| touched.extend(self.endpoints.get(&id).map(|(region, _)| region.clone()));
         let named: BTreeSet<EndpointId> = report.runs.iter().map(|run| run.endpoint).collect();
         runs.retain(|id, _| {
-            // A report without a base is complete: what it does not name is gone.
+            // A report without a base is complete, so runs that it omits are dropped.
             let is_kept =
                 report.blind.is_none() && !report.lost.contains(id) && (report.base.is_some() || named.contains(id));
             if !is_kept {

@@ -80,7 +80,6 @@ pub enum ReplayError {
     /// A replay begins with a state, and there is none.
     #[error("the recording has no state to begin with{}", .0.as_ref().map(|d| format!("; it is damaged: {d}")).unwrap_or_default())]
     Empty(Option<Damage>),
-    /// The policy does not fit the recording.
     #[error(transparent)]
     Candidate(#[from] CandidateError),
 }

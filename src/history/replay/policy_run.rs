@@ -55,7 +55,7 @@ pub(super) struct PolicyRun {
     reported_counts: BTreeMap<ServiceName, u32>,
     pace: Pace,
     scheduled: Vec<ScheduledAction>,
-    /// The epoch here of each recorded switch that is an input.
+    /// The replay's epoch for each recorded switch that it repeats.
     epochs: BTreeMap<(ServiceName, Epoch), Epoch>,
     interpolator: RunInterpolator,
     catalogue_at: Option<u64>,
@@ -67,7 +67,7 @@ pub(super) struct PolicyRun {
 }
 
 impl PolicyRun {
-    /// Runs the recorded policies, but for those that have a candidate.
+    /// Runs each service under its candidate policy, or under the recorded one if it has no candidate.
     pub(super) fn new(candidates: Option<&BTreeMap<ServiceName, Policy>>, pace: Pace) -> Self {
         Self { candidates: candidates.cloned().unwrap_or_default(), pace, ..Self::default() }
     }
@@ -106,8 +106,8 @@ impl PolicyRun {
         }
     }
 
-    /// Authorises a switch that became due. The cluster needed a moment to commit it; a switch that becomes due at the same entry
-    /// as there is authorised at the same entry, too.
+    /// Authorises a switch that became due. The cluster needed a moment to commit it. If it became due at the same
+    /// entry in the recording, the replay authorises it at the recorded entry too.
     fn decide_switch(&mut self, now: Stamp, intent: Intent, history: &RecordedHistory, recorded: Option<&Self>) {
         if self.scheduled_switch(|waiting| waiting.service == intent.service).is_some() {
             return;
@@ -250,8 +250,9 @@ impl PolicyRun {
         }
     }
 
-    /// Writes and observes a switch at the entries where the cluster did. A switch that a successor ended there is finished when
-    /// the successor was authorised, in case that one is refused here. Without a successor it stays open.
+    /// Writes and observes a switch at the recorded entries. If a successor superseded it in the recording, it finishes
+    /// at the successor's authorisation, because the replay may refuse the successor. An unfinished switch without a
+    /// successor stays open.
     fn schedule_as_recorded(&mut self, recorded: &RecordedSwitch, epoch: Epoch, history: &RecordedHistory) {
         let successor = history.successor(&recorded.switch).map(|successor| successor.authorised);
         let ended = successor.map(|authorised| Due { at: authorised.at, index: Some(authorised.index + 1) });
@@ -321,7 +322,7 @@ impl PolicyRun {
         }
     }
 
-    /// The epoch here of a switch that the recording wrote or observed. One that was open when the recording began keeps its own.
+    /// The replay's epoch for a recorded switch. A switch that was open when the recording began keeps its epoch.
     fn epoch_here(&self, service: &ServiceName, epoch: Epoch) -> Option<Epoch> {
         if let Some(here) = self.epochs.get(&(service.clone(), epoch)) {
             return Some(*here);

@@ -270,7 +270,7 @@ impl RecordedHistory {
     }
 }
 
-/// The middle one, the lower of two.
+/// For an even count, the lower of the two middle values.
 pub(super) fn median(mut spans: Vec<Duration>) -> Option<Duration> {
     spans.sort_unstable();
     let middle = spans.len().checked_sub(1)? / 2;

@@ -17,7 +17,6 @@ const FALSE_WITHIN: Duration = Duration::from_mins(10);
 /// The result of a replay.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// What was replayed.
     pub recording: Recording,
     /// The settings in which the candidate policy differs from the recorded one.
     pub policy: Vec<PolicyLine>,
@@ -54,7 +53,6 @@ pub struct Recording {
     pub first_index: u64,
     /// The last one.
     pub last_index: u64,
-    /// The number of entries.
     pub entries: u64,
     /// The number of nodes' reports in them.
     pub reports: u64,
@@ -75,7 +73,7 @@ pub struct GapLine {
     pub after_index: u64,
     /// Its wall time.
     pub after_wall_ms: u64,
-    /// Where the recording goes on; `null`: nowhere.
+    /// Where the recording continues; `null` if it does not.
     pub until_index: Option<u64>,
     /// Its wall time.
     pub until_wall_ms: Option<u64>,
@@ -93,7 +91,6 @@ pub struct PolicyLine {
     pub candidate: String,
 }
 
-/// A switch.
 #[derive(Debug, Clone, Serialize)]
 pub struct SwitchLine {
     pub service: String,
@@ -103,7 +100,6 @@ pub struct SwitchLine {
     pub cause: &'static str,
     /// From where; `null` for the first.
     pub from: Option<String>,
-    /// To where.
     pub to: String,
     /// When it was authorised: log time.
     pub log_ms: u64,
@@ -137,7 +133,6 @@ pub struct PolicyOutcome {
     pub notes: Vec<String>,
 }
 
-/// An outage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct OutageLine {
     pub service: String,

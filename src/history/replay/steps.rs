@@ -67,7 +67,7 @@ pub(super) fn read(source: &Source, options: &Options, take: &mut dyn FnMut(Step
     }
 }
 
-/// Drops what two segments both hold, and notices what none of them holds.
+/// Drops entries that two segments both contain, and detects gaps.
 #[derive(Default)]
 struct Sequencer {
     last: Option<Position>,

@@ -15,7 +15,7 @@ const BAR: u64 = 16;
 const ROW: u64 = BAR + 5;
 const BETWEEN_SERVICES: u64 = 18;
 const SERVICES_LIMIT: usize = 24;
-/// By region, in order of preference; then from the start again. They differ in lightness, too.
+/// One colour per region, in order of preference; more regions reuse them. They also differ in lightness.
 const REGION_COLOURS: [&str; 6] = ["#1f6fb2", "#e08a1e", "#6b4fa0", "#2f9e8f", "#b0446f", "#7a7a2a"];
 const PASSING: &str = "#bfe3c4";
 const FAILING: &str = "#d64545";

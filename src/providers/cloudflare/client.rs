@@ -15,9 +15,9 @@ use crate::secret::Secret;
 
 /// "Record does not exist".
 const NO_SUCH_RECORD: i64 = 81_044;
-/// "An identical record already exists", and its older sibling.
+/// The older and the newer code for "An identical record already exists".
 const IDENTICAL: [i64; 2] = [81_057, 81_058];
-/// "Rate limited": 429 comes with it, other statuses may.
+/// "Rate limited". It usually comes with status 429, but not always.
 const RATE_LIMITED: i64 = 971;
 
 /// Why a call has no result.
@@ -113,7 +113,7 @@ impl Client {
         self.call(Method::GET, path, query, None).await.map(|(result, _)| result)
     }
 
-    /// As [`Self::get`]; an error means what it does for the record.
+    /// As [`Self::get`], but the error is a `ProviderError`.
     pub(in crate::providers) async fn read<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -186,7 +186,7 @@ impl Refusal {
         matches!(self.status, 401 | 403) || self.has(&[1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001])
     }
 
-    /// What to do about it; `None` if it may pass without anybody's help.
+    /// What to do about the error; `None` if it may be temporary.
     fn hint(&self) -> Option<&'static str> {
         match self.status {
             408 | 409 | 429 | 500.. => None,

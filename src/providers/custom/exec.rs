@@ -61,7 +61,6 @@ pub struct Exec {
     service: Option<ServiceName>,
 }
 
-/// The result of a run.
 #[derive(Debug)]
 pub(crate) struct RunResult {
     pub(crate) code: Option<i32>,

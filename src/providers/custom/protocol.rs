@@ -91,7 +91,6 @@ pub(in crate::providers) fn write(service: Option<&ServiceName>, change: &Condit
     question
 }
 
-/// The answer to a read.
 #[derive(Debug, Deserialize)]
 struct ReadAnswer {
     values: Vec<String>,
@@ -132,7 +131,6 @@ pub(in crate::providers) fn retry_after(body: &[u8]) -> Option<Duration> {
     Some(Duration::from_secs(retry_after.into()).min(RETRY_AFTER_LIMIT))
 }
 
-/// The answer to a write.
 #[derive(Debug, Deserialize)]
 struct WriteAnswer {
     receipt: String,

@@ -92,7 +92,7 @@ impl Client {
     pub(super) async fn fence(&self, arns: &ListenerArns) -> Result<Vec<String>> {
         let call = self.sdk().await.list_tags_for_resource().resource_arn(&arns.accelerator);
         let answer = GLOBAL_ACCELERATOR.call("ListTagsForResource", CallKind::Read, call.send()).await?;
-        // AWS may leave out an empty list. Tags are read twice, which tells it from an empty answer.
+        // AWS may omit an empty list. Tags are read twice, which distinguishes this from a faulty empty answer.
         let tags = answer.tags.unwrap_or_default();
         let ours = tags.into_iter().filter(|tag| tag.key() == arns.tag).map(|tag| tag.value().to_owned());
         Ok(ours.collect())

@@ -62,7 +62,6 @@ impl<'r> ListenerIds<'r> {
     }
 }
 
-/// The ARN of an accelerator.
 pub(super) fn arn(account: &str, accelerator: &str) -> String {
     format!("arn:aws:globalaccelerator::{account}:accelerator/{accelerator}")
 }

@@ -31,7 +31,6 @@ pub struct Endpoint(BaseUrl);
 pub enum EndpointError {
     #[error("the endpoints are ovh-eu, ovh-ca and ovh-us")]
     Unknown,
-    /// A URL that is none.
     #[error(transparent)]
     Base(#[from] BaseUrlError),
 }
@@ -269,7 +268,7 @@ impl Refusal {
         Self { code: excerpt(code), message: excerpt(message), ..Self::read(answer.status, &answer.headers, &[], call) }
     }
 
-    /// What to do about it; `None` if it may pass without anybody's help.
+    /// What to do about the error; `None` if it may be temporary.
     fn hint(&self) -> Option<String> {
         let hint = match (self.status, self.code.as_str()) {
             (408 | 409 | 429 | 500.., _) | (_, "QUERY_TIME_OUT") => return None,

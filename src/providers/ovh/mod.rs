@@ -134,8 +134,7 @@ impl Ovh {
         Ok(Self::with_client(client.map_err(OvhError::Client)?))
     }
 
-    /// What counts of a staged reading. A fence that could not be published reads as the epoch before, so that the leader
-    /// writes it again.
+    /// Corrects a staged reading: an unpublished fence reads as the previous epoch, so that the leader writes it again.
     fn published(&self, record: &Record, staged: Reading) -> Reading {
         let unpublished = self.unpublished.lock().expect("nobody panics with the lock");
         match unpublished.get(record) {
@@ -232,8 +231,8 @@ fn after_publication(fence: &Fence, error: ProviderError) -> ProviderError {
     error.after(&progress)
 }
 
-/// The fence that a record has until its new values are published. It is always older than theirs: values that are written
-/// again under the same epoch must not count before their publication either.
+/// The fence that a record has until its new values are published. It is always older than the new fence. So even
+/// values that are rewritten under the same epoch count only after publication.
 fn interim_fence(change: &ConditionalWrite) -> FenceReading {
     match &change.expected.fence {
         FenceReading::Present(old) if old.epoch >= change.fence.epoch => {

@@ -131,7 +131,7 @@ impl Ovh {
         Ok(Staged { reading: Reading { rrset, fence }, entries, fence_entries })
     }
 
-    /// Stages exactly `targets` for one name and type. Targets that stay are not touched. Each new one repaths an old
+    /// Stages exactly `targets` for one name and type. Targets that stay are not touched. Each new one replaces an old
     /// one, or is added if there are none left. The remaining old ones are deleted last.
     async fn stage(&self, rrset: &RecordPath<'_>, old: &[Entry], targets: &[String], ttl: u32) -> Result<()> {
         let path = format!("/domain/zone/{}/record", rrset.record.zone);

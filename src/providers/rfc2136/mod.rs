@@ -121,7 +121,6 @@ impl Rfc2136 {
         }
     }
 
-    /// Reads the fence.
     async fn look_up_fence(&self, connection: &mut Connection, record: &Record) -> Result<FenceReading> {
         let name = wire::wire_name(&record.fence_name()).map_err(not_in_dns)?;
         let found = self.look_up(connection, record, &name, WireType::TXT).await?;
@@ -130,7 +129,6 @@ impl Rfc2136 {
         Ok(FenceReading::from_texts(texts.map_err(|error| self.transient(&error))?))
     }
 
-    /// Reads the record.
     async fn look_up_rrset(&self, connection: &mut Connection, record: &Record) -> Result<Option<RrSet>> {
         let name = wire::wire_name(&record.name).map_err(not_in_dns)?;
         let rtype = wire::wire_type(record.rtype).map_err(not_in_dns)?;
@@ -157,7 +155,7 @@ impl Rfc2136 {
         let code = reply.message.metadata.response_code;
         let stale = |why: &str| ProviderError::Stale(format!("{} answered {code:?}: {why}", self.server));
         match code {
-            // These codes end the write for good, so only a signed answer counts.
+            // These codes are final for the write, so only a signed answer counts.
             ResponseCode::NXRRSet | ResponseCode::YXRRSet | ResponseCode::NXDomain | ResponseCode::YXDomain
                 if !reply.authentic =>
             {

@@ -27,7 +27,6 @@ enum ProbeResult {
     Permitted,
     /// The permissions stopped it.
     Refused(ProviderError),
-    /// Any other answer.
     Other(Finding),
 }
 

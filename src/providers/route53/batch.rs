@@ -59,7 +59,7 @@ impl Route53 {
             }
             match self.page(wanted).await {
                 Ok(page) => found.extend(page.into_iter().map(|(name, sets)| (name, Ok(sets)))),
-                // It holds for the rest of the zone too.
+                // The error also applies to the other names in this zone.
                 Err(error) => {
                     for other in names.iter().filter(|other| other.zone == wanted.zone) {
                         found.entry((*other).clone()).or_insert_with(|| Err(error.clone()));
@@ -102,7 +102,8 @@ impl Route53 {
             let result = self.send(records).await;
             let is_refused = matches!(result, Err(ProviderError::Stale(_) | ProviderError::Permanent { .. }));
             if is_refused && records.len() > 1 {
-                // One record is to blame. Halves find it, and the others are written.
+                // One record causes the error. Splitting the batch in halves isolates it, so that the others are
+                // written.
                 batches.extend(<[_; 2]>::from(records.split_at(records.len() / 2)));
             } else {
                 results.extend(records.iter().map(|(i, _)| (*i, result.clone())));

@@ -15,7 +15,8 @@ pub(super) fn bare_id(id: &str) -> &str {
     id.rsplit('/').next().unwrap_or(id)
 }
 
-/// Whether a name of Route 53 is this one: absolute, and with what is no letter, digit, `-`, `_` or `.` as `\ooo`.
+/// Whether `text` is Route 53's spelling of `name`. That is absolute, and escapes all characters except letters,
+/// digits, `-`, `_` and `.` as `\ooo`.
 pub(super) fn is_name(text: &str, name: &DomainName) -> bool {
     text.parse::<DomainName>().is_ok_and(|text| text == *name)
 }

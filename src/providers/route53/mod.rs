@@ -59,14 +59,14 @@ const REGION: &str = "us-east-1";
 /// Hosted zones per page, and the most pages that are read: an account has at most 500 zones unless it asked for more.
 const ZONES: i32 = 100;
 const ZONE_PAGES: i32 = 5;
-/// A batch that Route 53 took is in its database; nothing of it goes on at a later time but its way to the nameservers.
+/// Route 53 stores a batch when it accepts it. Only the propagation to the nameservers happens later.
 const LONGEST_REQUEST: Duration = Duration::from_mins(1);
 
-/// What it takes to reach an account.
+/// How to reach an account.
 #[derive(Debug, Clone)]
 pub struct Route53Config {
     pub aws: Settings,
-    /// The ids of zones, by name; others are looked up, which takes one right more.
+    /// The ids of zones, by name. Others are looked up, which needs one more permission.
     pub hosted_zones: BTreeMap<DomainName, String>,
     /// Which record set is ours where there are several under a name.
     pub set_identifier: Option<String>,
@@ -77,7 +77,7 @@ pub struct Route53Config {
 }
 
 impl Route53Config {
-    /// How long a change is followed, unless configured: Route 53 needs up to 60 s as a rule.
+    /// The default of `insync_within`. Route 53 usually needs up to 60 s.
     pub const INSYNC_WITHIN: Duration = Duration::from_secs(60);
 }
 
@@ -180,7 +180,7 @@ impl Route53 {
             SetName { zone, name: record.fence_name(), rtype: RrType::Txt },
         ];
         let [sets, fences] = loop {
-            // The caller that read for this one may have given up.
+            // Reads are shared, and the caller that makes the shared call may be cancelled.
             if let Some(found) = self.reads.answer(names.clone(), |names| self.read_together(names)).await {
                 break found?;
             }
@@ -250,7 +250,7 @@ impl Provider for Route53 {
         RrSet { ttl: if alias { 0 } else { wanted.ttl }, values: wanted.values.clone() }
     }
 
-    /// With a set identifier, the weights belong to people.
+    /// With a set identifier, the operator manages the weights.
     fn supports_weights(&self, record: &Record) -> bool {
         record.rtype.is_in_dns() && self.config.set_identifier.is_none()
     }

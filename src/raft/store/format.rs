@@ -26,7 +26,6 @@ pub(crate) enum Kind {
     Identity,
     /// The vote, and the committed, purged and last entry.
     Meta,
-    /// A snapshot.
     Snapshot,
     /// A backup, which contains a snapshot.
     Backup,

@@ -30,7 +30,7 @@ const COMMITTED_DELAY: Duration = Duration::from_millis(200);
 
 /// A task for the writer.
 pub(crate) enum Job {
-    /// Makes the entries up to `last` durable, which the engine already has.
+    /// Makes the entries up to `last` durable. The engine already has them.
     Append { last: LogId, hash: Hash, done: IOFlushed<TypeConfig> },
     /// Makes a change durable.
     Change { change: Change, done: oneshot::Sender<io::Result<()>> },

@@ -26,7 +26,6 @@ const NEXT_KEY: &str = "next-ca.key";
 pub struct Renewal {
     /// What was done to the CA.
     pub ca: Option<CaStep>,
-    /// The renewed certificates.
     pub certificates: Vec<Renewed>,
 }
 

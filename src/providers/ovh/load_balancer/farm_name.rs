@@ -16,7 +16,6 @@ use std::fmt;
 use crate::core::{Epoch, FENCE_LABEL, Fence};
 use crate::providers::FenceReading;
 
-/// Ids of servers.
 pub(super) type Ids = BTreeSet<u64>;
 /// The weights that a rollout gives to servers. Empty: people choose them.
 pub(super) type Weights = BTreeMap<u64, u32>;
@@ -32,7 +31,6 @@ pub(super) struct FarmName {
 /// Quorate's part of the name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Note {
-    /// There is none.
     None,
     Ours(FenceNote),
     /// A text that this release does not understand.
@@ -51,7 +49,7 @@ pub(super) struct FenceNote {
     pub(super) task: Option<u64>,
 }
 
-/// The changes of a started switch. They tell its result, whatever part of it is done.
+/// The changes of a started switch. They show its final result, even if only some are done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StartedSwitch {
     pub(super) next: Epoch,
