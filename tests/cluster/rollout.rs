@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -96,39 +96,43 @@ fn get(server: SocketAddr, path: &str) -> Option<String> {
     (head.split(' ').nth(1) == Some("200")).then(|| body.to_owned())
 }
 
-/// What users get: how many answers each colour gave, and how many requests failed.
-#[derive(Default)]
+/// Users who ask again and again, until this is dropped.
 struct Users {
-    blue: AtomicU64,
-    green: AtomicU64,
-    failed: AtomicU64,
+    /// How many answers blue and green gave, and how many requests failed.
+    counters: Arc<[AtomicU64; 3]>,
+    is_over: Arc<AtomicBool>,
 }
 
 impl Users {
-    /// Asks again and again, until nobody else counts.
-    fn ask(self: Arc<Self>, front: SocketAddr) {
-        while Arc::strong_count(&self) > USERS {
-            let counter = match get(front, "/").as_deref() {
-                Some("blue") => &self.blue,
-                Some("green") => &self.green,
-                _ => &self.failed,
-            };
-            counter.fetch_add(1, Ordering::Relaxed);
-            std::thread::sleep(Duration::from_millis(2));
-        }
-    }
-
-    fn start(front: SocketAddr) -> Arc<Self> {
-        let users = Arc::new(Self::default());
+    fn start(front: SocketAddr) -> Self {
+        let users = Self { counters: Arc::default(), is_over: Arc::default() };
         for _ in 0..USERS {
-            let user = users.clone();
-            std::thread::spawn(move || user.ask(front));
+            let (counters, is_over) = (users.counters.clone(), users.is_over.clone());
+            std::thread::spawn(move || {
+                let [blue, green, failed] = &*counters;
+                while !is_over.load(Ordering::Relaxed) {
+                    let counter = match get(front, "/").as_deref() {
+                        Some("blue") => blue,
+                        Some("green") => green,
+                        _ => failed,
+                    };
+                    counter.fetch_add(1, Ordering::Relaxed);
+                    std::thread::sleep(Duration::from_millis(2));
+                }
+            });
         }
+        until("users get answers", SOON, || (users.count()[0] > 0).then_some(()));
         users
     }
 
     fn count(&self) -> [u64; 3] {
-        [&self.blue, &self.green, &self.failed].map(|counter| counter.load(Ordering::Relaxed))
+        self.counters.each_ref().map(|counter| counter.load(Ordering::Relaxed))
+    }
+}
+
+impl Drop for Users {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
     }
 }
 
