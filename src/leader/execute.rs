@@ -267,9 +267,9 @@ impl<L: Log> Leader<L> {
                 }
                 let result = tokio::select! {
                     biased;
-                    result = self.converge_record(&service, record, rrset, &fence, overwrite, outcomes) => result,
-                    // The provider may answer the first read late.
+                    // First, because the reason may be gone at the moment when the provider answers the read.
                     () = self.wait_for_state(can_withdraw) => continue,
+                    result = self.converge_record(&service, record, rrset, &fence, overwrite, outcomes) => result,
                 };
                 let (text, retry_after) = match result {
                     Ok(()) => break,

@@ -33,8 +33,8 @@ impl<L: Log> Leader<L> {
         }
         let mut work = pin!(work);
         let mut lease_end = self.renew_lease().await?;
-        let mut confirmed_at = Instant::now();
-        let mut next_renewal = confirmed_at + RENEWAL_INTERVAL;
+        let began = Instant::now();
+        let mut next_renewal = began + RENEWAL_INTERVAL;
         let mut renewals = FuturesUnordered::new();
         loop {
             // The clock is read before each step, because the process may have been paused since the last one.
@@ -44,10 +44,13 @@ impl<L: Log> Leader<L> {
                 biased;
                 done = leased_work => return Ok(done),
                 Some(renewed) = renewals.next() => {
-                    lease_end = lease_end.max(renewed?);
-                    confirmed_at = Instant::now();
+                    // A lease that is over when it arrives must not prolong the wait.
+                    let end = renewed?;
+                    if end > Instant::now() {
+                        lease_end = lease_end.max(end);
+                    }
                 }
-                () = sleep_until(lease_end.max(confirmed_at) + LONGEST_GAP) => return Err(LeadershipLost),
+                () = sleep_until(lease_end.max(began) + LONGEST_GAP) => return Err(LeadershipLost),
                 () = sleep_until(next_renewal) => {
                     next_renewal = Instant::now() + RENEWAL_INTERVAL;
                     renewals.push(self.renew_lease());

@@ -216,6 +216,18 @@ impl World {
         world
     }
 
+    /// Three sites report eu down, so a failover is due.
+    fn with_outage() -> Self {
+        let mut cluster = Cluster::serving(&[service("app", &["eu", "us"])]);
+        cluster.pass_time(Duration::from_mins(10));
+        for node in 1..=3 {
+            cluster.sees(node, 0, Outcome::Fail, 3);
+        }
+        let world = Self::new(Some(0), FenceReading::Present(fence("prod", 1)), u32::MAX, Fault::Before);
+        *world.log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
+        world
+    }
+
     fn context(provider: Arc<dyn Provider>) -> LeaderContext {
         LeaderContext {
             cluster: "prod".parse().unwrap(),
@@ -425,13 +437,7 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
 /// A person aborts a failover and freezes the service while the leader waits for its provider: one withdrawal is enough.
 #[tokio::test(start_paused = true)]
 async fn an_abort_is_carried_out_although_the_switch_had_lost_its_reason() {
-    let mut cluster = Cluster::serving(&[service("app", &["eu", "us"])]);
-    cluster.pass_time(Duration::from_mins(10));
-    for node in 1..=3 {
-        cluster.sees(node, 0, Outcome::Fail, 3);
-    }
-    let world = World::new(Some(0), FenceReading::Present(fence("prod", 1)), u32::MAX, Fault::Before);
-    *world.log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
+    let world = World::with_outage();
     world.provider.fates.lock().unwrap().extend([Some(WriteFate::Stale); WRITE_ATTEMPTS as usize]);
     let operator = async {
         let is_stalled = |state: &State| state.services["app"].stalled.is_some();
