@@ -148,7 +148,7 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
 
 /// The top-level modules: each uses only those before it.
 const LAYERS: &str =
-    "core secret proto tls aws dns providers notify config runtime history probe leader inspect raft api node demo cli";
+    "core secret proto runtime tls aws dns providers notify config history probe leader inspect raft api node demo cli";
 
 fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
     let module = name.trim_start_matches("src/").split(['/', '.']).next().unwrap_or_default();

@@ -8,7 +8,7 @@ pub mod dynamodb;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use aws_config::profile::ProfileFileCredentialsProvider;
 use aws_config::provider_config::ProviderConfig;
@@ -30,7 +30,7 @@ use aws_smithy_types::{DateTime, config_bag::ConfigBag, date_time::Format, error
 use tokio::sync::OnceCell;
 
 use crate::core::{clock_difference, excerpt, innermost};
-use crate::secret::Secret;
+use crate::{runtime::unix_time, secret::Secret};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many seconds the clocks may differ. AWS accepts signatures that are up to 5 minutes off, some services up to 15:
@@ -149,8 +149,7 @@ impl Intercept for Clock {
     ) -> Result<(), BoxError> {
         let date = context.response().headers().get("date");
         if let Some(theirs) = date.and_then(|date| DateTime::from_str(date, Format::HttpDate).ok()) {
-            let ours = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-            let ahead = theirs.secs().saturating_sub(i64::try_from(ours).unwrap_or(i64::MAX));
+            let ahead = theirs.secs().saturating_sub_unsigned(unix_time().as_secs());
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(ahead);
         }
         Ok(())

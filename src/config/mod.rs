@@ -28,6 +28,7 @@ use crate::core::draft::{self, ProbeDraft, Problem, Warning, url};
 use crate::core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use crate::notify::Channel;
 use crate::providers::config::ProviderConfig;
+use crate::runtime::telemetry::{LogFormat, LogSection};
 use crate::secret::{Environment, Secret};
 
 /// The secret of `[node]`, see [`Config::http_password`].
@@ -114,27 +115,6 @@ impl Default for Timing {
     fn default() -> Self {
         Self { round_trip: Duration::from_millis(100), report: Duration::from_secs(1) }
     }
-}
-
-/// `[log]`
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogSection {
-    /// The least severe level that is logged.
-    pub level: tracing::Level,
-    pub format: LogFormat,
-}
-
-impl Default for LogSection {
-    fn default() -> Self {
-        Self { level: tracing::Level::INFO, format: LogFormat::Text }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LogFormat {
-    Text,
-    /// One JSON object a line.
-    Json,
 }
 
 /// Why a configuration could not be loaded.

@@ -44,20 +44,17 @@ impl RecentSwitches {
     }
 
     /// How many automatic switches the last hour had.
-    #[must_use]
     pub fn in_last_hour(&self, now: LogTime) -> u32 {
         self.count(now, HOUR)
     }
 
     /// The earliest time for a failover. The candidate is up since `up_since`, the active region down since `down_since`.
-    #[must_use]
     pub fn failover_at(&self, now: LogTime, steady: Duration, up_since: LogTime, down_since: LogTime) -> LogTime {
         let since = up_since.min(down_since.max(self.last));
         since.after(steady.saturating_mul(FAILOVER_WAIT.min(1 << self.in_last_hour(now).min(2))))
     }
 
     /// The earliest time for an automatic failback to a region that is up since `up_since`.
-    #[must_use]
     pub fn failback_at(&self, now: LogTime, steady: Duration, up_since: LogTime) -> LogTime {
         let doublings = self.count(now, DAY).saturating_sub(1).min(15);
         up_since.max(self.last).after(failback_wait(steady).saturating_mul(1 << doublings))
@@ -70,7 +67,6 @@ impl RecentSwitches {
 }
 
 /// How long a preferred region must have been up before traffic returns to it automatically, at least.
-#[must_use]
 pub fn failback_wait(steady: Duration) -> Duration {
     steady.saturating_mul(FAILBACK_WAIT)
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use anyhow::Result;
 use hickory_proto::op::{Message, OpCode, ResponseCode};
@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::dns::wire::read_text;
+use crate::{dns::wire::read_text, runtime::unix_time};
 
 /// The seconds by which the clocks of signer and server may differ (RFC 8945 §10).
 const FUDGE: u16 = 300;
@@ -260,7 +260,7 @@ impl Shared {
         response.queries = request.queries;
         response.answers = answers;
         if is_signed {
-            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+            let now = unix_time().as_secs();
             let signer = self.signer.clone();
             let signature = match mac {
                 Some(mac) => TSigResponseContext::new(id, now, signer, mac, None),

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use data_encoding::BASE64;
 use hickory_proto::op::Message;
@@ -10,7 +9,7 @@ use hickory_proto::rr::rdata::tsig::{TsigAlgorithm, TsigError};
 use hickory_proto::rr::{Name, TSigner};
 
 use crate::core::{DomainName, clip};
-use crate::secret::Secret;
+use crate::{runtime::unix_time, secret::Secret};
 
 /// How many seconds the two clocks may differ, as recommended by RFC 8945 §10.
 pub(crate) const FUDGE: u16 = 300;
@@ -167,7 +166,7 @@ impl Key {
 
 /// The wall clock in whole seconds, which TSIG signs. Nothing else in a write depends on it.
 fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    unix_time().as_secs()
 }
 
 /// Decodes the six bytes with the server's time that come with BADTIME (RFC 8945 §5.2.3).

@@ -4,7 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -15,7 +15,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::answer::{Failure, Progress, Stage};
-use crate::{core::Tls, runtime::Connection};
+use crate::{core::Tls, runtime::Connection, runtime::unix_time};
 
 /// The protocol inside TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,8 +79,7 @@ impl TlsClients {
         let stream = TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(handshake_failure)?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let certificate = certificate.ok_or_else(|| Failure::Tls("the server sent no certificate".to_owned()))?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        check_validity(certificate, now, tls.min_validity)?;
+        check_validity(certificate, unix_time(), tls.min_validity)?;
         Ok(stream)
     }
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use reqwest::{RequestBuilder, Url, header};
 use rustls::ClientConfig;
@@ -15,6 +15,7 @@ use rustls_platform_verifier::BuilderVerifierExt;
 
 use super::ProviderError;
 use crate::core::{draft::url, innermost};
+use crate::runtime::unix_time;
 
 /// The longest answer that is accepted, in bytes. Normal answers have a few hundred to a few thousand.
 const BODY_LIMIT: usize = 256 * 1024;
@@ -209,8 +210,7 @@ fn describe(error: &reqwest::Error) -> String {
 
 /// The wall clock in seconds, which only signatures depend on.
 pub(crate) fn now() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
+    i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

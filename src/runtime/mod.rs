@@ -37,8 +37,13 @@ impl WallClock {
         if let Some(now) = self.simulated.now() {
             return now;
         }
-        std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default()
+        unix_time()
     }
+}
+
+/// The time since 1970 by the system's clock, also in a simulation.
+pub fn unix_time() -> Duration {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 /// Lets this process open as many files and sockets as the system allows, and returns the number.

@@ -9,10 +9,29 @@ use tracing::{Level, error, info};
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::{fmt, prelude::*};
 
-use crate::config::{LogFormat, LogSection};
-
 /// The environment variable with filter directives.
 pub const ENVIRONMENT: &str = "RUST_LOG";
+
+/// `[log]` in a node's configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogSection {
+    /// The least severe level that is logged.
+    pub level: Level,
+    pub format: LogFormat,
+}
+
+impl Default for LogSection {
+    fn default() -> Self {
+        Self { level: Level::INFO, format: LogFormat::Text }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    Text,
+    /// One JSON object a line.
+    Json,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {

@@ -77,7 +77,9 @@ async fn a_lower_threshold_counts_what_was_seen() {
             |opinion: &Value| opinion["reason"].as_str().is_some_and(|why| !why.starts_with(['0', '1', '2']));
         opinions.iter().all(is_failing).then_some(())
     });
-    needs_yes(&cluster, &regions.service(POLICY), "switch", &["app switches to east at once"]);
+    for policy in [POLICY, &format!("{POLICY}windows = ['2099-01-01T00:00Z/PT2H']\n")] {
+        needs_yes(&cluster, &regions.service(policy), "switch", &["app switches to east at once"]);
+    }
     let began = Instant::now();
     apply(&cluster, &regions.service(POLICY)).ok();
     watch.until(EAST, SOON);

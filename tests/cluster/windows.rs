@@ -49,7 +49,9 @@ async fn a_window_blocks_automatic_switches_until_it_ends() {
         (explained["blocked_by"] == "window" && explained["due_in_ms"].is_u64()).then_some(())
     });
     let file = cluster.file("open.toml", &regions.service(POLICY));
-    cluster.ctl(&["service", "apply", file.to_str().unwrap()]).ok();
+    let unconfirmed = cluster.ctl(&["service", "apply", file.to_str().unwrap()]);
+    assert_eq!(unconfirmed.exit, 3, "without the window, traffic moves: {}", unconfirmed.json);
+    cluster.ctl(&["service", "apply", "--yes", file.to_str().unwrap()]).ok();
     watch.until(WEST, SOON);
     assert_eq!(watch.end(), [WEST, EAST, WEST]);
     cluster.check_switches(&["adopt", "manual", "failover"]);

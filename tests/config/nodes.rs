@@ -165,7 +165,7 @@ fn all_that_is_left_out_has_a_default() {
     let (config, warnings) = parse(text).unwrap();
     assert_eq!(config.node.advertise.port, 7700);
     assert_eq!(config.node.http, Some("127.0.0.1:7701".parse().unwrap()));
-    assert_eq!(config.log, config::LogSection::default());
+    assert_eq!(config.log, quorate::runtime::telemetry::LogSection::default());
     assert_eq!(warnings.len(), 1, "no controls: {warnings:?}");
     let (config, _) = parse(&with(text, "id = 7", "id = 7\nhttp = 'off'")).unwrap();
     assert_eq!(config.node.http, None);

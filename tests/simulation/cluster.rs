@@ -148,7 +148,7 @@ fn config(id: NodeId, dir: &Path) -> Config {
         controls: vec![control(0), control(1)],
         probes: Networks::public_and(&["10.0.0.0/8".parse().unwrap()]),
         providers: BTreeMap::new(),
-        log: quorate::config::LogSection::default(),
+        log: quorate::runtime::telemetry::LogSection::default(),
         dynamodb: quorate::config::DynamodbSection::default(),
         history: None,
         http_password: None,

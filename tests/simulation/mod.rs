@@ -46,7 +46,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate::{config::LogSection, core::Sabotage, runtime::telemetry};
+use quorate::{core::Sabotage, runtime::telemetry};
 
 use crate::simulation::faults::KINDS;
 use crate::simulation::run::{Outcome, run};
@@ -79,7 +79,7 @@ const OUTCOME: &str = "outcome: ";
 /// the numbers. So a second run in the same process would differ.
 fn run_here(seed: u64) {
     if std::env::var_os("SIM_TRACE").is_some() && std::env::var_os(telemetry::ENVIRONMENT).is_some() {
-        telemetry::init(&LogSection::default()).expect("RUST_LOG has correct directives");
+        telemetry::init(&telemetry::LogSection::default()).expect("RUST_LOG has correct directives");
     }
     match run(seed) {
         Ok(outcome) => println!("{OUTCOME}{}", serde_json::to_string(&outcome).expect("an outcome serialises")),

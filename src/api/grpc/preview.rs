@@ -17,11 +17,12 @@ use super::drill::inspect_all;
 use super::providers::{all, inspections};
 use crate::core::{
     Action, AnswerChange, Command, Effect, LogTime, Position, Probe, Record, RecordValue, Refusal, Region, RegionName,
-    Response, RrSet, Service, ServiceName, ServiceState, Site, State, failback_wait, human_duration,
+    Response, RrSet, Service, ServiceName, ServiceState, Site, State, failback_wait, human_duration, millis,
 };
 use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use crate::leader::reconcile::{answered_region, describe_answers};
 use crate::proto::v1::{self, ServiceChange};
+use crate::runtime::unix_time;
 
 /// How long the lookup of a probe's host may take.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,7 +143,9 @@ impl Plan {
         let (confirmed, by) = (effect.digest(), String::new());
         let action = Action::ApplyService { service: Box::new(service), source, by, confirmed };
         let next = Position { index: state.position.index + 1, ..state.position };
-        let result = match after.apply(next, &Command { at: LogTime::default(), wall: 0, action }) {
+        // The state has no wall time before its first window.
+        let wall = if state.wall > 0 { state.wall } else { millis(unix_time()) };
+        let result = match after.apply(next, &Command { at: LogTime::default(), wall, action }) {
             Response::Refused(refusal) => return Err(refusal),
             response => apply_result(&response, before.is_some()),
         };
@@ -207,15 +210,13 @@ impl Plan {
             let wait = human_duration(failback_wait(service.service.policy.steady));
             let detail = format!("traffic returns to {region} by itself, once {region} has been up for {wait}");
             changes.push(change("failback", None, detail, "", true));
-        } else if let Some((to, wait)) = &self.earlier_switch {
+        }
+        if let Some((to, wait)) = &self.earlier_switch
+            && (failback.as_ref() != Some(to) || wait.is_zero())
+        {
             let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
-            changes.push(change(
-                "switch",
-                None,
-                format!("traffic moves: with this file, {name} switches to {to} {when}"),
-                "",
-                true,
-            ));
+            let detail = format!("traffic moves: with this file, {name} switches to {to} {when}");
+            changes.push(change("switch", None, detail, "", true));
         }
         changes
     }

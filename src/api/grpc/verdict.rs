@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use tokio::runtime::Handle;
@@ -20,11 +20,12 @@ use super::errors::status;
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::{convert, replication};
 use crate::api::reads::compute;
-use crate::core::{Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State};
+use crate::core::{Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State, millis};
 use crate::history::evidence::{self, ExportInfo};
 use crate::proto::Reply;
 use crate::proto::v1;
 use crate::proto::v1::verdict_service_server::VerdictService;
+use crate::runtime::unix_time;
 
 /// Clients that may watch one node at once.
 const MAX_WATCHERS: usize = 64;
@@ -211,7 +212,6 @@ impl VerdictService for Verdicts {
         }
         let permit = self.exports.begin()?;
         let cluster = self.cluster.membership().cluster;
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
         // Hashing takes a while, so the state is copied and its lock released.
         let copy = |state: &State| {
             let mut copy = State::default();
@@ -226,7 +226,7 @@ impl VerdictService for Verdicts {
             node: read.answered_by,
             applied_index: state.position.index,
             term: state.position.term,
-            wall_ms: u64::try_from(wall).unwrap_or(u64::MAX),
+            wall_ms: millis(unix_time()),
             program: env!("CARGO_PKG_VERSION").to_owned(),
         };
         let (to, parts) = mpsc::channel(EXPORT_BUFFER);

@@ -5,8 +5,6 @@ pub mod evidence;
 mod export;
 pub mod replay;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use clap::{Args, Subcommand};
 use time::format_description::BorrowedFormatItem;
 use time::format_description::well_known::Rfc3339;
@@ -16,6 +14,7 @@ use time::{Date, OffsetDateTime, PrimitiveDateTime, Time};
 use super::connect;
 use super::failure::{Exit, Failure};
 use super::output::Screen;
+use crate::{core::millis, runtime::unix_time};
 
 /// The commands.
 #[derive(Debug, Subcommand)]
@@ -69,8 +68,7 @@ pub fn moment(text: &str) -> Result<u64, String> {
     }
     let ago = humantime::parse_duration(text)
         .map_err(|_| "write 2026-11-23T00:00, with Z or an offset, or 24h".to_owned())?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Ok(u64::try_from(now.saturating_sub(ago).as_millis()).unwrap_or(0))
+    Ok(millis(unix_time().saturating_sub(ago)))
 }
 
 #[cfg(test)]

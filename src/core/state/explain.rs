@@ -89,10 +89,10 @@ impl State {
         Some(explanation)
     }
 
-    /// How a person replaces values of no region, if a record has such values and some region is not down.
+    /// How a person replaces values of no region, if a record has such values and some region is up.
     fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
-        let command =
-            service.target().into_iter().chain(service.others()).find_map(|to| self.switch_command(service, to))?;
+        let to = service.target().into_iter().chain(service.others()).find(|to| service.verdict(to) == Verdict::Up)?;
+        let command = self.switch_command(service, to)?;
         (service.has_foreign_values && !service.service.observe_only).then(|| format!(" To overwrite it: `{command}`."))
     }
 
@@ -140,11 +140,13 @@ impl State {
             let has_standby = service.others().any(|region| service.verdict(region) == Verdict::Up);
             let warning = if has_standby { "" } else { " No other region is up, so none could take over." };
             return format!("{health}. No switch is planned.{warning}");
-        } else if is_failing && tally.verdict() == Verdict::Undecided && self.was_never_reached(service, active) {
+        } else if is_failing && tally.verdict() == Verdict::Undecided && self.has_unproven_probe(service, active) {
             let command = self.switch_command(service, to).filter(|_| !service.service.observe_only);
             let advice =
                 command.map(|command| format!(". If {active} is really down: `{command}`")).unwrap_or_default();
-            format!("No switch: the probes of {active} have never passed, so their failures do not count{advice}")
+            format!(
+                "No switch: a probe of {active} has never passed at most sites, so its failures do not count{advice}"
+            )
         } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
             format!("No switch yet: one to {to} could come in {} at the earliest", time_left(at))
         } else {

@@ -133,11 +133,16 @@ fn a_service_that_is_created_during_an_outage_says_how_to_leave_it() {
 fn drift_is_explained_first_and_with_its_command() {
     let mut not_adopted = Cluster::three();
     not_adopted.apply_service(&service("app", &["eu", "us"]));
-    for mut cluster in [app(), not_adopted] {
+    for node in [1, 2, 3] {
+        not_adopted.sees(node, EU, Fail, 9);
+        not_adopted.sees(node, US, Pass, 9);
+    }
+    for (mut cluster, live) in [(app(), "eu"), (not_adopted, "us")] {
         let text = Some("it answers 192.0.2.99".to_owned());
         cluster.apply(Action::Drift { service: "app".parse().unwrap(), text, is_foreign: true });
         let text = conclusion(&cluster);
         assert!(text.starts_with("The record ") && text.contains("--override drift`"), "{text}");
-        assert!(text.contains("192.0.2.99. To overwrite it: `quoratectl switch start app --to eu "), "{text}");
+        let advice = format!("192.0.2.99. To overwrite it: `quoratectl switch start app --to {live} ");
+        assert!(text.contains(&advice), "{text}");
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use tracing::warn;
 
@@ -16,7 +16,7 @@ use super::format::encode;
 use super::record::{Record, SegmentHeader};
 use super::segments;
 use crate::config::HistorySection;
-use crate::core::{ClusterId, NodeId, Position, State};
+use crate::core::{ClusterId, NodeId, Position, State, millis};
 use crate::runtime;
 
 /// How many records may wait for the disk: more than a minute's worth.
@@ -169,8 +169,7 @@ fn describe_metrics() {
 }
 
 fn wall_clock() -> u64 {
-    let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-    u64::try_from(wall).unwrap_or(u64::MAX)
+    millis(runtime::unix_time())
 }
 
 struct Writer {

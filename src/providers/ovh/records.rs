@@ -17,7 +17,7 @@
 //! * `refresh` publishes everything that is staged in the zone, including unpublished edits of other people to other
 //!   records. The API has no partial refresh and shows no difference. The provider checks only the record and its fence
 //!   just before. If people work in the zone, give the record a zone of its own.
-//! * OVH silently raises a TTL below 60 to 60, and repaths 0 by its own default. `normalize` says so before a write.
+//! * OVH silently raises a TTL below 60 to 60, and replaces 0 by its own default. `normalize` says so before a write.
 
 use futures::future::{join, try_join_all};
 use reqwest::Method;
