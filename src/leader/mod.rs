@@ -190,10 +190,14 @@ impl<L: Log> Leader<L> {
         local_leader: watch::Sender<Option<Arc<Self>>>,
         cancel: CancellationToken,
     ) {
-        // Once this returns, everything that earlier terms committed is applied, and so the log time is theirs.
+        // After a confirmation, everything that earlier terms committed is applied, and so the log time is theirs.
         let confirm = async { Sabotage::NoReadIndex.active() || plan::may_act(term, log.confirm().await.ok()) };
+        let mut applied = log.applied();
+        let is_new_term = applied.borrow().term < term;
         let confirmed = tokio::select! {
             confirmed = confirm => confirmed,
+            // The term's first commit shows the same, and often one round trip sooner.
+            first = applied.wait_for(|at| at.term >= term), if is_new_term => first.is_ok_and(|at| at.term == term),
             () = cancel.cancelled() => return,
         };
         if !confirmed {

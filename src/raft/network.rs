@@ -30,6 +30,9 @@ use crate::proto::raft as pb;
 
 /// How long a peer may take to write an entry to its disk.
 const DISK_PATIENCE: Duration = Duration::from_secs(1);
+/// After a stream, openraft needs a moment to decide on the next one. Without this pause a new leader often sends the commit index
+/// alone, and its next entries wait a round trip for that answer.
+const STREAM_PAUSE: Duration = Duration::from_millis(2);
 /// The part of a snapshot that one message carries, in bytes.
 const CHUNK: usize = 64 * 1024;
 
@@ -345,7 +348,10 @@ async fn next_answer(
     };
     unanswered.remove_oldest();
     match message {
-        Ok(None) => unanswered.has_gap().then(|| (Err(RPCError::Network(NetworkError::from_string(GAP))), None)),
+        Ok(None) => {
+            tokio::time::sleep(STREAM_PAUSE).await;
+            unanswered.has_gap().then(|| (Err(RPCError::Network(NetworkError::from_string(GAP))), None))
+        }
         Ok(Some(message)) => {
             let result = wire::append_result_from_proto(message).map_err(from_wire).and_then(|result| {
                 if let Err(StreamAppendError::HigherVote(vote)) = &result {
