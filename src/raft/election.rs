@@ -58,10 +58,10 @@ impl Raft {
     }
 
     /// Waits for the end of the leader's lease, if it is near. The voters do not hear the last heartbeat at the same time, so the first
-    /// one that misses the leader may ask a little too early.
+    /// one that misses the leader may ask up to one heartbeat too early.
     pub(super) async fn wait_for_lease_end(&self) {
         let end = self.heard_leader().last().map(|heard| heard + silence(self.0.round_trip));
-        if let Some(end) = end.filter(|end| *end < Instant::now() + self.0.round_trip / 2) {
+        if let Some(end) = end.filter(|end| *end < Instant::now() + self.0.round_trip) {
             sleep_until(end).await;
         }
     }
