@@ -32,9 +32,8 @@ use crate::proto::v1;
 use crate::proto::v1::admin_service_client::AdminServiceClient;
 use crate::proto::v1::history_service_client::HistoryServiceClient;
 use crate::proto::v1::verdict_service_client::VerdictServiceClient;
+use crate::tls::ANY_NODE;
 
-/// The name that every node's certificate carries, whatever its address.
-const NODE_NAME: &str = "node.quorate.internal";
 /// How long one node may take to answer.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// An unreachable node must not use up the time that the next one needs.
@@ -145,10 +144,8 @@ impl Options {
                 "give --node HOST:PORT, set QUORATE_NODES, or write `nodes` into ~/.config/quorate/config.toml",
             ));
         }
-        for node in &nodes {
-            if !is_host_and_port(node) {
-                return Err(usage(format!("`{node}` is not HOST:PORT")));
-            }
+        if let Some(node) = nodes.iter().find(|node| !is_host_and_port(node)) {
+            return Err(usage(format!("`{node}` is not HOST:PORT")));
         }
         let hint = "`quoratectl pki issue` makes certificates; set QUORATE_CA, QUORATE_CERT and QUORATE_KEY";
         let ca = given.ca.or(context.ca).ok_or_else(|| usage("no --ca: nodes speak mutual TLS only").hint(hint))?;
@@ -268,7 +265,7 @@ impl Session {
                 next.push_front(leader);
             }
         }
-        Err(no_answer(attempts))
+        Err(no_answer(&attempts))
     }
 
     /// The answers of all nodes that give one.
@@ -322,7 +319,7 @@ impl Session {
             std::future::ready(stream)
         });
         // The scheme is `http` because the stream is encrypted already.
-        Endpoint::from_shared(format!("http://{NODE_NAME}"))
+        Endpoint::from_shared(format!("http://{ANY_NODE}"))
             .map_err(|error| NoAnswer::connect(error.to_string()))?
             .connect_with_connector(connector)
             .await
@@ -348,7 +345,7 @@ impl Session {
 async fn handshake(tls: TlsConnector, node: &str) -> io::Result<BufReader<TlsStream<TcpStream>>> {
     let tcp = TcpStream::connect(node).await?;
     tcp.set_nodelay(true)?;
-    let name = ServerName::try_from(NODE_NAME).map_err(io::Error::other)?;
+    let name = ServerName::try_from(ANY_NODE).map_err(io::Error::other)?;
     let mut stream = BufReader::new(tls.connect(name, tcp).await?);
     if stream.fill_buf().await?.is_empty() {
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection"));
@@ -430,22 +427,19 @@ fn outcome_unknown(node: &str, error: &str) -> Failure {
         .hint("read the state before you try again")
 }
 
-fn no_answer(attempts: Vec<(Attempt, NoAnswer)>) -> Failure {
+fn no_answer(attempts: &[(Attempt, NoAnswer)]) -> Failure {
     let statuses = attempts.iter().filter_map(|(_, why)| match why {
         NoAnswer::Unavailable(status) => Some(&**status),
         _ => None,
     });
-    let refusals: Vec<&Status> = statuses.filter(|status| status.code() == Code::FailedPrecondition).collect();
+    let statuses: Vec<&Status> = statuses.collect();
+    let refusals: Vec<_> = statuses.iter().filter(|status| status.code() == Code::FailedPrecondition).collect();
     if let Some(not_initialised) = refusals.first().filter(|_| refusals.len() == attempts.len()) {
         return Failure::from_status(not_initialised);
     }
     let certificate = |reason: &NoAnswer| matches!(reason, NoAnswer::Connect { certificate: true, .. });
     let exit = if attempts.iter().any(|(_, why)| certificate(why)) { Exit::Forbidden } else { Exit::Unreachable };
-    let answered = attempts.iter().find_map(|(_, why)| match why {
-        NoAnswer::Unavailable(status) => Some(Failure::from_status(status)),
-        _ => None,
-    });
-    let (attempts, reasons): (Vec<_>, Vec<_>) = attempts.into_iter().unzip();
+    let answered = statuses.first().copied().map(Failure::from_status);
     let message = match (&exit, answered.is_some()) {
         (Exit::Forbidden, _) => "certificates were not accepted",
         (_, true) => "the cluster cannot do it now",
@@ -455,13 +449,13 @@ fn no_answer(attempts: Vec<(Attempt, NoAnswer)>) -> Failure {
     if let Some(answered) = answered {
         failure.more = answered.more;
     }
-    failure.more.attempts = attempts;
-    let answers = reasons.iter().filter(|why| matches!(why, NoAnswer::Unavailable(_))).count();
+    failure.more.attempts = attempts.iter().map(|(attempt, _)| attempt.clone()).collect();
+    let answers = statuses.len();
     let hint = match exit {
         Exit::Forbidden => {
             "check --ca, --cert and --key; `quoratectl pki issue` makes certificates of this cluster's CA"
         }
-        _ if answers > 0 && answers < reasons.len() => {
+        _ if answers > 0 && answers < attempts.len() => {
             "a majority of the nodes must run and reach each other; `--consistency stale` reads what one node knows"
         }
         _ if answers > 0 => "try again in a few seconds; `--consistency stale` reads what one node knows",

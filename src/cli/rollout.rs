@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::connect::{Admin, Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
-use crate::core::human_duration;
+use crate::core::{human_duration, millis};
 use crate::proto::v1::{self, GuardResult, Rollout, RolloutStatus};
 
 /// How often `--wait` asks for the status.
@@ -96,7 +96,7 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
     match command {
         Command::Start(start) | Command::Plan(start) => {
             let Start { service, to, steps, every, reason, wait } = start;
-            let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
+            let every_ms = millis(every);
             let request =
                 v1::StartRolloutRequest { service: service.clone(), to, steps, every_ms, reason, plan_only: is_plan };
             let kind = if is_plan { Kind::Read } else { Kind::Write };

@@ -68,13 +68,10 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
 async fn watch(services: Vec<String>, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let request = v1::WatchVerdictsRequest { services };
     let mut changes = session.stream(request, Verdicts::watch_verdicts).await?;
-    loop {
-        match changes.message().await {
-            Ok(Some(change)) => screen.event(&change, change_line)?,
-            Ok(None) => return Err(Failure::new(Exit::Unreachable, "the node ended the stream: it is shutting down")),
-            Err(status) => return Err(Failure::from_status(&status)),
-        }
+    while let Some(change) = changes.message().await.map_err(|status| Failure::from_status(&status))? {
+        screen.event(&change, change_line)?;
     }
+    Err(Failure::new(Exit::Unreachable, "the node ended the stream: it is shutting down"))
 }
 
 /// `Undecided` while no region is active.

@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::aws::dynamodb::DynamoDb;
 use crate::core::{
-    ClusterId, DomainName, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, RecordType,
-    Region, RegionName, RrSet, RuleOutcome, ServiceName, ServiceState, Site, State,
+    ClusterId, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, Region, RegionName, RrSet,
+    RuleOutcome, ServiceName, ServiceState, Site, State,
 };
 use crate::leader::Nameservers;
 use crate::leader::plan::fence_conflict;
@@ -427,11 +427,6 @@ fn record_findings(service: Option<&ServiceState>, record: &Record, findings: Ve
         record: record.to_string(),
         findings,
     }
-}
-
-/// A record that no service has, as an operator names it.
-pub fn standalone_record(provider: ProviderName, zone: DomainName, name: DomainName, rtype: RecordType) -> Record {
-    Record { provider, zone, name, rtype, ttl: 60 }
 }
 
 #[cfg(test)]

@@ -153,3 +153,11 @@ pub(super) fn require_dns(record: &Record) -> Result<()> {
     let hint = "give the record a type of DNS, or a provider that switches pools";
     Err(ProviderError::permanent(format!("{record} is no DNS record"), hint))
 }
+
+/// The value as a zone file has it: a name without a final dot would be one in the zone.
+pub(super) fn zone_file_text(value: &RecordValue) -> String {
+    match value {
+        RecordValue::Cname(name) => format!("{name}."),
+        other => other.to_string(),
+    }
+}

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use aws_smithy_types::error::operation::BuildError;
+
 use super::http::CallKind;
 use crate::core::Record;
 
@@ -99,5 +101,12 @@ impl ProviderError {
     /// A request could not be built, which no configuration can cause.
     pub(super) fn bug(message: impl Into<String>) -> Self {
         Self::permanent(message, "report this as a bug")
+    }
+}
+
+/// The AWS SDK refuses to build a request that lacks a required field.
+impl From<BuildError> for ProviderError {
+    fn from(error: BuildError) -> Self {
+        Self::bug(format!("a request could not be built: {error}"))
     }
 }

@@ -169,7 +169,7 @@ pub fn is_person(name: &str) -> bool {
 
 /// The identity of a caller. Fails with `UNAUTHENTICATED` if its certificate is missing or has no valid identity.
 pub fn caller_identity<T>(request: &Request<T>) -> Result<Identity, Status> {
-    let certificates = request.peer_certs().ok_or_else(|| Status::unauthenticated("a client certificate is needed"))?;
+    let certificates = request.peer_certs().unwrap_or_default();
     let leaf = certificates.first().ok_or_else(|| Status::unauthenticated("a client certificate is needed"))?;
     Identity::from_certificate(leaf).map_err(|e| Status::unauthenticated(e.to_string()))
 }

@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 
 use futures::future::Either;
 use tonic::{Code, Request, Status, metadata::MetadataMap};
-use tower::{Layer, Service};
+use tower::{Layer, Service, layer::layer_fn};
 use tracing::warn;
 
 use super::{cluster::Cluster, errors::status};
@@ -109,26 +109,11 @@ pub fn caller<T>(request: &Request<T>) -> Result<Actor, Status> {
 }
 
 /// Puts the check before every service of a listener.
-#[derive(Clone)]
-pub struct AuthLayer {
-    cluster: ClusterId,
-    node: Arc<dyn Cluster>,
-}
-
-impl AuthLayer {
-    /// For the nodes and people of this cluster. `node` knows whose certificates are revoked.
-    #[must_use]
-    pub fn new(cluster: ClusterId, node: Arc<dyn Cluster>) -> Self {
-        Self { cluster, node }
-    }
-}
-
-impl<S> Layer<S> for AuthLayer {
-    type Service = Auth<S>;
-
-    fn layer(&self, inner: S) -> Auth<S> {
-        Auth { inner, cluster: self.cluster.clone(), node: self.node.clone() }
-    }
+///
+/// It admits the nodes and people of this cluster. `node` knows whose certificates are revoked.
+#[must_use]
+pub fn layer<S>(cluster: ClusterId, node: Arc<dyn Cluster>) -> impl Layer<S, Service = Auth<S>> + Clone {
+    layer_fn(move |inner: S| Auth { inner, cluster: cluster.clone(), node: node.clone() })
 }
 
 /// A service behind the check.

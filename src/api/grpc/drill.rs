@@ -15,7 +15,7 @@ use crate::inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use crate::inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
 use crate::proto::v1;
 
-/// A stream of messages, the last of which is the report.
+/// A stream of messages to a client. In a drill or a provider check, the last one is the report.
 pub type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Messages that may wait for the client.

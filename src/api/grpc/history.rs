@@ -3,11 +3,9 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -15,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
-use super::{cluster::Cluster, convert, errors::status};
+use super::{cluster::Cluster, convert, drill::Messages, errors::status};
 use crate::api::reads::compute;
 use crate::core::NodeId;
 use crate::history::recording::Recorder;
@@ -57,8 +55,8 @@ impl Default for Exports {
 }
 
 type Message = Result<v1::ExportHistoryResponse, Status>;
-type Exporting = Pin<Box<dyn Stream<Item = Message> + Send>>;
-type BackingUp = Pin<Box<dyn Stream<Item = Result<v1::BackupResponse, Status>> + Send>>;
+type Exporting = Messages<v1::ExportHistoryResponse>;
+type BackingUp = Messages<v1::BackupResponse>;
 
 /// The server.
 #[derive(Clone)]

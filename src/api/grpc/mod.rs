@@ -118,7 +118,7 @@ pub async fn serve(
         .http2_max_header_list_size(HEADERS_LIMIT)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .layer(auth::AuthLayer::new(cluster, node))
+        .layer(auth::layer(cluster, node))
         .layer(open_calls::OpenCallsLayer::default())
         .add_routes(routes)
         .serve_with_incoming_shutdown(verified(listener, tls, limits), shutdown)

@@ -18,7 +18,7 @@ const PERSON: usize = 32;
 /// How many calls a node may have open: entries, votes and reports, and one for each client that reads from it.
 const NODE: usize = 256;
 
-/// Puts the limit before every service of a listener. [`AuthLayer`](super::auth::AuthLayer) must come first.
+/// Puts the limit before every service of a listener. [`auth::layer`](super::auth::layer) must come first.
 #[derive(Debug, Clone, Default)]
 pub struct OpenCallsLayer {
     free: Arc<Mutex<BTreeMap<Identity, Arc<Semaphore>>>>,

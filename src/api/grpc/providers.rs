@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -11,11 +12,9 @@ use super::cluster::Cluster;
 use super::convert;
 use super::drill::{Messages, describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
-use crate::core::{ProviderName, millis as ms};
+use crate::core::{ProviderName, Record, millis as ms};
 use crate::inspect::drill::DrillFinding;
-use crate::inspect::{
-    InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings, standalone_record,
-};
+use crate::inspect::{InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings};
 use crate::proto::v1;
 use crate::providers::Finding;
 
@@ -106,12 +105,8 @@ fn inspection(request: v1::CheckProvidersRequest) -> Result<InspectionRequest, S
         None
     } else {
         let provider = provider.clone().ok_or_else(|| invalid_field("provider", "is needed with a record"))?;
-        let record = standalone_record(
-            provider,
-            convert::name("zone", &zone)?,
-            convert::name("name", &name)?,
-            convert::name("type", &r#type)?,
-        );
+        let (zone, name) = (convert::name("zone", &zone)?, convert::name("name", &name)?);
+        let record = Record { provider, zone, name, rtype: convert::name("type", &r#type)?, ttl: 60 };
         if !record.name.is_in(&record.zone) {
             return Err(invalid_field("name", format!("`{}` is not in zone {}", record.name, record.zone)));
         }
@@ -177,11 +172,8 @@ fn grant(grant: &crate::providers::Grant) -> v1::Grant {
     v1::Grant { place: grant.place.clone(), text: grant.text.clone() }
 }
 
-pub(super) async fn all(mut arriving: mpsc::Receiver<NodeAnswer>) -> Vec<NodeAnswer> {
-    let mut answers = vec![];
-    while let Some(answer) = arriving.recv().await {
-        answers.push(answer);
-    }
+pub(super) async fn all(arriving: mpsc::Receiver<NodeAnswer>) -> Vec<NodeAnswer> {
+    let mut answers: Vec<_> = ReceiverStream::new(arriving).collect().await;
     answers.sort_by_key(|answer| answer.node);
     answers
 }

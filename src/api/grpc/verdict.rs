@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -16,6 +15,7 @@ use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
 use super::auth::check_certificate;
 use super::cluster::Cluster;
+use super::drill::Messages;
 use super::errors::status;
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::{convert, replication};
@@ -36,8 +36,8 @@ const MAX_WAIT: Duration = Duration::from_secs(5);
 /// Switches in a list without a limit.
 const DEFAULT_LIMIT: usize = 50;
 
-type Exporting = Pin<Box<dyn Stream<Item = Result<v1::ExportEvidenceResponse, Status>> + Send>>;
-type Watching = Pin<Box<dyn Stream<Item = Result<v1::WatchVerdictsResponse, Status>> + Send>>;
+type Exporting = Messages<v1::ExportEvidenceResponse>;
+type Watching = Messages<v1::WatchVerdictsResponse>;
 
 /// The server.
 #[derive(Clone)]
@@ -82,8 +82,7 @@ impl Verdicts {
             return self.read_service(consistency, name, |state, service| Ok(look(state, service))).await;
         }
         let look = |state: &State| state.services.values().flat_map(|service| look(state, service)).collect();
-        let (found, read) = self.cluster.read(convert::consistency(consistency), look).await?;
-        Ok((found, read))
+        Ok(self.cluster.read(convert::consistency(consistency), look).await?)
     }
 }
 

@@ -224,10 +224,8 @@ fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> Serv
         }
         explanation.conclusion = format!("Without a leader, nothing switches. Last known: {}", explanation.conclusion);
     }
-    let (is_protected, protection) = match protection {
-        Ok(text) => (true, text),
-        Err(text) => (false, text),
-    };
+    let is_protected = protection.is_ok();
+    let (Ok(protection) | Err(protection)) = protection;
     let since = service.verdicts.iter().map(|(region, current)| (region.clone(), current.since.0)).collect();
     let mut problems = problems(service, &verdict);
     if matches!(status, Status::Down) {

@@ -68,26 +68,22 @@ async fn lines(dynamodb: &DynamoDb, at: &Table, seen: &Description) -> Vec<Line>
         let other = Table { table: at.table.clone(), region: region.clone() };
         let line = &seen.replicas[region];
         async move {
-            let itself = dynamodb.describe(&other).await;
-            let (itself, why) = match itself {
-                Ok(description) => (Some(description.status), None),
-                Err(fault) => (None, Some(fault.to_string())),
-            };
+            let itself = dynamodb.describe(&other).await.map(|seen| seen.status).map_err(|fault| fault.to_string());
             let percent = line.progress.clone();
-            self::line(&other.region, &line.status, (itself, why), percent, line.description.clone())
+            self::line(&other.region, &line.status, itself, percent, line.description.clone())
         }
     };
     let own = seen.replicas.get(&at.region);
     let status = own.map_or(&seen.status, |line| &line.status);
     let description = own.and_then(|line| line.description.clone());
-    let own = line(&at.region, status, (Some(seen.status.clone()), None), None, description);
+    let own = line(&at.region, status, Ok(seen.status.clone()), None, description);
     [vec![own], join_all(others.map(of_other)).await].concat()
 }
 
 fn line(
     region: &str,
     status: &str,
-    (own_status, own_error): (Option<String>, Option<String>),
+    own_status: Result<String, String>,
     percent: Option<String>,
     aws_message: Option<String>,
 ) -> Line {
@@ -97,9 +93,9 @@ fn line(
         status: status.to_owned(),
         percent,
         aws_message,
-        usable: explained.usable && own_status.as_deref().is_some_and(|status| explain_status(status).usable),
-        own_status,
-        own_error,
+        usable: explained.usable && own_status.as_deref().is_ok_and(|status| explain_status(status).usable),
+        own_status: own_status.clone().ok(),
+        own_error: own_status.err(),
         meaning: explained.means.to_owned(),
         advice: Some(explained.advice.to_owned()).filter(|advice| !advice.is_empty()),
     }

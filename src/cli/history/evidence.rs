@@ -117,8 +117,7 @@ pub fn wrong(what: &str, faults: &[Fault]) -> Failure {
     let mut failure = Failure::new(Exit::Invalid, format!("{what} does not verify: {count}"));
     let violation = |fault: &Fault| Violation { field: fault.at.clone(), description: fault.what.clone() };
     failure.more.violations = faults.iter().map(violation).collect();
-    failure.more.reason = Some("EVIDENCE".to_owned());
-    failure
+    failure.reason("EVIDENCE")
 }
 
 pub fn describe(file: &str, summary: &Summary) -> String {

@@ -1,7 +1,7 @@
 //! `quoratectl history export`: what a node recorded, as a file.
 
 use std::fmt::Write as _;
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -48,7 +48,7 @@ pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Sc
     let Arguments { bounds, out } = arguments;
     let mut file = BufWriter::new(files::create(&out)?);
     let mut exported = Exported { file: out.display().to_string(), ..Exported::default() };
-    fetch(session, screen, bounds, &mut exported, &mut |bytes| file.write_all(bytes)).await?;
+    fetch(session, screen, bounds, &mut exported, &mut file).await?;
     let file = file.into_inner().map_err(|error| files::cannot("write", &out, error))?;
     files::finish(file, &out)?;
     screen.answer(&exported, |exported| {
@@ -68,12 +68,8 @@ pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Sc
 
 /// A node's recording in memory.
 pub(super) async fn in_memory(session: &Session, screen: &mut Screen<'_>, bounds: Bounds) -> Result<Vec<u8>, Failure> {
-    let (mut bytes, mut exported) = (vec![], Exported::default());
-    let mut keep = |part: &[u8]| {
-        bytes.extend_from_slice(part);
-        Ok(())
-    };
-    fetch(session, screen, bounds, &mut exported, &mut keep).await?;
+    let (mut bytes, mut exported) = (Vec::<u8>::new(), Exported::default());
+    fetch(session, screen, bounds, &mut exported, &mut bytes).await?;
     for damage in exported.damage {
         screen.progress(&format!("damaged and left out: {damage}"))?;
     }
@@ -86,7 +82,7 @@ async fn fetch(
     screen: &mut Screen<'_>,
     bounds: Bounds,
     exported: &mut Exported,
-    write: &mut (dyn FnMut(&[u8]) -> io::Result<()> + Send),
+    out: &mut (dyn Write + Send),
 ) -> Result<(), Failure> {
     let request =
         v1::ExportHistoryRequest { from_wall_ms: bounds.since.unwrap_or(0), to_wall_ms: bounds.until.unwrap_or(0) };
@@ -102,7 +98,7 @@ async fn fetch(
                         count(exported, &record);
                         let bytes = encode(&record);
                         exported.bytes += bytes.len() as u64;
-                        write(&bytes).map_err(|error| usage(format!("cannot write: {error}")))?;
+                        out.write_all(&bytes).map_err(|error| usage(format!("cannot write: {error}")))?;
                     }
                 }
             }

@@ -1,6 +1,6 @@
 //! `type = "cloudflare"`: Cloudflare's DNS; `type = "cloudflare-pools"`: its load balancers.
 
-use std::str::FromStr;
+use std::{collections::BTreeMap, str::FromStr};
 
 use super::{base_url, secret::secret};
 use crate::config::reader::{Table, Value};
@@ -16,28 +16,20 @@ pub(super) fn dns(table: &Table<'_, '_>, environment: Environment<'_>) -> Option
 
 pub(super) fn pools(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
     let access = read(table, environment);
-    let pool_ids = table.get("pool_ids").map_or(Some(vec![]), |value| ids(value, "pool"))?;
-    Some(ProviderSettings::CloudflarePools(CloudflarePoolsConfig {
-        access: access?,
-        pool_ids: pool_ids.into_iter().collect(),
-    }))
+    let pool_ids = table.get("pool_ids").map_or(Some(BTreeMap::new()), |value| ids(value, "pool"))?;
+    Some(ProviderSettings::CloudflarePools(CloudflarePoolsConfig { access: access?, pool_ids }))
 }
 
 /// The common keys.
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<CloudflareConfig> {
     let token = secret(table, "token", environment);
     let base_url = base_url(table, CloudflareConfig::BASE_URL);
-    let zone_ids = table.get("zone_ids").map_or(Some(vec![]), |value| ids(value, "zone"));
-    Some(CloudflareConfig {
-        base_url: base_url?,
-        token: token?,
-        zone_ids: zone_ids?.into_iter().collect(),
-        timeout: CALL_TIMEOUT,
-    })
+    let zone_ids = table.get("zone_ids").map_or(Some(BTreeMap::new()), |value| ids(value, "zone"));
+    Some(CloudflareConfig { base_url: base_url?, token: token?, zone_ids: zone_ids?, timeout: CALL_TIMEOUT })
 }
 
 /// Names and ids: `"example.com" = "023e105f4ecef8ad9ca31a8372d0c353"`
-fn ids<N: FromStr<Err: ToString>>(value: Value<'_, '_>, kind: &str) -> Option<Vec<(N, String)>> {
+fn ids<N: Ord + FromStr<Err: ToString>>(value: Value<'_, '_>, kind: &str) -> Option<BTreeMap<N, String>> {
     let one = |(key, value): (String, Value<'_, '_>)| {
         let name = key.parse::<N>().map_err(|error| value.refuse(error.to_string(), None)).ok();
         let id = value.read(|text| {
@@ -46,7 +38,7 @@ fn ids<N: FromStr<Err: ToString>>(value: Value<'_, '_>, kind: &str) -> Option<Ve
         });
         Some((name?, id?))
     };
-    let table = |table: &Table<'_, '_>| -> Option<Vec<(N, String)>> {
+    let table = |table: &Table<'_, '_>| -> Option<BTreeMap<N, String>> {
         let read: Vec<_> = table.entries().into_iter().map(one).collect();
         read.into_iter().collect()
     };

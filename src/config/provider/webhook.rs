@@ -13,7 +13,7 @@ pub(super) fn webhook(table: &Table<'_, '_>, environment: Environment<'_>) -> Op
     let url = table.need("url").and_then(|value| value.parse());
     let secret = secret(table, "secret", environment);
     let grade = grade(table);
-    let timeout = timeout(table, CALL_TIMEOUT);
+    let timeout = timeout(table);
     let supports_weights = table.boolean("rollouts").unwrap_or_default();
     let (url, secret, grade, timeout) = (url?, secret?, grade?, timeout?);
     Some(ProviderSettings::Webhook(WebhookConfig { url, secret, grade, timeout, supports_weights }))
@@ -23,7 +23,7 @@ pub(super) fn exec(table: &Table<'_, '_>, _: Environment<'_>) -> Option<Provider
     let program = table.need("program").and_then(|value| absolute(&value));
     let arguments = table.texts("arguments");
     let grade = grade(table);
-    let timeout = timeout(table, CALL_TIMEOUT);
+    let timeout = timeout(table);
     let supports_weights = table.boolean("rollouts").unwrap_or_default();
     let (program, grade, timeout) = (program?, grade?, timeout?);
     Some(ProviderSettings::Exec(ExecConfig { program, arguments, grade, timeout, supports_weights }))
@@ -40,7 +40,7 @@ fn grade(table: &Table<'_, '_>) -> Option<Grade> {
     })
 }
 
-fn timeout(table: &Table<'_, '_>, default: std::time::Duration) -> Option<std::time::Duration> {
+fn timeout(table: &Table<'_, '_>) -> Option<std::time::Duration> {
     let (low, high) = (std::time::Duration::from_secs(1), std::time::Duration::from_mins(1));
-    table.get("timeout").map_or(Some(default), |value| value.duration_within(low, high))
+    table.get("timeout").map_or(Some(CALL_TIMEOUT), |value| value.duration_within(low, high))
 }

@@ -141,8 +141,7 @@ impl<'d, 't> Value<'d, 't> {
 
     /// The text read as a `T`.
     pub fn parse<T: std::str::FromStr<Err: fmt::Display>>(&self) -> Option<T> {
-        let text = self.text()?;
-        text.parse().map_err(|error: T::Err| self.refuse(error.to_string(), None)).ok()
+        self.read(|text| text.parse().map_err(|error: T::Err| error.to_string()))
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{stamp, steps::Step};
 use crate::core::{
-    Action, EndpointId, LogTime, NodeId, Opinion, Outcome, RegionName, Report, ServiceName, Site, Stamp, State,
+    Action, EndpointId, LogTime, NodeId, Opinion, Outcome, RegionName, Report, ServiceName, Site, Stamp, State, millis,
 };
 
 /// What the last observations of most sites say about a region.
@@ -130,8 +130,8 @@ impl GroundTruth {
     /// When the first of `count` observations was made, the last of which was reported at `last`.
     fn first_observation(&self, endpoint: EndpointId, last: LogTime, count: u32) -> LogTime {
         let interval = self.endpoints.get(&endpoint).map(|(_, interval)| *interval).unwrap_or_default();
-        let before = interval.saturating_mul(count.saturating_sub(1)).as_millis();
-        LogTime(last.0.saturating_sub(u64::try_from(before).unwrap_or(u64::MAX)))
+        let before = interval.saturating_mul(count.saturating_sub(1));
+        LogTime(last.0.saturating_sub(millis(before)))
     }
 
     /// Updates a node's runs; `touched` collects the regions whose health may have changed.

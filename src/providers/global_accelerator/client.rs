@@ -100,11 +100,7 @@ impl Client {
 
     /// Overwrites the fence's tag.
     pub(super) async fn set_fence(&self, arns: &ListenerArns, fence: &Fence) -> Result<()> {
-        let tag = Tag::builder()
-            .key(&arns.tag)
-            .value(fence.to_string())
-            .build()
-            .map_err(|error| ProviderError::bug(format!("a request could not be built: {error}")))?;
+        let tag = Tag::builder().key(&arns.tag).value(fence.to_string()).build()?;
         let call = self.sdk().await.tag_resource().resource_arn(&arns.accelerator).tags(tag);
         GLOBAL_ACCELERATOR.call("TagResource", CallKind::Write, call.send()).await.map(drop)
     }

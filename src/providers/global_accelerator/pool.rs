@@ -128,10 +128,7 @@ pub(super) fn is_region(value: &RecordValue) -> bool {
 pub(super) fn reading(record: &Record, groups: &[EndpointGroup], fence: Vec<String>) -> Result<Reading> {
     let values: Result<BTreeSet<_>, _> = groups.iter().filter_map(|group| group.value().transpose()).collect();
     let values = values.map_err(|error| {
-        ProviderError::permanent(
-            format!("{record} has an endpoint group that Quorate cannot name: {error}"),
-            "report this as a bug",
-        )
+        ProviderError::bug(format!("{record} has an endpoint group that Quorate cannot name: {error}"))
     })?;
     let rrset = (!values.is_empty()).then_some(RrSet { ttl: 0, values });
     Ok(Reading { rrset, fence: FenceReading::from_texts(fence) })

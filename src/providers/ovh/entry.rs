@@ -50,17 +50,6 @@ pub(super) struct Soa {
     pub(super) serial: u64,
 }
 
-/// The value as OVH takes it: a name without a final dot would be one in the zone.
-pub(super) fn target(value: &RecordValue) -> String {
-    match value {
-        RecordValue::A(address) => address.to_string(),
-        RecordValue::Aaaa(address) => address.to_string(),
-        RecordValue::Cname(name) => format!("{name}."),
-        // Refused before anything is staged (`ConditionalWrite::check`).
-        other => other.to_string(),
-    }
-}
-
 /// The value of a target.
 pub(super) fn value(rtype: RecordType, zone: &DomainName, target: &str) -> Result<RecordValue, String> {
     let absolute = match rtype {
@@ -81,6 +70,7 @@ pub(super) fn rrset(rtype: RecordType, zone: &DomainName, entries: &[Entry]) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::providers::conditional_write::zone_file_text;
 
     #[test]
     fn a_target_without_a_dot_lies_in_the_zone() {
@@ -88,7 +78,7 @@ mod tests {
         let read = |text| value(RecordType::Cname, &zone, text).unwrap().to_string();
         assert_eq!(read("eu.example.net."), "eu.example.net");
         assert_eq!(read("eu"), "eu.example.test");
-        let written = target(&RecordValue::Cname("eu.example.net".parse().unwrap()));
+        let written = zone_file_text(&RecordValue::Cname("eu.example.net".parse().unwrap()));
         assert_eq!(written, "eu.example.net.");
     }
 

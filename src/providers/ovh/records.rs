@@ -27,6 +27,7 @@ use super::client::CallError;
 use super::entry::{self, Entry, Soa, Status};
 use super::{Ovh, interim_fence};
 use crate::core::{DomainName, Record, RrSet, Sabotage, excerpt};
+use crate::providers::conditional_write::zone_file_text;
 use crate::providers::http::CallKind;
 use crate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result};
 
@@ -72,7 +73,7 @@ impl Ovh {
         // Until the first refresh, edits are only staged, and clients still get the old record.
         let before = self.staged(record).await?;
         change.require_condition(&self.published(record, before.reading.clone()))?;
-        let targets: Vec<_> = wanted.values.iter().map(entry::target).collect();
+        let targets: Vec<_> = wanted.values.iter().map(zone_file_text).collect();
         let old = canonical(record, before.entries)?;
         let interim = interim_fence(change);
         if let FenceReading::Present(fence) = &interim
@@ -142,22 +143,12 @@ impl Ovh {
             if wanted { kept.push(entry) } else { spare.push(entry) }
         }
         for entry in kept.iter().filter(|entry| entry.ttl() != ttl) {
-            self.change(
-                Method::PUT,
-                &format!("{path}/{}", entry.id),
-                Some(json!({ "target": entry.target, "ttl": ttl })),
-            )
-            .await?;
+            self.update_entry(&path, entry.id, &entry.target, ttl).await?;
         }
         let mut spare = spare.into_iter();
         for target in targets.iter().filter(|target| !kept.iter().any(|kept| kept.target == **target)) {
             if let Some(entry) = spare.next() {
-                self.change(
-                    Method::PUT,
-                    &format!("{path}/{}", entry.id),
-                    Some(json!({ "target": target, "ttl": ttl })),
-                )
-                .await?;
+                self.update_entry(&path, entry.id, target, ttl).await?;
             } else {
                 let RecordPath { sub_domain, field_type, .. } = rrset;
                 let body = json!({ "fieldType": field_type, "subDomain": sub_domain, "target": target, "ttl": ttl });
@@ -168,6 +159,10 @@ impl Ovh {
             self.change(Method::DELETE, &format!("{path}/{}", entry.id), None).await?;
         }
         Ok(())
+    }
+
+    async fn update_entry(&self, path: &str, id: u64, target: &str, ttl: u32) -> Result<()> {
+        self.change(Method::PUT, &format!("{path}/{id}"), Some(json!({ "target": target, "ttl": ttl }))).await
     }
 
     /// Sends a call that stages or publishes. If a record no longer exists, somebody deleted it after the read.
@@ -232,7 +227,7 @@ impl Ovh {
 pub(super) fn canonical(record: &Record, entries: Vec<Entry>) -> Result<Vec<Entry>> {
     let entries = entries.into_iter().map(|old| {
         let value = entry::value(record.rtype, &record.zone, &old.target)?;
-        Ok(Entry { target: entry::target(&value), ..old })
+        Ok(Entry { target: zone_file_text(&value), ..old })
     });
     entries.collect::<Result<_, String>>().map_err(|error| ProviderError::unwritable(record, &error))
 }

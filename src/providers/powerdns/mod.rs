@@ -22,7 +22,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::conditional_write::require_dns;
+use super::conditional_write::{require_dns, zone_file_text};
 use super::http::{self, Answer, BaseUrl, CallKind};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result, inspect,
@@ -221,10 +221,7 @@ impl Provider for PowerDns {
         let (found, fence) = self.find(record).await?;
         let before = reading(record, &found, &fence)?;
         change.require_condition(&before)?;
-        let values = change.rrset.values.iter().map(|value| match value {
-            RecordValue::Cname(name) => format!("{name}."),
-            other => other.to_string(),
-        });
+        let values = change.rrset.values.iter().map(zone_file_text);
         let ttl = change.rrset.ttl;
         let body = json!({ "rrsets": [
             replace(&record.name, &record.rtype.to_string(), ttl, values.collect()),

@@ -36,14 +36,12 @@ impl Rfc2136 {
         let (_permit, mut connection) = match self.connect().await {
             Ok(connection) => connection,
             Err(error) => {
-                return vec![Finding::unknown(
-                    subject::ZONE,
-                    error.to_string(),
-                    "check `server`, and that this node may reach it",
-                )];
+                let hint = "check `server`, and that this node may reach it";
+                return vec![Finding::unknown(subject::ZONE, error.to_string(), hint)];
             }
         };
-        let (mut findings, known) = self.zone_findings(&mut connection, record).await;
+        let zone = self.zone_findings(&mut connection, record).await;
+        let (mut findings, known) = zone.unwrap_or_else(|error| (vec![self.unanswered(subject::ZONE, &error)], false));
         if known {
             findings.extend(self.update_findings(&mut connection, record).await);
         }
@@ -51,25 +49,17 @@ impl Rfc2136 {
     }
 
     /// Findings on key, clock and zone from one signed question, and whether more questions make sense.
-    async fn zone_findings(&self, connection: &mut Connection, record: &Record) -> (Vec<Finding>, bool) {
-        let unclear = |error: String| {
-            (vec![Finding::unknown(subject::ZONE, format!("{}: {error}", self.server), "try again")], false)
-        };
-        let apex = match wire::wire_name(&record.zone) {
-            Ok(apex) => apex,
-            Err(error) => return unclear(error),
-        };
-        let mut question = wire::question(apex, WireType::SOA, false);
-        let reply = match self.exchange(connection, &mut question).await {
-            Ok(reply) => reply,
-            Err(error) => return unclear(error),
-        };
+    async fn zone_findings(
+        &self,
+        connection: &mut Connection,
+        record: &Record,
+    ) -> Result<(Vec<Finding>, bool), String> {
+        let mut question = wire::question(wire::wire_name(&record.zone)?, WireType::SOA, false);
+        let reply = self.exchange(connection, &mut question).await?;
         if let Some(error) = reply.error {
             let subject = if error == TsigError::BadTime { subject::CLOCK } else { subject::CREDENTIALS };
-            return (
-                vec![Finding::from_error(subject, &self.signature_error(error, reply.seconds_ahead, record))],
-                false,
-            );
+            let error = self.signature_error(error, reply.seconds_ahead, record);
+            return Ok((vec![Finding::from_error(subject, &error)], false));
         }
         let mut findings = vec![];
         if reply.authentic {
@@ -101,7 +91,11 @@ impl Rfc2136 {
             }
         });
         let serves = findings.last().is_some_and(|finding| finding.hint.is_empty());
-        (findings, serves && reply.authentic)
+        Ok((findings, serves && reply.authentic))
+    }
+
+    fn unanswered(&self, subject: &'static str, error: &str) -> Finding {
+        Finding::unknown(subject, format!("{}: {error}", self.server), "try again")
     }
 
     async fn update_findings(&self, connection: &mut Connection, record: &Record) -> Vec<Finding> {
@@ -117,13 +111,8 @@ impl Rfc2136 {
                 Ok((name, rtype)) => self.probe(connection, record, &name, rtype).await,
                 Err(error) => Err(error),
             };
-            results.push(probed.unwrap_or_else(|error| {
-                ProbeResult::Other(Finding::unknown(
-                    subject::PERMISSIONS,
-                    format!("{}: {error}", self.server),
-                    "try again",
-                ))
-            }));
+            results
+                .push(probed.unwrap_or_else(|error| ProbeResult::Other(self.unanswered(subject::PERMISSIONS, &error))));
         }
         let mut results = results.into_iter();
         let conclusive = !matches!(results.next(), Some(ProbeResult::Permitted));

@@ -118,8 +118,7 @@ impl Route53 {
         let comment =
             if records.len() == 1 { format!("quorate {fence}") } else { format!("quorate: {} records", records.len()) };
         let changes = records.iter().flat_map(|(_, changes)| changes.sets.iter().cloned()).collect();
-        let batch = ChangeBatch::builder().comment(comment).set_changes(Some(changes)).build();
-        let batch = batch.map_err(|error| entry::unbuildable(&error))?;
+        let batch = ChangeBatch::builder().comment(comment).set_changes(Some(changes)).build()?;
         let call = self.client().await.change_resource_record_sets().hosted_zone_id(zone).change_batch(batch);
         let answer = Box::pin(call.send()).await.map_err(|error| batch_error(&error))?;
         // Route 53 answers with the change that it took. An answer without one came from somebody else.

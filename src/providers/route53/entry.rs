@@ -1,10 +1,10 @@
 //! Translates between Route 53's record sets and Quorate's.
 
-use aws_sdk_route53::types::{AliasTarget, ResourceRecord, ResourceRecordSet, RrType};
-use aws_smithy_types::error::operation::BuildError;
+use aws_sdk_route53::types::{AliasTarget, Change, ChangeAction, ResourceRecord, ResourceRecordSet, RrType};
 
 use crate::core::{Alias, DomainName, Fence, Part, Record, RecordType, RecordValue, RrSet, excerpt};
 use crate::dns::text;
+use crate::providers::conditional_write::zone_file_text;
 use crate::providers::{ProviderError, Result};
 
 /// The set identifiers of a rollout's parts begin with this.
@@ -141,33 +141,29 @@ fn set(
     if let Some(RecordValue::Alias(alias)) = rrset.values.first() {
         let evaluates = old.and_then(|old| old.alias_target()).is_some_and(AliasTarget::evaluate_target_health);
         let target = AliasTarget::builder().hosted_zone_id(&alias.zone).dns_name(format!("{}.", alias.name));
-        let target = target.evaluate_target_health(evaluates).build().map_err(|error| unbuildable(&error))?;
+        let target = target.evaluate_target_health(evaluates).build()?;
         made = made.alias_target(target);
     } else {
         made = made.ttl(i64::from(rrset.ttl));
         for value in &rrset.values {
-            let text = match value {
-                RecordValue::Cname(name) => format!("{name}."),
-                other => other.to_string(),
-            };
-            made = made.resource_records(one(&text)?);
+            made = made.resource_records(one(&zone_file_text(value))?);
         }
     }
-    made.build().map_err(|error| unbuildable(&error))
+    Ok(made.build()?)
 }
 
 /// The fence's record set.
 pub(super) fn fence(record: &Record, fence: &Fence, ttl: u32) -> Result<ResourceRecordSet> {
     let text = one(&text::quote(&fence.to_string()))?;
     let made = ResourceRecordSet::builder().name(record.fence_name().as_str()).r#type(RrType::Txt);
-    made.ttl(i64::from(ttl)).resource_records(text).build().map_err(|error| unbuildable(&error))
+    Ok(made.ttl(i64::from(ttl)).resource_records(text).build()?)
 }
 
 pub(super) fn one(text: &str) -> Result<ResourceRecord> {
-    ResourceRecord::builder().value(text).build().map_err(|error| unbuildable(&error))
+    Ok(ResourceRecord::builder().value(text).build()?)
 }
 
-/// The SDK refuses to build a request without a required field.
-pub(super) fn unbuildable(error: &BuildError) -> ProviderError {
-    ProviderError::bug(format!("a request could not be built: {error}"))
+/// One step of a batch.
+pub(super) fn change(action: ChangeAction, set: &ResourceRecordSet) -> Result<Change> {
+    Ok(Change::builder().action(action).resource_record_set(set.clone()).build()?)
 }

@@ -203,17 +203,12 @@ impl Route53 {
         let sets = entry::sets(&change.record, &change.rrset, found.sets.first(), identifier)?;
         let fence = entry::fence(&change.record, &change.fence, change.record.ttl.max(1))?;
         let mut changes = vec![];
-        let mut add = |action: ChangeAction, set: &ResourceRecordSet| -> Result<()> {
-            let made = SetChange::builder().action(action).resource_record_set(set.clone()).build();
-            changes.push(made.map_err(|error| entry::unbuildable(&error))?);
-            Ok(())
-        };
         let has_condition = change.condition().is_some();
         for old in found.sets.iter().chain(&found.fence).filter(|_| has_condition) {
-            add(ChangeAction::Delete, old)?;
+            changes.push(entry::change(ChangeAction::Delete, old)?);
         }
         for new in sets.iter().chain([&fence]) {
-            add(if has_condition { ChangeAction::Create } else { ChangeAction::Upsert }, new)?;
+            changes.push(entry::change(if has_condition { ChangeAction::Create } else { ChangeAction::Upsert }, new)?);
         }
         Ok(changes)
     }

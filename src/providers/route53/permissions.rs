@@ -1,6 +1,6 @@
 //! Checks without changing anything what the credentials may do at Route 53, and prints the least that they need.
 
-use aws_sdk_route53::types::{Change as SetChange, ChangeAction, ChangeBatch, ResourceRecordSet};
+use aws_sdk_route53::types::{ChangeAction, ChangeBatch, ResourceRecordSet};
 use serde_json::json;
 
 use super::{Route53, entry, errors::batch_error};
@@ -39,15 +39,11 @@ impl Route53 {
         let cluster = cluster.parse().map_err(|error| ProviderError::bug(format!("{error}")))?;
         let mut batch = ChangeBatch::builder().comment("quorate: a check of permissions that changes nothing");
         let fence = entry::fence(record, &Fence { cluster, epoch: Epoch(0) }, 1)?;
-        for (action, set) in [(ChangeAction::Delete, Some(&fence)), (ChangeAction::Create, Some(&fence))]
-            .into_iter()
-            .chain([(ChangeAction::Delete, set), (ChangeAction::Create, set)])
-        {
-            let Some(set) = set else { continue };
-            let change = SetChange::builder().action(action).resource_record_set(set.clone()).build();
-            batch = batch.changes(change.map_err(|error| entry::unbuildable(&error))?);
+        for set in std::iter::once(&fence).chain(set) {
+            batch = batch.changes(entry::change(ChangeAction::Delete, set)?);
+            batch = batch.changes(entry::change(ChangeAction::Create, set)?);
         }
-        let batch = batch.build().map_err(|error| entry::unbuildable(&error))?;
+        let batch = batch.build()?;
         let call = self.client().await.change_resource_record_sets().hosted_zone_id(zone).change_batch(batch);
         Box::pin(call.send()).await.map(drop).map_err(|error| batch_error(&error))
     }

@@ -123,21 +123,12 @@ impl CloudflarePools {
         let zone = self.zones.id(&self.client, &record.zone).await?;
         let (balancer, pools) = join(self.balancer(&zone, &record.name), self.pools(&record.zone)).await;
         let (balancer, pools) = (balancer?, pools?);
-        let reading = Reading {
-            rrset: balancer
-                .as_ref()
-                .map(|balancer| balancer.values(&pools))
-                .transpose()
-                .map_err(|error| {
-                    ProviderError::permanent(
-                        format!("{record} has a pool that Quorate cannot name: {error}"),
-                        "remove that pool from the load balancer",
-                    )
-                })?
-                .filter(|values| !values.is_empty())
-                .map(|values| RrSet { ttl: record.ttl, values }),
-            fence: balancer.as_ref().map_or(FenceReading::Absent, Balancer::fence),
-        };
+        let values = balancer.as_ref().map(|balancer| balancer.values(&pools)).transpose().map_err(|error| {
+            let message = format!("{record} has a pool that Quorate cannot name: {error}");
+            ProviderError::permanent(message, "remove that pool from the load balancer")
+        })?;
+        let rrset = values.filter(|values| !values.is_empty()).map(|values| RrSet { ttl: record.ttl, values });
+        let reading = Reading { rrset, fence: balancer.as_ref().map_or(FenceReading::Absent, Balancer::fence) };
         Ok(BalancerState { zone, balancer, pools, reading })
     }
 }

@@ -231,7 +231,7 @@ impl Farm {
                 None => value,
             })
         };
-        let values = self.intended_servers().iter().map(value).collect::<Result<std::collections::BTreeSet<_>, _>>()?;
+        let values = self.intended_servers().iter().map(value).collect::<Result<std::collections::BTreeSet<_>>>()?;
         let rrset = (!values.is_empty()).then_some(RrSet { ttl: 0, values });
         Ok(Reading { rrset, fence: self.name.fence() })
     }

@@ -297,11 +297,10 @@ impl Ovh {
     }
 
     /// Waits until a deployment has ended.
-    async fn wait_for_task(&self, place: &FarmPath, task: Task) -> Result<Task> {
+    async fn wait_for_task(&self, place: &FarmPath, mut task: Task) -> Result<Task> {
         let path = place.at_balancer(&format!("task/{}", task.id));
         let begin = Instant::now();
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE, begin + self.deploy_within);
-        let mut task = task;
         while !task.status.has_ended() {
             if !backoff.wait().await {
                 let waited = begin.elapsed().as_secs();

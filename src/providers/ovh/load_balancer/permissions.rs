@@ -45,18 +45,16 @@ impl Ovh {
             Ok(place) => place,
             Err(error) => return vec![Finding::from_error(subject::ZONE, &error)],
         };
+        let unreadable = |error: ProviderError| vec![Finding::from_error(subject::ZONE, &error)];
         if self.client.is_service_account() {
-            let mut findings = vec![];
-            if self.balancer_findings(&place, record, &mut findings).await {
-                findings.insert(0, Finding::pass(subject::CREDENTIALS, "OVH issued a token and accepts it"));
-                findings.push(unknown_to_us());
-            }
-            return findings;
+            let token = Finding::pass(subject::CREDENTIALS, "OVH issued a token and accepts it");
+            return match self.balancer_findings(&place, record).await {
+                Ok(findings) => [vec![token], findings, vec![unknown_to_us()]].concat(),
+                Err(error) => unreadable(error),
+            };
         }
-        let mut balancer_findings = vec![];
-        let read = self.balancer_findings(&place, record, &mut balancer_findings);
-        let ((mut findings, rules), _) = join(self.key_findings(), read).await;
-        findings.extend(balancer_findings);
+        let ((mut findings, rules), balancer) = join(self.key_findings(), self.balancer_findings(&place, record)).await;
+        findings.extend(balancer.unwrap_or_else(unreadable));
         findings.extend(rules.map(|rules| may_switch(&rules, record)));
         findings
     }
@@ -79,27 +77,18 @@ impl Ovh {
         regions.iter().map(region_finding).collect()
     }
 
-    /// Checks that the farm exists and that others have staged nothing. Returns whether the farm could be read.
-    async fn balancer_findings(&self, place: &FarmPath, record: &Record, findings: &mut Vec<Finding>) -> bool {
-        let read = async {
-            let (farm, pending) = join(self.farm(place), self.pending(place)).await;
-            let (farm, pending) = (farm?, pending?);
-            let latest = if pending.is_empty() { None } else { self.latest(place).await? };
-            farm.reading(place)?;
-            Ok((farm, pending, latest))
-        };
-        let (farm, pending, latest) = match read.await {
-            Ok(found) => found,
-            Err(error) => {
-                findings.push(Finding::from_error(subject::ZONE, &error));
-                return false;
-            }
-        };
+    /// Checks that the farm exists and that others have staged nothing. Fails if the farm cannot be read.
+    async fn balancer_findings(&self, place: &FarmPath, record: &Record) -> Result<Vec<Finding>, ProviderError> {
+        let (farm, pending) = join(self.farm(place), self.pending(place)).await;
+        let (farm, pending) = (farm?, pending?);
+        let latest = if pending.is_empty() { None } else { self.latest(place).await? };
+        farm.reading(place)?;
+
         let at = self.client.endpoint();
-        findings.push(Finding::pass(subject::ZONE, format!("{at} has {record} with {} servers", farm.servers.len())));
+        let zone = Finding::pass(subject::ZONE, format!("{at} has {record} with {} servers", farm.servers.len()));
         let cluster = farm.name.fence_note().map(|note| &note.fence.cluster);
         let ours = cluster.is_some_and(|cluster| is_ours(&farm.name, cluster, &pending, latest.as_ref()));
-        findings.push(if pending.is_empty() || ours {
+        let staged = if pending.is_empty() || ours {
             Finding::pass(STAGED, "others have staged nothing at the load balancer")
         } else {
             let hint = "a switch would publish them, and is refused until they are applied or undone at OVH";
@@ -108,8 +97,8 @@ impl Ovh {
                 format!("somebody staged changes and did not publish them: {}", describe_pending(&pending)),
                 hint,
             )
-        });
-        true
+        };
+        Ok(vec![zone, staged])
     }
 }
 
