@@ -27,7 +27,9 @@ mod wire;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardToLeader, InitializeError, LinearizableReadError, RaftError};
+use openraft::errors::{
+    ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, LinearizableReadError, RaftError,
+};
 use openraft::impls::ProgressResponder;
 use openraft::storage::RaftLogStorage;
 use openraft::{Config, LinearizerOption, SnapshotPolicy};
@@ -216,17 +218,23 @@ impl Raft {
         if length > MAX_ENTRY {
             return Err(ProposeError::TooLong { length, max: MAX_ENTRY });
         }
-        let (responder, answer) = ProgressResponder::complete_only();
-        let write = self.0.openraft.write(LoggedCommand(command)).with_leader(CommittedLeaderId::new(term));
-        write.responder(responder).await.map_err(|e| ProposeError::Fatal(e.to_string()))?;
-        match tokio::time::timeout(OUTCOME_TIMEOUT, answer).await {
-            Ok(Ok(Ok(written))) => Ok((position(written.log_id), written.data)),
-            Ok(Ok(Err(ClientWriteError::ForwardToLeader(to)))) => {
-                Err(ProposeError::NotLeader { leader: known_leader(to) })
+        let give_up_at = Instant::now() + lease(self.0.round_trip);
+        loop {
+            let (responder, answer) = ProgressResponder::complete_only();
+            let write = self.0.openraft.write(LoggedCommand(command.clone())).with_leader(CommittedLeaderId::new(term));
+            write.responder(responder).await.map_err(|e| ProposeError::Fatal(e.to_string()))?;
+            let refusal = match tokio::time::timeout(OUTCOME_TIMEOUT, answer).await {
+                Ok(Ok(Ok(written))) => return Ok((position(written.log_id), written.data)),
+                Ok(Ok(Err(ClientWriteError::ForwardToLeader(refusal)))) => refusal,
+                Ok(Ok(Err(other))) => return Err(ProposeError::Unknown(other.to_string())),
+                Ok(Err(_)) => return Err(ProposeError::Fatal("it ended before the command was applied".to_owned())),
+                Err(_) => return Err(ProposeError::Unknown("no quorum answered in time".to_owned())),
+            };
+            if refusal.reason != ForwardReason::LeaseExpired || Instant::now() >= give_up_at {
+                return Err(ProposeError::NotLeader { leader: known_leader(refusal) });
             }
-            Ok(Ok(Err(other))) => Err(ProposeError::Unknown(other.to_string())),
-            Ok(Err(_)) => Err(ProposeError::Fatal("it ended before the command was applied".to_owned())),
-            Err(_) => Err(ProposeError::Unknown("no quorum answered in time".to_owned())),
+            // Between distant sites, a lease often ends just before the next one arrives. Nothing was added to the log.
+            tokio::time::sleep(self.0.round_trip / 4).await;
         }
     }
 

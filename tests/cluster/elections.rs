@@ -21,7 +21,7 @@ async fn distance_and_a_paused_follower_cause_no_election() {
     let mut cluster = Cluster::start(vec![place; 3]);
     let leader = cluster.leader();
     let term = |cluster: &Cluster| cluster.at(leader, &["member", "list"]).ok()["term"].clone();
-    let before = term(&cluster);
+    let (before, logged) = (term(&cluster), cluster.node(leader).log().len());
     let rounds = std::env::var("ELECTION_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(ROUNDS);
     for _ in 0..rounds {
         let follower = cluster.node(leader % 3 + 1);
@@ -31,6 +31,7 @@ async fn distance_and_a_paused_follower_cause_no_election() {
         std::thread::sleep(PAUSE);
     }
     assert_eq!((cluster.leader(), term(&cluster)), (leader, before), "another leader was elected");
+    assert!(!cluster.node(leader).log()[logged..].contains("stepped down"), "the leader interrupted its work");
 }
 
 /// Quick elections need a short lease. Here each call to the DNS server takes longer than that.
