@@ -1,7 +1,7 @@
 //! Executes the open switch of a service: conditional writes under a renewed lease, then the nameservers' answers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
+use super::tenure::{WriteOutcome, WriteOutcomes};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE, telemetry};
 use crate::core::{
     Action, DriftPolicy, Epoch, Fence, Record, Response, RrSet, Rule, ServiceName, ServiceState, State, Switch, clip,
@@ -41,69 +42,6 @@ impl From<LeadershipLost> for ReconcileError {
 impl From<String> for ReconcileError {
     fn from(text: String) -> Self {
         Self::Stalled { text, retry_after: None }
-    }
-}
-
-/// What this leader knows of its writes of one record under one epoch. The evidence of the switch quotes it.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) enum WriteOutcome {
-    /// This leader did not write the record.
-    #[default]
-    NotWritten,
-    /// The provider accepted the last write, with this receipt.
-    Accepted(String),
-    /// The last write may have been applied, but its receipt is lost for this reason.
-    ReceiptLost(String),
-}
-
-impl WriteOutcome {
-    fn receipt_lost(why: &str) -> Self {
-        Self::ReceiptLost(clip(why, 300))
-    }
-
-    /// The outcome after a write that failed. `self` is the outcome before that write.
-    fn after_failed_write(self, error: &ProviderError) -> Self {
-        match error {
-            ProviderError::Indeterminate(why) | ProviderError::Unfinished { message: why, .. } => {
-                Self::receipt_lost(why)
-            }
-            // The write changed nothing.
-            ProviderError::Stale(_) | ProviderError::Transient { .. } | ProviderError::Permanent { .. } => self,
-        }
-    }
-
-    /// The receipt for the evidence, once the record reads back as desired.
-    fn receipt_text(&self) -> String {
-        match self {
-            Self::NotWritten => "an earlier leader wrote it under this epoch".to_owned(),
-            Self::Accepted(receipt) => receipt.clone(),
-            Self::ReceiptLost(why) => format!("reads back as written, but the provider's receipt was lost: {why}"),
-        }
-    }
-}
-
-/// What this leader knows of its writes under one epoch, by record. Records are written side by side.
-#[derive(Debug, Default)]
-pub(super) struct WriteOutcomes(Mutex<BTreeMap<Record, WriteOutcome>>);
-
-impl WriteOutcomes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Record, WriteOutcome>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Notes an outcome and returns the one before.
-    fn replace(&self, record: &Record, outcome: WriteOutcome) -> WriteOutcome {
-        self.lock().insert(record.clone(), outcome).unwrap_or_default()
-    }
-
-    fn receipts<'r>(&self, records: impl Iterator<Item = &'r Record>) -> BTreeMap<String, String> {
-        let outcomes = self.lock();
-        let receipt = |record| outcomes.get(record).unwrap_or(&WriteOutcome::NotWritten).receipt_text();
-        records.map(|record| (record.to_string(), receipt(record))).collect()
-    }
-
-    fn nothing_sent(&self) -> bool {
-        self.lock().values().all(|outcome| *outcome == WriteOutcome::NotWritten)
     }
 }
 
@@ -145,14 +83,12 @@ impl<L: Log> Leader<L> {
     /// If no quorum confirms the leader for a while, it continues later and still knows what it wrote.
     pub(super) async fn execute_switch(&self, name: &ServiceName) {
         let mut current = None;
-        let mut outcomes = WriteOutcomes::default();
         while let Some(desired) =
             self.log.with_state(|state| state.services.get(name).and_then(DesiredState::of_open_switch))
         {
             let epoch = desired.switch.epoch;
             if current.replace(epoch) != Some(epoch) {
-                outcomes = WriteOutcomes::default();
-                let continuing = if self.has_authorised(&desired.switch) { "" } else { "continuing " };
+                let continuing = if self.tenure.has_authorised(&desired.switch) { "" } else { "continuing " };
                 info!(service = %name, %epoch, "{continuing}{}", desired.switch.describe(name));
             }
             let result = if desired.switch.written.is_some() {
@@ -162,17 +98,12 @@ impl<L: Log> Leader<L> {
                     () = self.superseded(name, epoch) => Ok(()),
                 }
             } else {
-                self.write_all(name, &desired, &outcomes).await
+                self.write_all(name, &desired, &self.tenure.writes(name, &desired.switch)).await
             };
             if result.is_err() {
                 sleep(UNCONFIRMED_PAUSE).await;
             }
         }
-    }
-
-    /// Whether the switch was authorised since this leader began. Otherwise an earlier one may have written.
-    fn has_authorised(&self, switch: &Switch) -> bool {
-        switch.authorised.index > self.began_at
     }
 
     /// Returns when nothing may be written under `epoch` any more.
@@ -250,7 +181,8 @@ impl<L: Log> Leader<L> {
         let epoch = switch.epoch;
         let fence = Fence { cluster: self.context.cluster.clone(), epoch };
         let withdrawal = |state: &State| {
-            let can_withdraw = is_current(state, name, epoch) && self.has_authorised(switch) && outcomes.nothing_sent();
+            let can_withdraw =
+                is_current(state, name, epoch) && self.tenure.has_authorised(switch) && outcomes.nothing_sent();
             state.services.get(name).filter(|_| can_withdraw).and_then(|service| state.withdrawal(service))
         };
         let can_withdraw = |state: &State| withdrawal(state).is_some();

@@ -62,6 +62,6 @@ impl<L: Log> Leader<L> {
     /// Has a quorum confirm this leader, and returns when the lease ends.
     async fn renew_lease(&self) -> Result<Instant, LeadershipLost> {
         let lease = self.log.confirm().await?;
-        if may_act(self.term, Some(lease)) { Ok(lease.until) } else { Err(LeadershipLost) }
+        if may_act(self.term(), Some(lease)) { Ok(lease.until) } else { Err(LeadershipLost) }
     }
 }

@@ -23,11 +23,11 @@ struct Candidate {
 impl<L: Log> Leader<L> {
     /// Measures the replication that services depend on, as long as this node leads.
     pub(super) async fn measure(self: Arc<Self>) {
-        let clock = self.clock;
+        let tenure = self.tenure.clone();
         let author = HeartbeatAuthor {
             cluster: self.context.cluster.clone(),
-            term: self.term,
-            clock: Arc::new(move || clock.now()),
+            term: self.term(),
+            clock: Arc::new(move || tenure.now()),
         };
         let mut meters = LagMonitor::new(self.context.tables.clone(), author, self.context.heartbeat);
         let mut applied = self.log.applied();
@@ -46,7 +46,7 @@ impl<L: Log> Leader<L> {
                 let (replica, lag) = meters.reading(&link);
                 samples.push(ReplicationSample { service, region, through, replica, lag });
             }
-            let now = clock.now();
+            let now = self.tenure.now();
             self.log.with_state(|state| samples.retain(|sample| state.should_log_sample(sample, now)));
             if !samples.is_empty()
                 && let Err(LeadershipLost) = self.propose(Action::ReplicationSamples(samples)).await

@@ -18,6 +18,7 @@ pub mod plan;
 pub mod reconcile;
 mod reminders;
 mod telemetry;
+mod tenure;
 #[cfg(test)]
 mod tests;
 mod verdict_log;
@@ -37,12 +38,13 @@ use tracing::{info, warn};
 
 pub use guards::Guards;
 pub use reminders::Reminders;
+pub use tenure::Tenure;
 pub use verdict_log::{VerdictChange, VerdictLog};
 
 use crate::aws::dynamodb::Tables;
 use crate::core::{
-    Action, ClusterId, Command, Epoch, Intent, LogTime, NameserverLine, NodeId, Position, Record, Report, Response,
-    RolloutChange, RrSet, Sabotage, ServiceName, ServiceState, State, Verdict,
+    Action, ClusterId, Command, Epoch, Intent, NameserverLine, NodeId, Position, Record, Report, Response,
+    RolloutChange, RrSet, Sabotage, ServiceName, ServiceState, State, Verdict, millis,
 };
 use crate::providers::{Grade, Providers};
 use crate::runtime::WallClock;
@@ -131,10 +133,7 @@ pub struct ReportReply {
 pub struct Leader<L> {
     log: Arc<L>,
     context: LeaderContext,
-    term: u64,
-    clock: LogClock,
-    /// The last entry that was applied before this leader began.
-    began_at: u64,
+    tenure: Arc<Tenure>,
     reports: mpsc::Sender<PendingReport>,
 }
 
@@ -148,45 +147,20 @@ struct PendingReport {
 impl PendingReport {
     /// Notes how long the report waited: a leader that was cut off must not log old observations as fresh ones.
     fn stamp(self) -> (Report, oneshot::Sender<ReportReply>) {
-        let waited = u64::try_from(self.received.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let waited = millis(self.received.elapsed());
         (Report { waited, ..self.report }, self.reply)
-    }
-}
-
-/// The log time of one term: the log's time when the term began, plus this process's monotonic clock since then.
-///
-/// It outlives the [`Leader`]. A node may lose its quorum and lead again in the same term. If log time stopped in between, old
-/// observations would stay fresh (invariant 4).
-#[derive(Debug, Clone, Copy)]
-pub struct LogClock {
-    term: u64,
-    start: LogTime,
-    started: Instant,
-}
-
-impl LogClock {
-    /// Continues the previous clock if it is of the same term, and starts a new one otherwise.
-    fn resume_or_start(previous: Option<Self>, term: u64, log_time: LogTime) -> Self {
-        match previous {
-            Some(clock) if clock.term == term => clock,
-            _ => Self { term, start: log_time, started: Instant::now() },
-        }
-    }
-
-    fn now(self) -> LogTime {
-        self.start.after(self.started.elapsed())
     }
 }
 
 impl<L: Log> Leader<L> {
     /// Leads until leadership is lost or `cancel` is triggered, and is published in `local_leader` meanwhile.
     ///
-    /// `clock` is kept by the caller from one run to the next.
+    /// `tenure` is kept by the caller from one run to the next.
     pub async fn run(
         log: Arc<L>,
         context: LeaderContext,
         term: u64,
-        clock: &mut Option<LogClock>,
+        tenure: &mut Option<Arc<Tenure>>,
         local_leader: watch::Sender<Option<Arc<Self>>>,
         cancel: CancellationToken,
     ) {
@@ -203,10 +177,10 @@ impl<L: Log> Leader<L> {
         if !confirmed {
             return;
         }
-        let (log_time, began_at) = log.with_state(|state| (state.log_time, state.position.index));
-        let clock = *clock.insert(LogClock::resume_or_start(*clock, term, log_time));
+        tenure.take_if(|earlier| earlier.term != term);
+        let tenure = tenure.get_or_insert_with(|| log.with_state(|state| Tenure::begin(term, state))).clone();
         let (reports, inbox) = mpsc::channel(PENDING_REPORTS_LIMIT);
-        let leader = Arc::new(Self { log, context, term, clock, began_at, reports });
+        let leader = Arc::new(Self { log, context, tenure, reports });
         local_leader.send_replace(Some(leader.clone()));
         metrics::counter!("quorate_leaderships_total").increment(1);
         info!(term, "became leader");
@@ -223,7 +197,7 @@ impl<L: Log> Leader<L> {
 
     /// The term in which this node leads.
     pub fn term(&self) -> u64 {
-        self.term
+        self.tenure.term
     }
 
     /// Commits and applies an action.
@@ -233,8 +207,8 @@ impl<L: Log> Leader<L> {
 
     /// Commits and applies an action, and returns its place in the log too.
     pub async fn commit(&self, action: Action) -> Result<(Position, Response), LeadershipLost> {
-        let wall = u64::try_from(self.context.wall.now().as_millis()).unwrap_or(u64::MAX);
-        self.log.propose(self.term, Command::stamped(self.clock.now(), wall, action)).await
+        let wall = millis(self.context.wall.now());
+        self.log.propose(self.term(), Command::stamped(self.tenure.now(), wall, action)).await
     }
 
     /// Takes a node's report; answers once it is committed.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use super::execute::{ReconcileError, WriteOutcomes, corrects_drift};
+use super::execute::{ReconcileError, corrects_drift};
 use super::plan::{fence_conflict, may_replace};
+use super::tenure::WriteOutcomes;
 use super::{Leader, LeadershipLost, Log};
 use crate::core::{
     Action, Cause, Epoch, Fence, Intent, Record, RegionName, Response, RrSet, Sabotage, ServiceName, ServiceState,
@@ -156,7 +157,7 @@ impl<L: Log> Leader<L> {
 
     /// Whether a write that was sent before the last switch, or by an earlier leader, may still take effect.
     pub(super) fn may_be_late(&self, service: &ServiceState, longest_request: Duration) -> bool {
-        self.clock.now().since(self.clock.start.max(service.recent.last)) < longest_request
+        self.tenure.now().since(self.tenure.start.max(service.recent.last)) < longest_request
     }
 
     /// Replicates the drift that was found, if it changed. All records could be read, so nothing is stalled any more.

@@ -1,6 +1,5 @@
 //! A leader against a log and a provider that fail at every step in turn.
 
-mod clock;
 mod distant_sites;
 mod long_reports;
 mod mass_failover;
@@ -8,6 +7,7 @@ mod partial_writes;
 mod provider;
 mod rollout;
 mod serving;
+mod tenure;
 mod write_outcomes;
 
 use std::sync::Mutex;
@@ -16,7 +16,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::aws::dynamodb::tests::NoTables;
 use crate::core::tests::{Cluster, service};
-use crate::core::{Cause, Epoch, Fence, Freeze, Intent, Outcome, RecordValue, Refusal, ServiceState, SwitchStatus};
+use crate::core::{
+    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState, SwitchStatus,
+};
 use crate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt};
 use execute::WRITE_ATTEMPTS;
 use provider::{TestProvider, WriteFate};
@@ -250,9 +252,9 @@ impl World {
     }
 
     async fn lead_in(&self, context: LeaderContext, until: impl Fn(&ServiceState) -> bool + Send + 'static) {
-        let (mut clock, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
+        let (mut tenure, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
         let log = self.log.clone();
-        let leader = Leader::run(log, context, self.log.term(), &mut clock, local_leader, cancel.clone());
+        let leader = Leader::run(log, context, self.log.term(), &mut tenure, local_leader, cancel.clone());
         let mut applied = self.log.applied();
         let seen = async {
             while !self.log.countdown.is_over() && !self.log.with_state(|state| until(&state.services["app"])) {

@@ -413,7 +413,7 @@ fn phase_of(state: &State, id: NodeId) -> Phase {
 /// Runs a [`Leader`] in each term in which Raft says that this node leads.
 async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>) {
     let mut leadership = raft.leadership();
-    let mut clock = None;
+    let mut tenure = None;
     loop {
         let (term, is_leader) = {
             let current = leadership.borrow_and_update();
@@ -427,7 +427,7 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
         }
         let cancel = CancellationToken::new();
         let (log, context) = (Arc::new(raft.clone()), context.clone());
-        let leader = Leader::run(log, context, term, &mut clock, local_leader.clone(), cancel.clone());
+        let leader = Leader::run(log, context, term, &mut tenure, local_leader.clone(), cancel.clone());
         tokio::pin!(leader);
         let leadership_ends = async {
             let _ = leadership.wait_for(|current| !current.is_leader || current.term != term).await;

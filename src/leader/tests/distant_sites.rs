@@ -13,8 +13,8 @@ impl DistantLog {
     }
 
     async fn lead_for_ten_leases(self: Arc<Self>, world: &World) {
-        let (context, mut clock) = (World::context(world.provider.clone()), None);
-        let leader = Leader::run(self, context, 1, &mut clock, watch::channel(None).0, CancellationToken::new());
+        let (context, mut tenure) = (World::context(world.provider.clone()), None);
+        let leader = Leader::run(self, context, 1, &mut tenure, watch::channel(None).0, CancellationToken::new());
         timeout(LEASE * 10, leader).await.expect_err("it goes on leading");
     }
 }

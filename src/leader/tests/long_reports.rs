@@ -48,7 +48,7 @@ async fn long_reports_do_not_end_the_leadership() {
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
     let (log, context) = (Arc::new(ShortLog(world.log.clone())), World::context(world.provider.clone()));
     let (local_leader, mut leading) = watch::channel(None);
-    let (mut clock, cancel) = (None, CancellationToken::new());
+    let (mut tenure, cancel) = (None, CancellationToken::new());
     let calls = async {
         let leader: Arc<Leader<ShortLog>> = leading.wait_for(Option::is_some).await.unwrap().clone().unwrap();
         let reports = (1..=9).map(|node| leader.report(report(node, REPORTS_LIMIT / 3)));
@@ -57,7 +57,7 @@ async fn long_reports_do_not_end_the_leadership() {
         assert!(leader.report(report(2, 1)).await.is_ok(), "it still leads");
     };
     tokio::select! {
-        () = Leader::run(log, context, world.log.term(), &mut clock, local_leader, cancel) => panic!("it stepped down"),
+        () = Leader::run(log, context, world.log.term(), &mut tenure, local_leader, cancel) => panic!("it stepped down"),
         () = calls => {}
     }
 }

@@ -75,12 +75,12 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
     *log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
 
     let (slow_log, context) = (Arc::new(SlowLog(log.clone())), World::context(Arc::new(Records(records))));
-    let (mut clock, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
+    let (mut tenure, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
     let began = Instant::now();
     let mut applied = log.applied();
     let is_moved = |service: &ServiceState| service.active.as_ref().is_some_and(|region| region.as_str() == "us");
     tokio::select! {
-        () = Leader::run(slow_log, context, cluster.term, &mut clock, local_leader, cancel) => panic!("it leads no more"),
+        () = Leader::run(slow_log, context, cluster.term, &mut tenure, local_leader, cancel) => panic!("it leads no more"),
         _ = applied.wait_for(|_| log.with_state(|state| state.services.values().all(is_moved))) => {}
     }
     // Confirm the leader, commit the intent, confirm for the write, confirm for reading it back, commit two results.

@@ -1,7 +1,6 @@
 //! Invariant 14: a switch whose reason is gone is withdrawn before anything is sent.
 //!
-//! Only the leader that authorised a switch knows whether a write was sent. Its successor must complete the switch. The successor can
-//! be the same node in the same term: after a time without a quorum it begins again.
+//! Only the leader that authorised a switch knows whether a write was sent. Its successor must complete the switch.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +12,6 @@ use crate::simulation::world::ArrivedWrite;
 
 /// The inaccuracy of the times in ms. Entries are seen only at the end of a tick.
 const TOLERANCE: u64 = 20;
-/// For so many ms nothing is committed only while no quorum confirms the leader.
-const SILENCE: u64 = 1_500;
 
 /// The last failover of a service.
 struct Failover {
@@ -28,7 +25,6 @@ struct Failover {
 #[derive(Default)]
 pub struct FreshDecisions {
     failovers: BTreeMap<ServiceName, Failover>,
-    last_commit: u64,
 }
 
 impl Invariant for FreshDecisions {
@@ -37,10 +33,6 @@ impl Invariant for FreshDecisions {
     }
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
-        if view.now > self.last_commit + SILENCE {
-            self.failovers.clear();
-        }
-        self.last_commit = view.now;
         if let Some((intent, epoch)) = automatic(entry).filter(|(intent, _)| intent.cause == Cause::Failover)
             && let service = &view.state().services[&intent.service]
             // One that only stops a move to a region that died leads back to where the traffic still is.

@@ -1,13 +1,13 @@
-//! Log time goes on while no quorum confirms the leader, and reports that wait grow older.
+//! While no quorum confirms the leader, log time goes on, waiting reports grow older, and it remembers what it sent.
 
 use super::*;
 use crate::core::Report;
 
-/// Leads with this clock until `work` is done.
-async fn lead(world: &World, clock: &mut Option<LogClock>, work: impl AsyncFnOnce(Arc<Leader<TestLog>>)) {
+/// Leads until `work` is done.
+async fn lead(world: &World, tenure: &mut Option<Arc<Tenure>>, work: impl AsyncFnOnce(Arc<Leader<TestLog>>)) {
     let (local_leader, mut seen) = watch::channel(None);
     let (log, context) = (world.log.clone(), World::context(world.provider.clone()));
-    let leadership = Leader::run(log, context, world.log.term(), clock, local_leader, CancellationToken::new());
+    let leadership = Leader::run(log, context, world.log.term(), tenure, local_leader, CancellationToken::new());
     let work = async {
         let leader = seen.wait_for(Option::is_some).await.unwrap().clone().unwrap();
         work(leader).await;
@@ -22,8 +22,8 @@ fn report(seq: u64) -> Report {
     Report { node: 1, seq, ..Report::default() }
 }
 
-async fn send_report(world: &World, clock: &mut Option<LogClock>, seq: u64) {
-    lead(world, clock, async |leader| assert!(leader.report(report(seq)).await.is_ok())).await;
+async fn send_report(world: &World, tenure: &mut Option<Arc<Tenure>>, seq: u64) {
+    lead(world, tenure, async |leader| assert!(leader.report(report(seq)).await.is_ok())).await;
 }
 
 fn log_time(world: &World) -> LogTime {
@@ -35,18 +35,18 @@ fn log_time(world: &World) -> LogTime {
 async fn log_time_goes_on_between_two_leaderships_of_one_term() {
     let away = Duration::from_secs(8);
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
-    let mut clock = None;
-    send_report(&world, &mut clock, 1).await;
+    let mut tenure = None;
+    send_report(&world, &mut tenure, 1).await;
     let before = log_time(&world);
     tokio::time::sleep(away).await;
-    send_report(&world, &mut clock, 2).await;
+    send_report(&world, &mut tenure, 2).await;
     assert!(log_time(&world).since(before) >= away, "it stood still");
 
     // In another term the clock continues from the log's time. Opinions are void then anyway.
     world.next_term();
     let before = log_time(&world);
     tokio::time::sleep(away).await;
-    send_report(&world, &mut clock, 3).await;
+    send_report(&world, &mut tenure, 3).await;
     assert!(log_time(&world).since(before) < away, "a clock of another term went on");
 }
 
@@ -84,4 +84,19 @@ async fn a_report_that_its_sender_gave_up_is_not_logged_afterwards() {
         assert_eq!(leader.report(third).await.unwrap(), ReportReply { needs_full: None });
     })
     .await;
+}
+
+/// Invariant 14.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_begins_again_knows_whether_it_has_sent_a_write() {
+    for (has_sent, written) in [(false, (3, rrset(0))), (true, (2, rrset(1)))] {
+        let mut world = World::with_outage();
+        Arc::get_mut(&mut world.provider).unwrap().read_takes = LEASE * 2;
+        world.provider.fates.lock().unwrap().extend(has_sent.then_some(Some(WriteFate::Lost { applied: false })));
+        let (mut tenure, first_run) = (None, if has_sent { LEASE * 3 } else { LEASE });
+        lead(&world, &mut tenure, async |_| sleep(first_run).await).await;
+        world.commit(Action::Freeze { service: None, freeze: Freeze { by: "ann".into(), reason: "works".into() } });
+        lead(&world, &mut tenure, async |_| sleep(LEASE * 20).await).await;
+        assert_eq!(world.writes(), [written], "has sent: {has_sent}");
+    }
 }
