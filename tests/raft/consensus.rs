@@ -78,6 +78,20 @@ async fn a_leader_that_is_cut_off_cannot_prove_its_leadership_or_write() {
     assert_eq!(old_leader.with_state(|s| s.log_time.0), 1, "no command of the old term was applied");
 }
 
+/// Between distant sites, a lease often ends just before the next one arrives.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_waits_a_while_for_the_next_lease() {
+    let cluster = Cluster::new(1_000).await;
+    let (leader, term) = cluster.leader(&ALL).await;
+    cluster.isolate(leader, true);
+    // Another leader shows that the lease is over.
+    cluster.leader(&ALL.into_iter().filter(|id| *id != leader).collect::<Vec<_>>()).await;
+    let began = tokio::time::Instant::now();
+    let refused = cluster.nodes[&leader].raft.propose(term, tick(1)).await.unwrap_err();
+    assert!(matches!(refused, ProposeError::NotLeader { .. }), "{refused:?}");
+    assert!(began.elapsed() >= ROUND_TRIP * 2, "it was refused at once");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
     let mut cluster = Cluster::new(20).await;

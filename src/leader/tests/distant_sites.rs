@@ -64,6 +64,8 @@ async fn leases_that_arrive_too_late_keep_no_write_alive() {
     let log = DistantLog::of(&world);
     let slow_network = async {
         world.provider.started.notified().await;
+        // With renewals under way, no gap ends the write before the first late one arrives.
+        sleep(LEASE).await;
         *log.1.lock().unwrap() = LEASE * 11 / 10;
         sleep(LEASE * 2).await;
         assert!(world.provider.dropped.lock().unwrap().is_some(), "the write goes on without a lease");
