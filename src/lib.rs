@@ -31,6 +31,7 @@
 //! | Where are votes counted? | `core/verdict.rs`; whose opinion counts: `core/state/verdicts.rs` |
 //! | What allows or blocks a switch? | `core/state/rules.rs` |
 //! | What does the leader do next? | `core/state/due.rs` decides, [`leader`] executes |
+//! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/tenure.rs` |
 //! | Where is a late write refused? | by the DNS service itself (grades A and B): read `update` in `providers/rfc2136/mod.rs` first. Grade C cannot refuse: `leader/reconcile.rs` corrects the record |
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
@@ -124,7 +125,8 @@
 //! 12. Live traffic: while the active region is down for a quorum and another one is up, traffic moves. Only a freeze, a maintenance
 //!     window or a configured gate holds a switch without a time limit.
 //! 13. No surprise: a configuration change moves no traffic unless a person confirmed that change.
-//! 14. Fresh decisions: a switch whose reason is gone is withdrawn before anything is sent.
+//! 14. Fresh decisions: a switch whose reason is gone is withdrawn before anything is sent. A later leader cannot know what was
+//!     sent, so it completes the switch, unless that would lead from a live region to a dead one.
 //!
 //! # Absent on purpose
 //!
