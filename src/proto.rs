@@ -9,6 +9,8 @@ use tonic::{Response, Status};
 
 /// What a method of a server returns.
 pub type Reply<T> = Result<Response<T>, Status>;
+/// The answers of a call that streams.
+pub type Messages<T> = futures::stream::BoxStream<'static, Result<T, tonic::Status>>;
 
 /// `quorate.v1`: verdicts and administration.
 #[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]

@@ -53,7 +53,7 @@ pub use self::store::{CreateError, OpenError, create_store};
 use self::store::{LogStore, MAX_ENTRY, StoreDir};
 pub use self::types::Member;
 use self::types::{CommittedLeaderId, LogId, LoggedCommand, TypeConfig, position};
-use crate::core::{ClusterId, Command, NodeId, Position, Response, State};
+use crate::core::{ClusterId, Command, NodeId, Position, Response, State, millis};
 use crate::history::recording::Recorder;
 use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
 use crate::tls::{Identity, PeerTls};
@@ -351,23 +351,22 @@ fn known_leader(to: ForwardToLeader<TypeConfig>) -> Option<(NodeId, Member)> {
 }
 
 fn openraft_config(options: &Options) -> Result<Config, StartError> {
-    let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
     let (round_trip, lease) = (options.round_trip, lease(options.round_trip));
     let config = Config {
         cluster_name: "quorate".to_owned(),
         // The next two settings only limit how long an answer may take. `election` has its own timers.
-        heartbeat_interval: ms(round_trip * 4),
-        election_timeout_min: ms(round_trip * 17 / 4),
-        election_timeout_max: ms(lease),
+        heartbeat_interval: millis(round_trip * 4),
+        election_timeout_min: millis(round_trip * 17 / 4),
+        election_timeout_max: millis(lease),
         enable_elect: false,
-        install_snapshot_timeout: ms(SNAPSHOT_PATIENCE),
+        install_snapshot_timeout: millis(SNAPSHOT_PATIENCE),
         max_payload_entries: BATCH,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every.max(1)),
         max_in_snapshot_log_to_keep: KEPT_ENTRIES.min(options.snapshot_every),
         // A peer that lacks more entries than the log keeps gets a snapshot.
         replication_lag_threshold: options.snapshot_every.saturating_add(KEPT_ENTRIES),
         purge_batch_size: 64.min(options.snapshot_every.max(1)),
-        quorum_loss_probe_interval: Some(ms(lease * 2)),
+        quorum_loss_probe_interval: Some(millis(lease * 2)),
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),

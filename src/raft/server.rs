@@ -3,11 +3,11 @@
 //! The caller must have a certificate of a node of this cluster, and may speak only for itself: votes and reports must name
 //! it. It cannot hand on the request of a person: only the leader makes changes, and it checks the person's certificate itself.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use openraft::raft::VoteResponse;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -16,9 +16,9 @@ use super::types::{Snapshot, TypeConfig, Vote};
 use super::wire::{self, WireError};
 use super::{Raft, state_machine};
 use crate::core::{NodeId, Position, Report};
-use crate::proto::Reply;
 use crate::proto::raft as pb;
 use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
+use crate::proto::{Messages, Reply};
 use crate::tls::{Identity, caller_identity};
 
 /// How long the next part of a snapshot may take.
@@ -99,7 +99,7 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 
 #[async_trait]
 impl<H: PeerHandler> PeerService for PeerServer<H> {
-    type StreamAppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendEntriesResponse, Status>> + Send>>;
+    type StreamAppendStream = Messages<pb::AppendEntriesResponse>;
 
     async fn stream_append(
         &self,

@@ -18,9 +18,9 @@ use crate::core::{
     Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, RegionName, Response as Applied,
     RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
 };
-use crate::proto::Reply;
 use crate::proto::v1;
 use crate::proto::v1::admin_service_server::AdminService;
+use crate::proto::{Messages, Reply};
 
 /// The longest reason that is kept, in bytes.
 const REASON_LIMIT: usize = 500;
@@ -219,7 +219,7 @@ impl AdminService for Admin {
         Ok(Response::new(v1::UnfreezeResponse {}))
     }
 
-    type DrillStream = drill::Messages<v1::DrillResponse>;
+    type DrillStream = Messages<v1::DrillResponse>;
 
     async fn drill(&self, request: Request<v1::DrillRequest>) -> Reply<Self::DrillStream> {
         drill::drill(self.cluster.clone(), request.into_inner()).await.map(Response::new)
@@ -229,7 +229,7 @@ impl AdminService for Admin {
         providers::list(self.cluster.clone()).await.map(Response::new)
     }
 
-    type CheckProvidersStream = drill::Messages<v1::CheckProvidersResponse>;
+    type CheckProvidersStream = Messages<v1::CheckProvidersResponse>;
 
     async fn check_providers(&self, request: Request<v1::CheckProvidersRequest>) -> Reply<Self::CheckProvidersStream> {
         providers::check(self.cluster.clone(), request.into_inner()).map(Response::new)

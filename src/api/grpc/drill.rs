@@ -1,8 +1,7 @@
 //! `Drill`: reads the state, asks every node to inspect, and judges the results. It proposes nothing.
 
-use std::{pin::Pin, sync::Arc};
+use std::sync::Arc;
 
-use futures::Stream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -13,10 +12,7 @@ use super::convert::{self, rule_outcome};
 use crate::core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
 use crate::inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use crate::inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
-use crate::proto::v1;
-
-/// A stream of messages to a client. In a drill or a provider check, the last one is the report.
-pub type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+use crate::proto::{Messages, v1};
 
 /// Messages that may wait for the client.
 const BUFFER: usize = 16;

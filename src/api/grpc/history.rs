@@ -13,14 +13,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
-use super::{cluster::Cluster, convert, drill::Messages, errors::status};
+use super::{cluster::Cluster, convert, errors::status};
 use crate::api::reads::compute;
 use crate::core::NodeId;
 use crate::history::recording::Recorder;
 use crate::history::recording::segments::{self, Segment};
-use crate::proto::Reply;
 use crate::proto::v1;
 use crate::proto::v1::history_service_server::HistoryService;
+use crate::proto::{Messages, Reply};
 
 /// Bytes of one message.
 pub(super) const CHUNK: usize = 64 * 1024;

@@ -10,12 +10,12 @@ use tonic::Status;
 
 use super::cluster::Cluster;
 use super::convert;
-use super::drill::{Messages, describe_answer, finding, inspect_all};
+use super::drill::{describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
 use crate::core::{ProviderName, Record, millis as ms};
 use crate::inspect::drill::DrillFinding;
 use crate::inspect::{InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings};
-use crate::proto::v1;
+use crate::proto::{Messages, v1};
 use crate::providers::Finding;
 
 /// The name of the regions' tables among the providers: their section in a node's configuration.

@@ -15,16 +15,15 @@ use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
 use super::auth::check_certificate;
 use super::cluster::Cluster;
-use super::drill::Messages;
 use super::errors::status;
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::{convert, replication};
 use crate::api::reads::compute;
 use crate::core::{Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State, millis};
 use crate::history::evidence::{self, ExportInfo};
-use crate::proto::Reply;
 use crate::proto::v1;
 use crate::proto::v1::verdict_service_server::VerdictService;
+use crate::proto::{Messages, Reply};
 use crate::runtime::unix_time;
 
 /// Clients that may watch one node at once.

@@ -261,7 +261,8 @@ impl State {
     /// Whether a probe of the region has not passed from a quorum yet, and replaces none that has.
     pub(super) fn has_unproven_probe(&self, service: &ServiceState, region: &RegionName) -> bool {
         let mut endpoints = service.probes(region).filter_map(|(_, id)| self.endpoints.get(id));
-        endpoints.any(|endpoint| endpoint.replaces.is_none() && !endpoint.is_proven(&self.sites()))
+        let sites = self.sites();
+        endpoints.any(|endpoint| endpoint.replaces.is_none() && !endpoint.is_proven(&sites))
     }
 
     /// Why the outage of a region may not be noticed yet. A region is protected once a quorum of sites has seen its probes pass.

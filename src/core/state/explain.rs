@@ -91,9 +91,12 @@ impl State {
 
     /// How a person replaces values of no region, if a record has such values and some region is up.
     fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
+        if !service.has_foreign_values || service.service.observe_only {
+            return None;
+        }
         let to = service.target().into_iter().chain(service.others()).find(|to| service.verdict(to) == Verdict::Up)?;
         let command = self.switch_command(service, to)?;
-        (service.has_foreign_values && !service.service.observe_only).then(|| format!(" To overwrite it: `{command}`."))
+        Some(format!(" To overwrite it: `{command}`."))
     }
 
     /// Where an automatic switch will move the traffic if nothing changes, and after what time.

@@ -103,7 +103,7 @@ impl Recorder {
             return false;
         }
         if self.shared.needs_state.swap(false, Ordering::Relaxed) {
-            self.enqueue(Record::State { wall: wall_clock(), state: Box::new(state.clone()) });
+            self.enqueue(Record::State { wall: millis(runtime::unix_time()), state: Box::new(state.clone()) });
         }
         true
     }
@@ -166,10 +166,6 @@ fn describe_metrics() {
     metrics::describe_counter!("quorate_history_bytes_total", "Bytes written to this node's history");
     metrics::describe_counter!("quorate_history_missed_total", "Entries missing from this node's history");
     metrics::describe_gauge!("quorate_history_recording", "1 while this node records its history");
-}
-
-fn wall_clock() -> u64 {
-    millis(runtime::unix_time())
 }
 
 struct Writer {
