@@ -16,6 +16,7 @@ import pathlib
 import sys
 import time
 
+sys.dont_write_bytecode = True  # The import must leave no __pycache__ beside the examples.
 place = pathlib.Path(__file__).with_name("exec-example.py")
 spec = importlib.util.spec_from_file_location("exec_example", place)
 store = importlib.util.module_from_spec(spec)
