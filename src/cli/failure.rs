@@ -36,7 +36,7 @@ pub enum Exit {
     Invalid = 8,
     /// `verdict get --exit-code`: down.
     Down = 10,
-    /// `verdict get --exit-code`: neither up nor down.
+    /// `verdict get --exit-code`: users may get a region that is up, or not.
     Undecided = 11,
     /// `rollout start --wait`: traffic returned to the old region.
     TakenBack = 12,

@@ -160,7 +160,7 @@ enum Command {
         "  7   no permission, or a certificate was not accepted\n",
         "  8   invalid input, or evidence that does not verify\n",
         "  10  `verdict get --exit-code`: the active region is down\n",
-        "  11  `verdict get --exit-code`: the active region is undecided, or there is none yet\n",
+        "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
         "  12  `rollout start --wait`: traffic returned to the old region",
     ))]
     Options(Global),

@@ -24,7 +24,7 @@ pub enum Command {
     Get {
         /// The service
         service: String,
-        /// Exit with 10 when the active region is down, with 11 when that is undecided
+        /// Exit with 10 when the active region is down, with 11 when that is undecided or DNS might point elsewhere
         #[arg(long)]
         exit_code: bool,
     },
@@ -44,11 +44,11 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
             let request = v1::GetVerdictRequest { service, consistency };
             let answer = session.call(Kind::Read, request, Verdicts::get_verdict).await?;
             let verdict = answer.verdict.clone().unwrap_or_default();
-            screen.answer(&answer, |_| {
-                format!("{}{}{}", without_leader(answer.read), details(&verdict), age(answer.read))
-            })?;
+            let no_leader = without_leader(answer.read);
+            screen.answer(&answer, |_| format!("{no_leader}{}{}", details(&verdict), age(answer.read)))?;
             Ok(match active_verdict(&verdict) {
                 _ if !exit_code => Exit::Done,
+                _ if !no_leader.is_empty() => Exit::Undecided,
                 Verdict::Up => Exit::Done,
                 Verdict::Down => Exit::Down,
                 Verdict::Undecided | Verdict::Unspecified => Exit::Undecided,
@@ -77,7 +77,12 @@ async fn watch(services: Vec<String>, session: &Session, screen: &mut Screen<'_>
 /// `Undecided` while no region is active.
 fn active_verdict(service: &ServiceVerdict) -> Verdict {
     let active = service.regions.iter().find(|region| Some(&region.region) == service.active_region.as_ref());
-    active.map_or(Verdict::Undecided, RegionVerdict::verdict)
+    let is_switching = matches!(service.phase(), Phase::Authorised | Phase::Written);
+    match active.map_or(Verdict::Undecided, RegionVerdict::verdict) {
+        // Users may get another region than the active one.
+        Verdict::Up if service.drift.is_some() || service.stalled.is_some() || is_switching => Verdict::Undecided,
+        verdict => verdict,
+    }
 }
 
 fn services(services: &[ServiceVerdict]) -> String {

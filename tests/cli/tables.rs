@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{Action, Freeze};
+use quorate::core::{Action, Cause, Epoch, Freeze, Intent, Rule};
 use serde_json::json;
 
 use crate::cli::World;
@@ -47,6 +47,26 @@ async fn verdicts() {
     assert_eq!((&json["read"]["term"], &json["read"]["age_ms"]), (&json!(2), &json!(null)));
     world.run(&["verdict", "get", "shop"]).await.ends(4).complains("there is no service `shop` (NO_SERVICE)");
     world.run(&["verdict", "get", "Shop!"]).await.ends(8).complains("error: service: `Shop!` is not a service name");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_exit_code_is_11_with_drift_during_a_switch_and_without_a_leader() {
+    let world = World::new().await;
+    let check = ["verdict", "get", "app", "--exit-code"];
+    let drift = |text| Action::Drift { service: "app".parse().unwrap(), text, is_foreign: false };
+    world.fake.apply(drift(Some("it answers us-east-1".into())));
+    world.run(&check).await.ends(11);
+    world.fake.apply(drift(None));
+    world.run(&check).await.ends(0);
+    let overrides = Rule::ALL.iter().copied().collect();
+    let (service, to) = ("app".parse().unwrap(), "us-east-1".parse().unwrap());
+    let cause = Cause::Manual { by: "ada".into(), reason: String::new(), overrides };
+    world.fake.apply(Action::Authorise(Intent { service, epoch: Epoch(2), to, cause }));
+    world.run(&check).await.ends(11);
+    world.fake.settle("app");
+    world.run(&check).await.ends(0);
+    world.fake.is_alone.store(true, std::sync::atomic::Ordering::Relaxed);
+    world.run(&["--consistency", "stale", "verdict", "get", "app", "--exit-code"]).await.ends(11);
 }
 
 #[tokio::test(flavor = "multi_thread")]
