@@ -39,7 +39,7 @@ pub enum Sentence {
     #[error("{} (frozen by {by} before: {reason})", Sentence::Restored)]
     RestoredFrozen { by: String, reason: Box<Sentence> },
 
-    #[error("{0} is not up")]
+    #[error("not checked while {0} is not up")]
     NotUp(RegionName),
     #[error("{region} {} up long enough", if Sabotage::NextRelease.active() { "has been" } else { "is" }, region = .0)]
     Steady(RegionName),

@@ -124,8 +124,8 @@ impl Connection {
                 let _ = stream.set_nodelay(true);
                 Ok(Self { stream, deadline })
             }
-            Ok(Err(error)) => Err(format!("no connection to {address}: {error}")),
-            Err(_) => Err(format!("no connection to {address} in time")),
+            Ok(Err(error)) => Err(format!("no connection: {error}")),
+            Err(_) => Err("no connection in time".to_owned()),
         }
     }
 

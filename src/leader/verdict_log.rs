@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tracing::{info, warn};
 
-use crate::core::{LogTime, RegionName, ServiceName, State, Tally, millis};
+use crate::core::{LogTime, RegionName, Rule, ServiceName, State, Tally, millis};
 use crate::runtime::WallClock;
 
 /// The regions that were down when the state was last read.
@@ -30,6 +30,8 @@ pub struct VerdictChange {
     pub wall: u64,
     /// What the sites report.
     pub tally: Tally,
+    /// The rule that blocks the failover of the service at that time.
+    pub blocked_by: Option<Rule>,
 }
 
 impl VerdictLog {
@@ -48,7 +50,8 @@ impl VerdictLog {
                 if is_change {
                     let tally = state.tally(service, &region.name);
                     let at = down_since.or(service.up_since(&region.name)).unwrap_or_default();
-                    changes.push(VerdictChange { service: key.0, region: key.1, is_down, at, wall, tally });
+                    let blocked_by = state.failover_blocked_by(service);
+                    changes.push(VerdictChange { service: key.0, region: key.1, is_down, at, wall, tally, blocked_by });
                 }
             }
         }
@@ -65,6 +68,9 @@ impl VerdictChange {
         } else {
             info!(%service, %region, "region {region} is up again ({} of {} sites report it up)", tally.up, tally.sites);
         }
+        if let Some(rule) = self.blocked_by {
+            warn!(%service, "failover blocked by rule `{rule}`: see `quoratectl explain {service}`");
+        }
     }
 }
 
@@ -77,6 +83,24 @@ mod tests {
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();
         changes.map(|change| (change.region.to_string(), change.is_down, change.tally.down)).collect()
+    }
+
+    #[test]
+    fn a_change_names_the_rule_that_blocks_the_failover() {
+        let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
+        let mut log = VerdictLog::default();
+        cluster.pass_time(std::time::Duration::from_secs(60));
+        let (west, east) = (0, 1);
+        for (endpoint, outcome, blocked_by) in [
+            (east, Outcome::Fail, None),
+            (west, Outcome::Fail, Some(Rule::CandidateUp)),
+            (east, Outcome::Pass, Some(Rule::Steady)),
+        ] {
+            for node in 1..=3 {
+                cluster.sees(node, endpoint, outcome, 3);
+            }
+            assert_eq!(log.update(&cluster.state)[0].blocked_by, blocked_by);
+        }
     }
 
     #[test]

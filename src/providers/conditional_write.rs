@@ -1,4 +1,4 @@
-//! What a provider reads, and the write that depends on it.
+//! What a provider reads, and the write that depends on it. Each provider sends this condition to its server, which refuses a late write.
 
 use std::fmt;
 

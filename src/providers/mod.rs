@@ -16,7 +16,7 @@
 //! 2. Build it: add `pub mod NAME` below, and a variant to [`config::ProviderSettings`].
 //! 3. Configure it: add `src/config/provider/NAME.rs`, and a line to `TYPES` beside it.
 //! 4. Print the permissions that it needs: add its `type` and its policy to [`policy`].
-//! 5. Test it: add `tests/providers/NAME.rs` with a `Subject`, and a line to `subjects()` there. The contract then runs
+//! 5. Test it: add `tests/providers/NAME.rs` with a `Subject`, and list it in `mod.rs` there. `tests/run.sh --slow providers` then runs
 //!    every case against it: stale, late, lost and duplicate writes, and every error.
 //! 6. Document it: its grade and a section in `deploy/guide/providers.md`, an example in `deploy/node.toml.example`, and the list in
 //!    `README.md`. The list of all types in `tests/fixtures/nodes/many-errors.txt` changes too.

@@ -100,11 +100,11 @@ async fn what_most_nodes_cannot_reach_needs_a_confirmation() {
     let probe = edited(&world, "/status", "/state");
     fails(&[2, 3]);
     let said = world.run(&["service", "apply", &probe]).await.ends(3);
-    let line = "! a new probe of eu-west-3 fails: status 503, expected 200 (paris, rome)\n";
+    let line = "! new probe 1 of eu-west-3 fails: status 503, expected 200 (paris, rome)\n";
     assert!(said.out.contains(line), "{}", said.out);
     fails(&[2]);
     let said = world.run(&["service", "apply", &probe]).await.ends(0);
-    assert!(said.out.contains("  a new probe of eu-west-3 fails: status 503, expected 200 (paris)\n"), "{}", said.out);
+    assert!(said.out.contains("  new probe 1 of eu-west-3 fails: status 503, expected 200 (paris)\n"), "{}", said.out);
 
     let shop = edited(&world, "name = \"app\"", "name = \"shop\"");
     fails(&[1, 2, 3]);

@@ -49,7 +49,7 @@ async fn a_typing_error_in_a_probe_is_no_outage() {
     let watch = Watch::begin(server.address());
     watch.until(WEST, SOON);
     apply(&cluster, &good.replacen("'/status' = 'UP'", "'/status' = 'Up'", 1)).ok();
-    let app = notes(&cluster, "not_protected", "edited probe 1 of west has passed from 0 of 3 sites: ");
+    let app = notes(&cluster, "not_protected", "probe 1 of west has passed from 0 of 3 sites: ");
     assert_eq!(app["active_region"], "west");
     // Many more failures than `fall` need not move anything.
     std::thread::sleep(INTERVAL * 6);

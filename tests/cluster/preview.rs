@@ -51,15 +51,17 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
     needs_yes(&cluster, &copied, "dropped", &["app.example.test A at main loses its failover", "change its `name`"]);
     // The application answers `UP`.
     let wrong_probe = edited("'/status' = 'UP'", "'/status' = 'Up'");
-    let sites = ["a new probe of west fails", "/status is not \\\"Up\\\"", "frankfurt", "dublin", "paris"];
+    let sites = ["new probe 1 of west fails", "/status is not \\\"Up\\\"", "frankfurt", "dublin", "paris"];
     needs_yes(&cluster, &wrong_probe, "probe", &sites);
+    let moved_too = wrong_probe.replacen(WEST, TYPO, 1);
+    needs_yes(&cluster, &moved_too, "probe", &["can cause a failover"]);
     // A cloud's metadata service gives the node's credentials to everyone who asks from there.
     let metadata = edited(&regions.west.address().to_string(), "169.254.169.254");
     needs_yes(&cluster, &metadata, "probe", &["no probe may reach 169.254.169.254"]);
     // The region of a new service is not there yet.
     regions.east.set(Health::Closed);
     let new = good.replace("name = 'app'", "name = 'new'");
-    needs_yes(&cluster, &new, "probe", &["a new probe of east fails", "cannot connect"]);
+    needs_yes(&cluster, &new, "probe", &["new probe 1 of east fails", "cannot connect"]);
     regions.east.set(Health::Up);
     until("east is up again", SOON, || (cluster.app()?["regions"][1]["verdict"] == "up").then_some(()));
 
@@ -76,7 +78,7 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
         "record",
         &["these are not the values of one region", "let DNS answer one region first"],
     );
-    needs_yes(&cluster, &answers("other", &["192.0.2.99"]), "record", &["192.0.2.99", "--override drift"]);
+    needs_yes(&cluster, &answers("other", &["192.0.2.99"]), "record", &["192.0.2.99", "quoratectl explain other"]);
     nsupdate(&server, &format!("update add _quorate.foreign.{ZONE} 30 TXT \"v=1 cluster=old epoch=9\""));
     needs_yes(&cluster, &answers("foreign", &[WEST]), "record", &["belongs to cluster `old`", "remove the TXT"]);
     needs_yes(&cluster, &new.replace("'main'", "'mian'"), "record", &["no node can read", "no provider `mian`"]);

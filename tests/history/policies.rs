@@ -283,7 +283,7 @@ fn unusable_policies_and_recordings_are_refused() {
         "a service file is accepted, too"
     );
     for (from, to, why) in [
-        ("'1s'", "'2s'", "probe 0 of region west has an interval of 2 s, recorded was 1 s"),
+        ("'1s'", "'2s'", "probe 1 of region west has an interval of 2 s, recorded was 1 s"),
         ("'300ms'", "'200ms'", "has a timeout of 200 ms"),
         ("192.0.2.1/0", "192.0.2.1/x", "checks something else"),
         ("name = 'east'", "name = 'north'", "its regions are west, north, recorded were west, east"),

@@ -288,20 +288,16 @@ impl Plan {
     /// Records that answer something else than one region. Quorate does not overwrite them unasked.
     fn not_one_region(&self, found: &[(&Record, Option<&RrSet>)]) -> ServiceChange {
         let answers = describe_answers(found);
-        let Service { name, regions, observe_only, .. } = &self.service.service;
-        let to = regions.first().map_or("REGION", |region| region.name.as_str());
-        let hint = format!(
-            "let DNS answer one region first; or apply the file, then `quoratectl switch start {name} --to {to} --override drift`"
-        );
-        let hint = match observe_only {
-            true if found.iter().all(|(_, answer)| answer.is_none()) => {
-                "create the record, or correct `zone` and `name`".to_owned()
-            }
-            true => "correct the `values` of the regions".to_owned(),
-            false => hint,
+        let Service { name, observe_only, .. } = &self.service.service;
+        let hint = if !observe_only {
+            &format!("let DNS answer one region first; or apply the file, then see `quoratectl explain {name}`")
+        } else if found.iter().all(|(_, answer)| answer.is_none()) {
+            "create the record, or correct `zone` and `name`"
+        } else {
+            "correct the `values` of the regions"
         };
         let detail = format!("no failover while {answers}: these are not the values of one region");
-        change("record", found.first().map(|(record, _)| *record), detail, &hint, true)
+        change("record", found.first().map(|(record, _)| *record), detail, hint, true)
     }
 
     /// What every site sees with the new probes. Those that pass everywhere share one line.
@@ -309,7 +305,7 @@ impl Plan {
         let mut changes = vec![];
         let mut passing = 0;
         let voters = answers.iter().filter(|answer| answer.voter).count();
-        for (i, (region, _)) in self.probes.iter().enumerate() {
+        for (i, (region, probe)) in self.probes.iter().enumerate() {
             let results = || inspections(answers).filter_map(|(answer, found)| Some((answer, found.probes.get(i)?)));
             let failures = results().filter_map(|(answer, result)| Some((&answer.site, result.failure.as_ref()?)));
             let failures = by_reason(failures);
@@ -319,9 +315,15 @@ impl Plan {
                 passing += 1;
                 continue;
             }
-            let detail = format!("a new probe of {region} fails: {failures}");
-            let hint =
-                format!("correct the probe or repair {region}: a probe that has never passed causes no failover");
+            let Some(new) = self.service.service.region(region) else { continue };
+            let number = new.probes.iter().take_while(|other| *other != probe).count() + 1;
+            let detail = format!("new probe {number} of {region} fails: {failures}");
+            let consequence = if self.old_region(region).is_some_and(|old| old.values != new.values) {
+                "its `values` change too, so this probe can cause a failover"
+            } else {
+                "a probe that has never passed causes no failover"
+            };
+            let hint = format!("correct the probe or repair {region}: {consequence}");
             changes.push(change("probe", None, detail, &hint, !passes_at_most));
         }
         if passing > 0 {

@@ -55,7 +55,7 @@ fn votes(regions: &[RegionEvidence]) -> String {
     for region in regions {
         for vote in &region.votes {
             let runs = vote.runs.iter().map(|run| {
-                let (probe, outcome) = (run.probe, run.outcome());
+                let (probe, outcome) = (run.probe.saturating_add(1), run.outcome());
                 format!("probe {probe}: {} × {outcome} (term {}, index {})", run.count, run.term, run.index)
             });
             rows.push([

@@ -258,13 +258,6 @@ impl State {
         }
     }
 
-    /// Whether a probe of the region has not passed from a quorum yet, and replaces none that has.
-    pub(super) fn has_unproven_probe(&self, service: &ServiceState, region: &RegionName) -> bool {
-        let mut endpoints = service.probes(region).filter_map(|(_, id)| self.endpoints.get(id));
-        let sites = self.sites();
-        endpoints.any(|endpoint| endpoint.replaces.is_none() && !endpoint.is_proven(&sites))
-    }
-
     /// Why the outage of a region may not be noticed yet. A region is protected once a quorum of sites has seen its probes pass.
     pub fn not_protected(&self, service: &ServiceState) -> Option<String> {
         let sites = self.sites();
@@ -279,9 +272,11 @@ impl State {
                 let failure = runs.map(|run| &run.reason).find(|reason| !reason.is_empty());
                 let failure = failure.map_or_else(String::new, |reason| format!(": {reason}"));
                 let (number, passed) = (i + 1, sites.len() - endpoint.unproven.len());
-                let what = if endpoint.replaces.is_some() { "edited probe" } else { "probe" };
+                let old = if endpoint.replaces.is_some() { " (the earlier probe still counts)" } else { "" };
                 let (region, sites) = (&region.name, sites.len());
-                reasons.push(format!("{what} {number} of {region} has passed from {passed} of {sites} sites{failure}"));
+                reasons.push(format!(
+                    "probe {number} of {region} has passed from {passed} of {sites} sites{failure}{old}"
+                ));
             }
         }
         (!reasons.is_empty()).then(|| reasons.join("; "))

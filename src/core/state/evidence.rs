@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{ServiceState, State};
-use crate::core::names::{NodeId, RegionName, Site};
+use super::{EndpointState, ServiceState, State};
+use crate::core::names::{EndpointId, NodeId, RegionName, Site};
 use crate::core::opinion::{LoggedRun, Opinion};
 use crate::core::report::Outcome;
 use crate::core::rules::RuleResult;
@@ -18,6 +18,20 @@ pub struct SiteVote {
     pub site: Site,
     pub opinion: Opinion,
     pub reason: String,
+}
+
+/// A probe with its last run at one node.
+pub(super) struct ProbeRun<'a> {
+    pub probe: &'a Probe,
+    pub run: Option<&'a LoggedRun>,
+    /// Whether it has passed from the node's site, so that its failures count.
+    pub is_proven: bool,
+}
+
+impl ProbeRun<'_> {
+    pub fn is_failing(&self) -> bool {
+        self.run.is_some_and(|run| run.outcome == Outcome::Fail)
+    }
 }
 
 impl State {
@@ -69,7 +83,7 @@ impl State {
     fn vote(&self, node: NodeId, site: &Site, service: &ServiceState, region: &RegionName) -> Vote {
         let term = self.observations.get(&node).map_or(0, |observations| observations.term);
         let mut runs = vec![];
-        for (probe, (_, run)) in self.logged_runs(node, service, region).enumerate() {
+        for (probe, ProbeRun { run, .. }) in self.probe_runs(node, service, region).into_iter().enumerate() {
             if let Some(LoggedRun { outcome, count, index, reason, .. }) = run {
                 let (outcome, count, index, reason) = (*outcome, *count, *index, reason.clone());
                 runs.push(RunEvidence { probe, outcome, count, term, index, reason });
@@ -84,15 +98,23 @@ impl State {
         }
     }
 
-    /// The probes of a region, each with the node's last run.
-    pub(super) fn logged_runs<'a>(
+    /// The probes on which a node's opinion of a region rests. Until an edited probe has passed from its site, that is the old one.
+    pub(super) fn probe_runs<'a>(
         &'a self,
         node: NodeId,
-        service: &'a ServiceState,
+        service: &ServiceState,
         region: &RegionName,
-    ) -> impl Iterator<Item = (&'a Probe, Option<&'a LoggedRun>)> {
-        let observations = self.observations.get(&node);
-        service.probes(region).map(move |(probe, id)| (probe, observations.and_then(|node| node.runs.get(id))))
+    ) -> Vec<ProbeRun<'a>> {
+        let probe_run = |id: &EndpointId| {
+            let EndpointState { probe, unproven, .. } = self.endpoints.get(id)?;
+            let run = self.observations.get(&node).and_then(|node| node.runs.get(id));
+            Some(ProbeRun { probe, run, is_proven: !unproven.contains(self.voters.get(&node)?) })
+        };
+        let deciding = |(_, id)| match (probe_run(id)?, &self.endpoints.get(id)?.replaces) {
+            (new, Some(old)) if !new.is_proven => probe_run(old),
+            (new, _) => Some(new),
+        };
+        service.probes(region).filter_map(deciding).collect()
     }
 
     /// The reason for a node's opinion.
@@ -107,7 +129,10 @@ impl State {
         let silent = self.log_time.since(observations.received_at);
         let policy = &service.service.policy;
         let mut passing = 0;
-        for (probe, run) in self.logged_runs(node, service, region) {
+        // A mistyped probe must not hide the failure that counts.
+        let mut runs = self.probe_runs(node, service, region);
+        runs.sort_by_key(|run| !run.is_proven);
+        for ProbeRun { probe, run, .. } in runs {
             let Some(run) = run else { return Sentence::NotProbed };
             if silent > service.ttl(probe) {
                 return Sentence::Silent(silent);

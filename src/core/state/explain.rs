@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::forecast::{blocked_by, forecast_all};
+use super::forecast::{all_pass_at, blocked_by};
 use super::{ServiceState, State};
 use crate::core::names::{LogTime, RegionName, ServiceName};
 use crate::core::rules::{Rule, RuleForecast, RuleResult};
 use crate::core::sentence::Sentence;
-use crate::core::switch::{Cause, Intent};
+use crate::core::switch::{Cause, Intent, Switch};
 use crate::core::text::human_duration;
 use crate::core::verdict::Verdict;
 
 /// The answer to "why does it not switch?".
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Explanation {
     /// The switch in question. `None` while the record is not adopted, and if the region asked for is the active one.
     pub intent: Option<Intent>,
@@ -32,35 +32,28 @@ pub struct Explanation {
     pub conclusion: String,
 }
 
-impl Explanation {
-    fn without_switch(conclusion: String) -> Self {
-        let (intent, due_at, forecast, blocked_by) = (None, None, None, None);
-        Self { intent, rules: vec![], due: false, due_at, forecast, blocked_by, conclusion }
-    }
-}
-
 impl State {
     /// Explains a service's next switch, to `to` or to where it would go.
     pub fn explain(&self, name: &ServiceName, to: Option<&RegionName>) -> Option<Explanation> {
         let service = self.services.get(name)?;
+        let without_switch = |conclusion| Some(Explanation { conclusion, ..Explanation::default() });
         let Some(active) = service.target() else {
             let reason = service.stalled.as_ref().map(ToString::to_string).or(service.drift.clone());
             let reason = reason.unwrap_or_else(|| "its provider has not been read yet".to_owned());
             let advice = self.overwrite_advice(service).unwrap_or_default();
-            return Some(Explanation::without_switch(format!("The record is not adopted yet: {reason}.{advice}")));
+            return without_switch(format!("The record is not adopted yet: {reason}.{advice}"));
         };
         if to == Some(active) {
-            return Some(Explanation::without_switch(service.refuse_target(active).to_string()));
+            return without_switch(service.refuse_target(active).to_string());
         }
         let intent = self.intent_to_explain(service, to)?;
         let results = self.check_rules(&intent);
         let due = results.iter().all(RuleResult::permits);
-        let due_at = if due { None } else { clears_at(&results) };
         let rules: Vec<_> = results.into_iter().map(|result| self.forecast_rule(service, &intent, result)).collect();
         let mut explanation = Explanation {
             due,
-            due_at,
-            forecast: forecast_all(&rules, self.log_time),
+            due_at: all_pass_at(&rules, self.log_time, |rule| rule.result.clears_at).filter(|_| !due),
+            forecast: all_pass_at(&rules, self.log_time, |rule| rule.forecast),
             blocked_by: blocked_by(&rules),
             intent: Some(intent),
             rules,
@@ -82,6 +75,9 @@ impl State {
             // This comes first: the active region's health says nothing while DNS answers something else.
             let advice = self.overwrite_advice(service).unwrap_or_default();
             explanation.conclusion.insert_str(0, &format!("The record was changed outside Quorate: {drift}.{advice} "));
+        }
+        if let (None, Some(Sentence::Text(why))) = (&service.open, &service.stalled) {
+            explanation.conclusion.push_str(&format!(" A switch may fail: {why}."));
         }
         if let Some(why) = self.not_protected(service) {
             explanation.conclusion.push_str(&format!(" Not protected yet: {why}."));
@@ -118,7 +114,8 @@ impl State {
 
     fn conclude(&self, service: &ServiceState, active: &RegionName, explanation: &Explanation) -> String {
         let tally = self.tally(service, active);
-        let is_failing = self.is_failing_somewhere(service, active);
+        let failing = self.failing_probes(service, active);
+        let is_failing = failing.iter().any(|run| run.is_proven);
         let is_healthy = tally.verdict() == Verdict::Up && !is_failing;
         let health = if is_healthy {
             format!("{active} is up at {} of {} sites", tally.up, tally.sites)
@@ -131,8 +128,7 @@ impl State {
         let to = explanation.intent.as_ref().map_or(active, |intent| &intent.to);
         let time_left = |at: LogTime| human_duration(at.since(self.log_time));
         let outcome = if let Some(open) = &service.open {
-            let problem = service.stalled.as_ref().map(|why| format!(", but it is stalled: {why}"));
-            format!("Epoch {} is under way to {}{}", open.epoch, open.to, problem.unwrap_or_default())
+            self.describe_open_switch(service, open)
         } else if explanation.due && service.service.observe_only {
             format!("Quorate would switch to {to}")
         } else if explanation.due {
@@ -143,15 +139,13 @@ impl State {
             let has_standby = service.others().any(|region| service.verdict(region) == Verdict::Up);
             let warning = if has_standby { "" } else { " No other region is up, so none could take over." };
             return format!("{health}. No switch is planned.{warning}");
-        } else if is_failing && tally.verdict() == Verdict::Undecided && self.has_unproven_probe(service, active) {
+        } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
+            format!("No switch yet: one to {to} could come in {} at the earliest", time_left(at))
+        } else if tally.verdict() == Verdict::Undecided && failing.iter().any(|run| !run.is_proven) {
             let command = self.switch_command(service, to).filter(|_| !service.service.observe_only);
             let advice =
                 command.map(|command| format!(". If {active} is really down: `{command}`")).unwrap_or_default();
-            format!(
-                "No switch: a probe of {active} has never passed at most sites, so its failures do not count{advice}"
-            )
-        } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
-            format!("No switch yet: one to {to} could come in {} at the earliest", time_left(at))
+            format!("No switch: a site ignores the failures of a new probe until it has seen it pass{advice}")
         } else {
             format!("No switch: {active} stays active")
         };
@@ -177,7 +171,8 @@ impl State {
             conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
             if tally.verdict() == Verdict::Down && service.open.is_none() && !service.service.observe_only {
                 conclusion.push_str(&match self.switch_command(service, to) {
-                    Some(command) => format!(" To switch now: `{command}`."),
+                    Some(command) if service.verdict(to) == Verdict::Up => format!(" To switch now: `{command}`."),
+                    Some(command) => format!(" Only if you know that {to} works: `{command}`."),
                     None => format!(" {to} is down too, so a switch there would not help."),
                 });
             }
@@ -186,6 +181,22 @@ impl State {
             conclusion.push_str(&format!(" {} passes: {}.", lag.rule, lag.detail));
         }
         conclusion
+    }
+
+    fn describe_open_switch(&self, service: &ServiceState, Switch { epoch, to, cause, .. }: &Switch) -> String {
+        let progress = match cause {
+            Cause::Withdraw | Cause::Abort { .. } => {
+                format!("The switch was called off. Epoch {epoch} returns to {to}")
+            }
+            _ => format!("Epoch {epoch} is under way to {to}"),
+        };
+        let Some(why) = &service.stalled else { return progress };
+        // While both regions are up, only a person calls off a switch that may have been sent.
+        let back = self.withdrawal(service).filter(|back| service.verdict(&back.to) == Verdict::Up);
+        let advice = back.map(|Intent { service, to, .. }| {
+            format!(". {to} is up. To call off the switch: `quoratectl switch abort {service}`")
+        });
+        format!("{progress}, but it is stalled: {why}{}", advice.unwrap_or_default())
     }
 
     /// What an operator types to switch to a region now, whatever blocks the cluster. `None` if that region is down.
@@ -201,13 +212,4 @@ impl State {
         }
         Some(command)
     }
-}
-
-/// When every blocking rule has passed by itself; `None` if one waits for a person or an event.
-fn clears_at(results: &[RuleResult]) -> Option<LogTime> {
-    let mut latest = None;
-    for result in results.iter().filter(|result| !result.permits()) {
-        latest = latest.max(Some(result.clears_at?));
-    }
-    latest
 }

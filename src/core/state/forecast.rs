@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ServiceState, State};
+use super::{ServiceState, State, evidence::ProbeRun};
 use crate::core::names::{LogTime, NodeId, RegionName, Site};
 use crate::core::opinion::{LoggedRun, Opinion};
 use crate::core::report::Outcome;
@@ -29,12 +29,10 @@ impl State {
         RuleForecast { result, forecast }
     }
 
-    /// Whether any node has begun to see the region fail.
-    pub(super) fn is_failing_somewhere(&self, service: &ServiceState, region: &RegionName) -> bool {
-        self.voters.keys().filter(|node| self.current_observations(**node).is_some()).any(|node| {
-            let mut runs = self.logged_runs(*node, service, region).filter_map(|(_, run)| run);
-            runs.any(|run| run.outcome == Outcome::Fail)
-        })
+    /// The probes of a region that fail, at every node whose observations count.
+    pub(super) fn failing_probes(&self, service: &ServiceState, region: &RegionName) -> Vec<ProbeRun<'_>> {
+        let nodes = self.voters.keys().filter(|node| self.current_observations(**node).is_some());
+        nodes.flat_map(|node| self.probe_runs(*node, service, region)).filter(ProbeRun::is_failing).collect()
     }
 
     /// The earliest instant at which a quorum of sites could have this opinion; `None` if there are too few sites.
@@ -44,27 +42,37 @@ impl State {
         for site in sites {
             // The nodes of a site must agree, so the last of them counts.
             let nodes = self.voters.iter().filter(|(_, node_site)| *node_site == site);
-            instants.extend(nodes.map(|(node, _)| self.forecast_node(*node, service, region, wanted)).max());
+            let nodes: Option<Vec<_>> =
+                nodes.map(|(node, _)| self.forecast_node(*node, service, region, wanted)).collect();
+            instants.extend(nodes.into_iter().flatten().max());
         }
         instants.sort_unstable();
         let needed = usize::try_from(self.tally(service, region).needed).ok()?;
         instants.get(needed.checked_sub(1)?).copied()
     }
 
-    fn forecast_node(&self, node: NodeId, service: &ServiceState, region: &RegionName, wanted: Opinion) -> LogTime {
-        let reported = self.observations.get(&node).filter(|node| node.term == self.position.term);
+    fn forecast_node(
+        &self,
+        id: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+        wanted: Opinion,
+    ) -> Option<LogTime> {
+        let reported = self.observations.get(&id).filter(|node| node.term == self.position.term);
         // The first report of a term brings whole runs, and with them perhaps the opinion.
-        let Some(observations) = reported else { return self.log_time };
-        if self.node_opinion(node, service, region) == wanted {
-            return self.log_time;
+        let Some(observations) = reported.filter(|_| self.node_opinion(id, service, region) != wanted) else {
+            return Some(self.log_time);
+        };
+        let forecast = |ProbeRun { probe, run, .. }: &ProbeRun<'_>| {
+            self.forecast_probe(service, probe, run.filter(|_| observations.blind.is_none()), wanted)
+        };
+        let runs = self.probe_runs(id, service, region);
+        // One failing probe makes a region down, but all must pass to make it up. One that never passed may need a person.
+        match wanted {
+            Opinion::Down => runs.iter().filter(|run| run.is_proven).map(forecast).min(),
+            _ if runs.iter().any(|run| run.is_failing() && !run.is_proven) => None,
+            _ => runs.iter().map(forecast).max(),
         }
-        let probes = self.logged_runs(node, service, region).map(|(probe, run)| {
-            let run = run.filter(|_| observations.blind.is_none());
-            self.forecast_probe(service, probe, run, wanted)
-        });
-        // One failing probe makes a region down, but all must pass to make it up.
-        let instant = if wanted == Opinion::Down { probes.min() } else { probes.max() };
-        instant.unwrap_or(self.log_time)
     }
 
     fn forecast_probe(
@@ -99,11 +107,11 @@ pub(super) fn blocked_by(rules: &[RuleForecast]) -> Option<Rule> {
     longest.map(|rule| rule.result.rule)
 }
 
-/// When every rule could let the switch through. `None` if one waits for a person or an event.
-pub(super) fn forecast_all(rules: &[RuleForecast], now: LogTime) -> Option<LogTime> {
-    let mut latest = now;
-    for rule in rules.iter().filter(|rule| !rule.result.permits()) {
-        latest = latest.max(rule.forecast?);
-    }
-    Some(latest)
+/// The latest time `at` which a blocking rule passes. `None` if one waits for a person or an event.
+pub(super) fn all_pass_at(
+    rules: &[RuleForecast],
+    now: LogTime,
+    at: fn(&RuleForecast) -> Option<LogTime>,
+) -> Option<LogTime> {
+    rules.iter().filter(|rule| !rule.result.permits()).try_fold(now, |latest, rule| Some(latest.max(at(rule)?)))
 }

@@ -27,9 +27,10 @@ fn a_probe_that_never_passed_takes_no_region_down() {
     assert_eq!(cluster.service("app").verdict(&eu), Verdict::Up, "the old probe passes");
     assert_eq!(cluster.step(), []);
     let why = cluster.state.not_protected(cluster.service("app")).unwrap();
-    assert_eq!(why, "edited probe 1 of eu has passed from 0 of 3 sites: timeout");
+    assert_eq!(why, "probe 1 of eu has passed from 0 of 3 sites: timeout (the earlier probe still counts)");
+    assert_eq!(cluster.state.site_votes(cluster.service("app"), &eu)[0].reason, "1 of 1 probes pass");
     let conclusion = cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion;
-    assert!(conclusion.ends_with(&format!(" Not protected yet: {why}.")), "{conclusion}");
+    assert_eq!(conclusion, format!("eu is up at 3 of 3 sites. No switch is planned. Not protected yet: {why}."));
     cluster.elect();
     for node in [1, 2, 3] {
         cluster.sees(node, US, Pass, 2);
@@ -110,23 +111,73 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
     assert!(answer(&cluster, &eu).is_ok());
 }
 
+/// A cluster that serves `eu`, before any probe has run.
+fn adopted(app: &Service) -> Cluster {
+    let mut cluster = Cluster::three();
+    cluster.apply_service(app);
+    let (service, to) = ("app".parse().unwrap(), "eu".parse().unwrap());
+    cluster.apply(Action::Authorise(Intent { service, epoch: Epoch(1), to, cause: Cause::Adopt }));
+    cluster.settle("app");
+    cluster
+}
+
 fn conclusion(cluster: &Cluster) -> String {
     cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion
 }
 
 #[test]
 fn a_service_that_is_created_during_an_outage_says_how_to_leave_it() {
-    let mut cluster = Cluster::three();
-    cluster.apply_service(&service("app", &["eu", "us"]));
-    let (service, to) = ("app".parse().unwrap(), "eu".parse().unwrap());
-    cluster.apply(Action::Authorise(Intent { service, epoch: Epoch(1), to, cause: Cause::Adopt }));
-    cluster.settle("app");
+    let mut cluster = adopted(&service("app", &["eu", "us"]));
     for node in [1, 2, 3] {
         cluster.sees(node, EU, Fail, 9);
         cluster.sees(node, US, Pass, 2);
     }
+    let advice = "seen it pass. If eu is really down: `quoratectl switch start app --to us`.";
+    assert!(conclusion(&cluster).contains(advice), "{}", conclusion(&cluster));
+    // One site is no quorum, however long the outage lasts.
+    cluster.sees(1, EU, Pass, 1);
+    cluster.sees(1, EU, Fail, 9);
+    assert!(conclusion(&cluster).contains(advice), "{}", conclusion(&cluster));
+}
+
+#[test]
+fn a_probe_that_never_passed_hides_no_failures_of_another_one() {
+    let mut app = service("app", &["eu", "us"]);
+    let mut second = app.regions[0].probes[0].clone();
+    second.timeout = Duration::from_millis(7);
+    app.regions[0].probes.push(second);
+    let mut cluster = adopted(&app);
+    let (mistyped, proven, us) = (0, 1, 2);
+    for node in [1, 2, 3] {
+        cluster.sees(node, us, Pass, 2);
+        cluster.sees(node, mistyped, Fail, 9);
+        cluster.sees(node, proven, Pass, 2);
+        cluster.sees(node, proven, Fail, 1);
+    }
+    let explanation = cluster.state.explain(&app.name, None).unwrap();
+    assert!(explanation.conclusion.contains("No switch yet: one to us could come in"), "{}", explanation.conclusion);
+    assert!(explanation.forecast > Some(cluster.state.log_time), "two more failures are needed");
+    let votes = cluster.state.site_votes(cluster.service("app"), &app.regions[0].name);
+    assert_eq!(votes[0].reason, "1 of 3 failures: timeout");
+}
+
+#[test]
+fn a_standby_that_never_passed_is_neither_promised_nor_recommended() {
+    let mut cluster = adopted(&service("app", &["eu", "us"]));
+    for node in [1, 2, 3] {
+        cluster.sees(node, US, Fail, 9);
+        cluster.sees(node, EU, Pass, 2);
+        cluster.sees(node, EU, Fail, 3);
+    }
     let text = conclusion(&cluster);
-    assert!(text.contains("do not count. If eu is really down: `quoratectl switch start app --to us`."), "{text}");
+    assert!(text.contains("No switch: eu stays active.") && text.contains("Only if you know that us works"), "{text}");
+}
+
+#[test]
+fn a_provider_that_cannot_be_read_is_part_of_the_conclusion() {
+    let mut cluster = app();
+    cluster.apply(Action::Stalled { service: "app".parse().unwrap(), text: Some("BADSIG".to_owned()) });
+    assert_eq!(conclusion(&cluster), "eu is up at 3 of 3 sites. No switch is planned. A switch may fail: BADSIG.");
 }
 
 #[test]

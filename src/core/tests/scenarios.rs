@@ -292,6 +292,17 @@ fn a_stalled_switch_is_explained_by_what_users_get() {
         "DNS still answers eu, which is down. us is up at 3 of 3 sites. Epoch 2 is under way to us, but it is stalled: the DNS \
          server refuses the key."
     );
+    for node in [1, 2] {
+        cluster.sees(node, EU, Pass, 3);
+    }
+    let text = conclusion(&cluster);
+    assert!(
+        text.ends_with("refuses the key. eu is up. To call off the switch: `quoratectl switch abort app`."),
+        "{text}"
+    );
+    cluster.apply(Action::Authorise(cluster.state.withdrawal(cluster.service("app")).unwrap()));
+    let text = conclusion(&cluster);
+    assert!(text.starts_with("eu is up at 3 of 3 sites. The switch was called off. Epoch 3 returns to eu"), "{text}");
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String>
             } else {
                 continue;
             };
-            return Some(format!("probe {i} of region {region} {difference}"));
+            return Some(format!("probe {} of region {region} {difference}", i + 1));
         }
         if old.dynamodb != new.dynamodb {
             return Some(format!("the table of region {region} is not the recorded one"));
