@@ -61,6 +61,10 @@ impl Truth {
         self.faults.iter().any(is_meant)
     }
 
+    pub fn provider_fault(&self) -> Option<&Fault> {
+        self.faults.iter().rfind(|fault| matches!(fault, Fault::Provider(_)))
+    }
+
     /// Whether the service works in the region, and the network lets this site reach it.
     pub fn is_up(&self, node: NodeId, service: &str, region: usize) -> bool {
         !self.has_fault(|fault| match fault {

@@ -125,8 +125,8 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
     if !view.truth.has_connected_majority(&voters) {
         return Some("no connected majority");
     }
-    if view.truth.has_fault(|fault| matches!(fault, Fault::Provider(_))) {
-        return Some("the provider misbehaves");
+    if let Some(fault) = view.truth.provider_fault() {
+        return Some(fault.kind());
     }
     if service.frozen.is_some() || view.state().freeze.is_some() {
         return Some("a person froze the service");
