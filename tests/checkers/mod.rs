@@ -17,6 +17,7 @@ fn each_fixture_gets_its_verdict_and_each_invariant_has_a_bad_one() {
 }
 
 #[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
 fn a_fixture_in_the_wrong_place_is_found() {
     let dir = tempfile::tempdir().expect("a directory");
     for kind in ["good", "bad"] {
@@ -47,6 +48,7 @@ fn the_exit_code_is_the_verdict() {
 
 /// An empty history violates nothing, but proves nothing either.
 #[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
 fn an_empty_history_cannot_be_judged() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("empty.edn");

@@ -31,6 +31,7 @@ const VIEWERS: usize = 4;
 const RETURN: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_flood_delays_no_failover() {
     // Other tests run at the same time and slow the cluster down, so only the long run compares times.
     let _ = flood(900).await;

@@ -16,6 +16,7 @@ fn seed() -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_leader_killed_at_any_instant_costs_time_only() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
     let regions = Regions::start().await;

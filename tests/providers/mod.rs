@@ -1,8 +1,8 @@
 //! The contract for all providers. They run against a real server, or against a fake that an independent client passes,
 //! too. The result is a table.
 //!
-//! A new provider adds a file with a [`contract::Subject`], and a line to [`subjects`]. Tests of its own features are
-//! in the same file.
+//! A new provider adds a file with a [`contract::Subject`], and a line to [`the_remaining_providers_pass_every_case`]. Tests of its own
+//! features are in the same file. `tests/run.sh --slow providers` runs all of them.
 
 mod book;
 mod careless;
@@ -28,30 +28,33 @@ use contract::{Column, Outcome, Subject};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 
-/// Every provider whose server is installed, in the order of the table.
-fn subjects() -> Vec<BoxFuture<'static, Option<Box<dyn Subject>>>> {
-    vec![
-        cloudflare::subject().boxed(),
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_provider_of_each_grade_passes_every_case() {
+    run_contract(vec![rfc2136::bind().boxed(), cloudflare::subject().boxed(), ovh::subject().boxed()]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn the_remaining_providers_pass_every_case() {
+    let subjects = vec![
         cloudflare_pools::subject().boxed(),
         ready(exec::subject()).boxed(),
         iplb::subject().boxed(),
-        ovh::subject().boxed(),
         powerdns::subject().boxed(),
-        rfc2136::bind().boxed(),
         rfc2136::knot().boxed(),
         rfc2136::powerdns().boxed(),
         route53::subject().boxed(),
         accelerator::subject().boxed(),
         webhook::subject().boxed(),
-    ]
+    ];
+    run_contract(subjects).await;
 }
 
-/// They run at the same time, because most of the time they wait for answers that never come.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_provider_passes_every_case() {
+/// Tests each provider whose server is installed. They run at the same time, because they mostly wait for answers that never come.
+async fn run_contract(subjects: Vec<BoxFuture<'static, Option<Box<dyn Subject>>>>) {
     let mut running = vec![];
     // Start them in this thread: some servers end with the thread that started them.
-    for subject in subjects() {
+    for subject in subjects {
         let Some(subject) = subject.await else { continue };
         running.push(tokio::spawn(async move { contract::run(subject.as_ref(), CASES).await }));
     }
@@ -62,6 +65,7 @@ async fn every_provider_passes_every_case() {
 /// A provider that ignores the expected reading must fail. It passes only the stale writes whose epoch
 /// is too old: the order of epochs refuses those, not the condition.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
 async fn the_contract_finds_a_provider_that_checks_nothing() {
     let Some(subject) = rfc2136::bind().await else { return };
     let cases: Vec<_> = CASES.iter().copied().filter(|(_, case)| !case.is_trouble()).collect();
