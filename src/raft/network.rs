@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::OptionFuture, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::entry::RaftEntry as _;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -59,7 +59,13 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             is_unreachable: false,
             candidacy: self.candidacy.clone(),
             has_begun: false,
+            stream_pause: Some(STREAM_PAUSE),
         }
+    }
+
+    /// Each linearizable read waits for the end of a heartbeat's stream, so there is no pause.
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerClient {
+        PeerClient { stream_pause: None, ..self.new_client(target, node).await }
     }
 }
 
@@ -105,6 +111,7 @@ pub(crate) struct PeerClient {
     candidacy: Arc<Mutex<Option<Candidacy>>>,
     /// Whether entries were sent to the peer.
     has_begun: bool,
+    stream_pause: Option<Duration>,
 }
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -167,7 +174,7 @@ impl PeerClient {
             .await
             .map_err(from_status)?;
         self.has_begun = true;
-        let (peers, peer) = (self.peers.clone(), self.target);
+        let (peers, peer, pause) = (self.peers.clone(), self.target, self.stream_pause);
         let answers = stream::unfold(Some(answers), move |answers| {
             let (unanswered, peers) = (unanswered.clone(), peers.clone());
             async move {
@@ -175,7 +182,7 @@ impl PeerClient {
                     unanswered.overdue(patience).await;
                     peers.no_answer(peer, patience)
                 };
-                next_answer(answers?, &unanswered, overdue, term).await
+                next_answer(answers?, &unanswered, overdue, term, pause).await
             }
         });
         Ok(answers.boxed())
@@ -224,21 +231,13 @@ fn from_wire(error: WireError) -> RPCError<TypeConfig> {
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = Bytes;
 
+    /// The trait requires this only for its own `stream_append`, which the one below replaces.
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _: AppendEntriesRequest<TypeConfig>,
+        _: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        let last = rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id);
-        let mut answers = self.open(stream::iter([rpc]), option).await?;
-        match answers.next().await {
-            Some(Ok(Ok(matched))) if matched == last => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Ok(matched))) => Ok(AppendEntriesResponse::PartialSuccess(matched)),
-            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => Ok(AppendEntriesResponse::HigherVote(vote)),
-            Some(Err(e)) => Err(e),
-            None => Err(RPCError::Network(NetworkError::from_string("the stream ended without an answer"))),
-        }
+        Err(RPCError::Network(NetworkError::from_string("entries are sent only in streams")))
     }
 
     fn stream_append<'s, S>(
@@ -252,8 +251,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         Box::pin(async move {
             let opened = self.open(input, option).await;
             self.log_reachability(opened.as_ref().err());
-            let answers: BoxStream<'s, _> = opened?;
-            Ok(answers)
+            Ok(opened? as BoxStream<'s, _>)
         })
     }
 
@@ -341,6 +339,7 @@ async fn next_answer(
     unanswered: &UnansweredRequests,
     overdue: impl Future<Output = Status>,
     term: u64,
+    pause_at_end: Option<Duration>,
 ) -> Option<(Rpc<AppendResult>, Option<Answers>)> {
     let message = tokio::select! {
         message = answers.message() => message,
@@ -349,7 +348,7 @@ async fn next_answer(
     unanswered.remove_oldest();
     match message {
         Ok(None) => {
-            tokio::time::sleep(STREAM_PAUSE).await;
+            OptionFuture::from(pause_at_end.map(tokio::time::sleep)).await;
             unanswered.has_gap().then(|| (Err(RPCError::Network(NetworkError::from_string(GAP))), None))
         }
         Ok(Some(message)) => {

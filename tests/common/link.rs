@@ -83,7 +83,10 @@ async fn copy_late(
     };
     let write = async {
         while let Some((at, bytes)) = under_way.recv().await {
-            sleep_until(at).await;
+            // A timer waits for the next full millisecond, even if its time has come.
+            if at > Instant::now() {
+                sleep_until(at).await;
+            }
             to.write_all(&bytes).await?;
         }
         to.shutdown().await

@@ -49,6 +49,22 @@ async fn elects_replicates_and_survives_restarts() {
     assert_eq!(cluster.nodes[&2].raft.with_state(|s| s.log_time.0), 103);
 }
 
+/// Each linearizable read needs this proof. The shortest timer takes longer than a whole read between near sites.
+#[tokio::test]
+async fn a_proof_of_leadership_waits_for_no_timer() {
+    let cluster = Cluster::new(1_000).await;
+    let (leader, _) = cluster.leader(&ALL).await;
+    // A paused clock stands still while a blocking task runs. This one runs until the test ends, or until the limit.
+    let (_running, ended) = std::sync::mpsc::channel::<()>();
+    let limit = tokio::task::spawn_blocking(move || ended.recv_timeout(LIMIT));
+    tokio::time::pause();
+    tokio::select! {
+        biased;
+        _ = limit => panic!("no proof while the clock stands still"),
+        proof = cluster.nodes[&leader].raft.confirm() => assert!(proof.is_ok(), "{proof:?}"),
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_cut_off_cannot_prove_its_leadership_or_write() {
     let cluster = Cluster::new(1_000).await;
