@@ -29,6 +29,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   SIM_SEEDS, SIM_FROM, SIM_SEED     how many simulated clusters, the first seed, or one seed alone (with SIM_TRACE=1 and --verbose: its events)
   TORTURE_SECONDS, TORTURE_SEED     how long the torture lasts, and which faults it brings
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
+  BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
   CONTROLS_SEARCH=1                 searches the seeds of tests/controls/seeds.txt again
   QUORATE_PART_TIMEOUT              the longest time for one part (default 30m)
 
@@ -38,6 +39,7 @@ Examples:
   tests/run.sh
   tests/run.sh unit dns
   tests/run.sh --long torture
+  BENCH_ROUNDS=20 tests/run.sh bench leaders
   SIM_SEED=7 SIM_TRACE=1 tests/run.sh --verbose simulation
 HELP
 }
@@ -48,10 +50,10 @@ export PATH="$PATH:/usr/sbin:/sbin" CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
 # Python packages are installed without bytecode, so Python must keep what it compiles.
 unset PYTHONDONTWRITEBYTECODE
 
-# The names in the [[test]] or [[bench]] tables of Cargo.toml.
-names_of() {
-    awk -v table="[[$1]]" '
-        /^\[/ { inside = ($0 == table) }
+# The names in the [[test]] tables of Cargo.toml.
+test_binaries() {
+    awk '
+        /^\[/ { inside = ($0 == "[[test]]") }
         inside && $1 == "name" { gsub(/"/, "", $3); print $3 }
     ' Cargo.toml
 }
@@ -59,9 +61,9 @@ names_of() {
 # The folders of tests in a test binary: its modules.
 folders_of() { sed -n '/^mod common;/d; s/^mod \(.*\);$/\1/p' "tests/$1.rs"; }
 
-mapfile -t binaries < <(names_of test)
+mapfile -t binaries < <(test_binaries)
 mapfile -t all_parts < <(printf 'unit\ndoc\n'; for binary in "${binaries[@]}"; do folders_of "$binary"; done)
-mapfile -t all_benches < <(names_of bench)
+mapfile -t all_benches < <(sed -n 's/^ *("\(.*\)", .*::measure),$/\1/p' tests/bench/main.rs)
 
 wrong_usage() {
     printf 'tests/run.sh: %s\nTry: tests/run.sh --help\n' "$1" >&2
@@ -158,7 +160,6 @@ bench_needs=(
     'command -v haproxy            |haproxy'
     'command -v prometheus-blackbox-exporter |prometheus-blackbox-exporter'
     'command -v etcd               |etcd-server'
-    'command -v etcdctl            |etcd-client'
 )
 
 # The packages whose check fails, each once.
@@ -350,11 +351,11 @@ run_part() {
     )"
 }
 
-# Builds all tests, so that no part waits for another one's compiler.
+# Builds what a command of cargo would run, so that no part waits for the compiler.
 build() {
     local start=$SECONDS
     echo '== build'
-    if logged "$logs/build.log" cargo test --features testing --no-run "$@"; then
+    if logged "$logs/build.log" "$@" --no-run; then
         echo "   $((SECONDS - start)) s"
     else
         [[ $verbose == yes ]] || show_failure "$logs/build.log"
@@ -378,10 +379,10 @@ run_everything() {
     local installation status=0
     prepare "${test_needs[@]}" &
     installation=$!
-    build || status=1
+    build cargo test --features testing || status=1
     wait "$installation"
     ((status == 0)) || return 0
-    [[ $long == no ]] || build --profile bench --test protocol || return 0
+    [[ $long == no ]] || build cargo test --features testing --profile bench --test protocol || return 0
     # Clusters must not wait for a processor, so what only computes has the lowest priority. The torture runs beside no other
     # cluster: starved nodes would be one more fault, and one that no history shows.
     lane 0 suite torture
@@ -393,17 +394,20 @@ run_everything() {
 run_bench() {
     local start=$SECONDS status=0
     echo "== bench $1"
-    verbose=yes
-    logged "$logs/$1.log" cargo bench --bench "$1" || status=$?
+    logged "$logs/$1.log" cargo bench --quiet --bench bench -- "$1" || status=$?
     row "$1" $((status == 0)) $((status != 0)) 0 $((SECONDS - start))
 }
 
 if [[ $mode == bench ]]; then
     ((${#chosen[@]})) || chosen=("${known[@]}")
     prepare "${build_needs[@]}" "${bench_needs[@]}"
-    for name in "${chosen[@]}"; do run_bench "$name"; done
-    printf '\n%-72s %-26s %7s  (all)\n' measured program median
-    for name in "${chosen[@]}"; do sed -n 's/^TABLE: //p' "$logs/$name.log"; done
+    verbose=yes
+    if build cargo bench --bench bench; then
+        for name in "${chosen[@]}"; do run_bench "$name"; done
+        echo
+        # Each part prints the same heading, and the table needs it once.
+        for name in "${chosen[@]}"; do sed -n 's/^TABLE: //p' "$logs/$name.log"; done | awk 'NR == 1 { heading = $0 } NR == 1 || $0 != heading'
+    fi
 else
     prepare "${build_needs[@]}"
     if ((${#chosen[@]})); then

@@ -1,5 +1,4 @@
-//! The table that all benchmarks together print.
-#![allow(dead_code, reason = "each benchmark uses its part")]
+//! The table that the benchmarks print.
 
 /// What was measured, with each program's figures.
 #[derive(Default)]
@@ -8,20 +7,22 @@ pub struct Table(Vec<(String, Programs)>);
 type Programs = Vec<(String, Vec<f64>)>;
 
 impl Table {
-    /// One more figure of this program.
-    pub fn add(&mut self, what: &str, who: &str, figure: f64) {
-        let figures = entry(entry(&mut self.0, what), who);
-        figures.push(figure);
+    /// Adds the figure of one round.
+    pub fn add(&mut self, what: &str, program: &str, figure: f64) {
+        entry(entry(&mut self.0, what), program).push(figure);
     }
 
-    /// A line for each program: the median, the smallest and the largest figure.
-    pub fn print(&mut self) {
+    /// Prints a line for each program. `tests/run.sh` joins the tables of all parts by the first word.
+    pub fn print(mut self) {
+        println!("TABLE: {:<40} {:>8} {:>8} {:>8} {:>7}", "", "minimum", "median", "maximum", "rounds");
         for (what, programs) in &mut self.0 {
-            for (i, (who, figures)) in programs.iter_mut().enumerate() {
+            println!("TABLE: {what}");
+            for (program, figures) in programs {
                 figures.sort_by(f64::total_cmp);
-                let [median, min, max] = [figures.len() / 2, 0, figures.len() - 1].map(|at| short(figures[at]));
-                let what = if i == 0 { what.as_str() } else { "" };
-                println!("TABLE: {what:<72} {who:<26} {median:>7}  ({min} to {max})");
+                let rounds = figures.len();
+                let median = f64::midpoint(figures[(rounds - 1) / 2], figures[rounds / 2]);
+                let [minimum, median, maximum] = [figures[0], median, figures[rounds - 1]].map(short);
+                println!("TABLE:     {program:<36} {minimum:>8} {median:>8} {maximum:>8} {rounds:>7}");
             }
         }
     }
@@ -36,12 +37,10 @@ fn entry<'a, T: Default>(list: &'a mut Vec<(String, T)>, key: &str) -> &'a mut T
 }
 
 fn short(figure: f64) -> String {
-    let decimals = if figure >= 100.0 {
-        0
-    } else if figure >= 10.0 {
-        1
-    } else {
-        2
+    let decimals = match figure {
+        100.0.. => 0,
+        10.0.. => 1,
+        _ => 2,
     };
     format!("{figure:.decimals$}")
 }

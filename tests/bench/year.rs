@@ -1,17 +1,8 @@
 //! What a busy year leaves behind: each day the active regions of two of five services die, traffic moves and returns, and an
-//! operator changes a file. A node of its own applies all entries, with its log, snapshots and history on the disk.
+//! operator changes a file. The seconds in which nothing happens are left out.
 //!
-//! `cargo bench --bench year [-- DAYS]` prints a line of JSON after the first month, the half and the whole: `log_mb` (log and
-//! snapshots), `history_mb`, `state_kb` (a backup), `rss_mb` (of this program, which also makes up the year), and `start_ms`, the time
-//! to open the store again. What is bounded does not grow from the second line to the third.
-
-#[path = "../common/pki.rs"]
-#[allow(dead_code, reason = "tests use the rest")]
-mod pki;
-#[path = "../common/recording.rs"]
-mod recording;
-#[path = "table.rs"]
-mod table;
+//! The year is written into the store of a single node. etcd gets each log entry as a change of one key, and is compacted every day.
+//! Then both programs are started again and again.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,135 +10,152 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use pki::Pki;
-use quorate::config::HistorySection;
+use futures::{StreamExt, stream};
+use quorate::config::{HistorySection, Timing};
 use quorate::core::{Action, Command};
 use quorate::history::recording::Recorder;
-use quorate::raft::{Member, Options, Raft, create_store};
-use recording::{Fault, World};
+use quorate::proto::v1::Consistency;
+use quorate::raft::{Member, Options, Raft};
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 
-const SERVICES: usize = 5;
-/// How often the node is started again at each point.
-const STARTS: usize = 5;
+use crate::common::cluster::{CLUSTER, Cluster};
+use crate::common::recording::{self, Fault, World};
+use crate::etcd::{self, ETCD, Etcd};
+use crate::nodes::{self, QUORATE};
+use crate::table::Table;
+use crate::{block_on, each_round, leaders};
+
+const SERVICES: [&str; 5] = ["s0", "s1", "s2", "s3", "s4"];
+const DAYS: u64 = 365;
 const DAY: u64 = 24 * 3_600_000;
 /// As long as the log of a node that runs for real.
 const SNAPSHOT_EVERY: u64 = 10_000;
 const POLICY: &str = "steady = '1s'\nfailback = 'automatic'\n";
+/// So many entries share a sync.
+const UNDER_WAY: usize = 128;
+const ROW: &str = "start after a year of history to the first linearizable read, s";
 
-fn main() {
-    let days = std::env::args().filter(|argument| argument != "--bench").nth(1);
-    let days: u64 = days.map_or(365, |text| text.parse().expect("days"));
-    tokio::runtime::Runtime::new().expect("a runtime").block_on(measure(days));
+pub fn measure(table: &mut Table, rounds: u32) {
+    let server = nodes::bind(&[]);
+    let mut cluster = Cluster::prepare(vec![nodes::place(&server, Duration::ZERO)]);
+    let mut etcd = Etcd::start(1, Duration::ZERO);
+    block_on(write_year(&cluster, etcd.as_ref()));
+    if let Some(etcd) = &mut etcd {
+        etcd.members[0].process.take().expect("it runs").terminate();
+    }
+    for _ in each_round("year", rounds) {
+        let (began, channel) = (Instant::now(), nodes::channel(cluster.node(1).grpc, &cluster.admin_tls()));
+        cluster.node(1).start();
+        let read = async || leaders::verdict(channel.clone(), SERVICES[0], Consistency::Linearizable).await.is_some();
+        table.add(ROW, QUORATE, block_on(seconds_until(began, read)));
+        cluster.node(1).terminate();
+
+        let Some(etcd) = &mut etcd else { continue };
+        let (began, channel) = (Instant::now(), etcd.channel(0));
+        etcd.start_member(0);
+        table.add(ROW, ETCD, block_on(seconds_until(began, async || etcd::read(channel.clone()).await)));
+        etcd.members[0].process.take().expect("it runs").terminate();
+    }
 }
 
-async fn measure(days: u64) {
-    // Syncs to a real disk would only measure the disk.
-    let memory = Path::new("/dev/shm");
-    let dir = if memory.exists() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.expect("a directory");
-    let (data, pki) = (dir.path().join("data"), Pki::new("year"));
-    create_store(&data, &pki.cluster, 1).expect("a store");
-    let mut node = start(&data, &pki).await;
-    let member = Member { site: "a".parse().expect("a site"), address: "127.0.0.1:1".to_owned() };
-    node.init_cluster(BTreeMap::from([(1, member)])).await.expect("a cluster");
+async fn seconds_until(began: Instant, answers: impl AsyncFn() -> bool) -> f64 {
+    while !answers().await {
+        assert!(began.elapsed() < Duration::from_secs(60), "it does not answer");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    began.elapsed().as_secs_f64()
+}
 
-    let names: Vec<String> = (0..SERVICES).map(|i| format!("s{i}")).collect();
-    let files: Vec<String> = names.iter().map(|name| recording::service(name, 2, "2s", POLICY)).collect();
-    let mut world = World::new(&files, 2_000);
-    let (mut entries, mut table) = (0, table::Table::default());
-    for day in 1..=days {
-        let mut name = &names[0];
-        for half in [day * 2, day * 2 + 1] {
-            name = &names[usize::try_from(half).expect("a small number") % SERVICES];
-            // Between two events, sites only repeat themselves.
-            world.now = half * DAY / 2;
-            // The node that applies the entries is the only voter, and must not be the last to see an outage.
-            let fault = |nodes: &[u64], earlier| Fault {
-                service: name.clone(),
-                region: "west".to_owned(),
-                from: world.now + 30_000 - earlier,
-                to: world.now + 60_000 - earlier,
-                nodes: nodes.to_vec(),
-            };
-            world.faults = vec![fault(&[1], 10_000), fault(&[2, 3], 0)];
-            world.run(world.now + 130_000);
+async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
+    let (raft, term) = lead(cluster).await;
+    let etcd = etcd.map(|etcd| etcd.channel(0));
+    let mut world = World::new(&SERVICES.map(|name| recording::service(name, 2, "2s", POLICY)), 2_000);
+    for day in 1..=DAYS {
+        let commands = live_through(&mut world, day);
+        let proposals = stream::iter(&commands).map(|command| raft.propose(term, command.clone()));
+        // Without a budget, no proposal yields before it is sent. So they keep their order.
+        unconstrained(proposals.buffered(UNDER_WAY).for_each(async |outcome| drop(outcome.expect("an entry")))).await;
+        if let Some(channel) = &etcd {
+            let changes = stream::iter(&commands).map(|command| etcd::put(channel.clone(), "app", encode(command)));
+            let revisions: Vec<_> = changes.buffered(UNDER_WAY).map(|put| put.expect("a change")).collect().await;
+            etcd::compact(channel.clone(), revisions.into_iter().max().expect("a busy day")).await;
         }
-        let source = recording::service(name, 2, "2s", &format!("{POLICY}# of day {day}\n"));
-        let (service, _) = quorate::config::service_file::parse(&source).expect("a valid file");
-        let (service, by) = (Box::new(service), "ada".to_owned());
-        world.apply(Action::ApplyService { service, source, by, confirmed: String::new() });
-        entries += world.commands.len();
-        apply(&node, std::mem::take(&mut world.commands)).await;
-        world.bytes.clear();
-        if [30, days / 2, days].contains(&day) {
-            let switches: u64 = node.with_state(|state| state.services.values().map(|service| service.epoch.0).sum());
-            let state_kb = node.backup(0).encode().len() / 1_000;
-            let mut start_ms = 0.0;
-            for _ in 0..STARTS {
-                node.shutdown().await;
-                drop(node);
-                let began = Instant::now();
-                node = start(&data, &pki).await;
-                start_ms = (began.elapsed().as_secs_f64() * 1_000.0).round();
-                if day == days {
-                    table.add(&format!("start after {days} days with {switches} switches, ms"), "quorate", start_ms);
-                }
-            }
-            // It leads in a new term, in which the sites report everything once more.
-            world.elect();
-            let history = megabytes(&data.join("history"));
-            println!(
-                "{}",
-                serde_json::json!({
-                    "days": day,
-                    "entries": entries,
-                    "switches": switches,
-                    "log_mb": megabytes(&data) - history,
-                    "history_mb": history,
-                    "state_kb": state_kb,
-                    "rss_mb": rss_mb(),
-                    "start_ms": start_ms,
-                })
-            );
+        // What is bounded does not grow in the second half.
+        if [30, DAYS / 2, DAYS].contains(&day) {
+            describe(day, &raft, &cluster.nodes[0].data());
         }
     }
-    node.shutdown().await;
-    table.print();
+    let switches =
+        |state: &quorate::core::State| state.services.values().map(|service| service.epoch).collect::<Vec<_>>();
+    assert_eq!(raft.with_state(switches), switches(&world.state), "the node refused some switches");
+    raft.shutdown().await;
 }
 
-async fn start(data: &Path, pki: &Pki) -> Raft {
-    let history = Recorder::start(&data.join("history"), HistorySection::default(), pki.cluster.clone(), 1);
+/// Opens the node's store in this process, and returns the term that it leads.
+async fn lead(cluster: &Cluster) -> (Raft, u64) {
+    let node = &cluster.nodes[0];
+    let id = CLUSTER.parse().expect("an id");
+    let history = Recorder::start(&node.data().join("history"), HistorySection::default(), id, node.id);
     let options = Options {
-        node: 1,
-        data: data.to_owned(),
-        round_trip: Duration::from_millis(100),
-        tls: watch::channel(pki.node(1)).1,
+        node: node.id,
+        data: node.data(),
+        round_trip: Timing::default().round_trip,
+        tls: watch::channel(cluster.node_tls(node.id)).1,
         snapshot_every: SNAPSHOT_EVERY,
         routes: BTreeMap::new(),
         history: Some(Arc::new(history.expect("a history"))),
     };
-    Raft::start(options).await.expect("the node starts")
+    let raft = Raft::start(options).await.expect("the node starts");
+    let member = Member { site: node.site.parse().expect("a site"), address: node.grpc.to_string() };
+    raft.init_cluster(BTreeMap::from([(node.id, member)])).await.expect("a cluster");
+    let term = raft.leadership().wait_for(|leadership| leadership.is_leader).await.expect("it leads").term;
+    (raft, term)
 }
 
-/// Commits the commands in their order.
-async fn apply(node: &Raft, commands: Vec<Command>) {
-    let mut leadership = node.leadership();
-    let term = leadership.wait_for(|leadership| leadership.is_leader).await.expect("it leads").term;
-    for command in commands {
-        node.propose(term, command).await.expect("an entry");
+/// The log entries of one day.
+fn live_through(world: &mut World, day: u64) -> Vec<Command> {
+    let mut name = SERVICES[0];
+    for half in [day * 2, day * 2 + 1] {
+        name = SERVICES[usize::try_from(half).expect("a small number") % SERVICES.len()];
+        world.now = half * DAY / 2;
+        // The node that applies the entries is the only voter, and must not be the last to see an outage.
+        let fault = |nodes: &[u64], earlier| Fault {
+            service: name.to_owned(),
+            region: "west".to_owned(),
+            from: world.now + 30_000 - earlier,
+            to: world.now + 60_000 - earlier,
+            nodes: nodes.to_vec(),
+        };
+        world.faults = vec![fault(&[1], 10_000), fault(&[2, 3], 0)];
+        world.run(world.now + 130_000);
     }
+    let source = recording::service(name, 2, "2s", &format!("{POLICY}# of day {day}\n"));
+    let (service, _) = quorate::config::service_file::parse(&source).expect("a valid file");
+    let (service, by) = (Box::new(service), "ada".to_owned());
+    world.apply(Action::ApplyService { service, source, by, confirmed: String::new() });
+    world.bytes.clear();
+    std::mem::take(&mut world.commands)
 }
 
-fn megabytes(path: &Path) -> u64 {
-    fn bytes(path: &Path) -> u64 {
-        let Ok(entries) = fs::read_dir(path) else { return fs::metadata(path).map_or(0, |file| file.len()) };
-        entries.flatten().map(|entry| bytes(&entry.path())).sum()
-    }
-    bytes(path) / 1_000_000
+fn encode(command: &Command) -> Vec<u8> {
+    let mut bytes = vec![];
+    ciborium::into_writer(command, &mut bytes).expect("a command can be written");
+    bytes
 }
 
-fn rss_mb() -> u64 {
-    let status = fs::read_to_string("/proc/self/status").expect("its status");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
-    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") / 1_000
+fn describe(day: u64, raft: &Raft, data: &Path) {
+    let entries = raft.applied().borrow().index;
+    let switches: u64 = raft.with_state(|state| state.services.values().map(|service| service.epoch.0).sum());
+    let history = bytes_in(&data.join("history"));
+    let (log, history, state) =
+        ((bytes_in(data) - history) / 1_000, history / 1_000, raft.backup(0).encode().len() / 1_000);
+    eprintln!(
+        "day {day}: {entries} entries, {switches} switches; log and snapshot {log} kB, history {history} kB, state {state} kB"
+    );
+}
+
+fn bytes_in(path: &Path) -> u64 {
+    let Ok(entries) = fs::read_dir(path) else { return fs::metadata(path).map_or(0, |file| file.len()) };
+    entries.flatten().map(|entry| bytes_in(&entry.path())).sum()
 }

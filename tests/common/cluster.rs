@@ -229,8 +229,8 @@ fn path(path: &Path) -> &str {
 }
 
 impl Cluster {
-    /// Three nodes, or as many as places are given, formed and led.
-    pub fn start(places: Vec<Place>) -> Self {
+    /// A node for each place, with certificate, configuration and store. None of them runs.
+    pub fn prepare(places: Vec<Place>) -> Self {
         let seat = Seat::take();
         let dir = tempfile::Builder::new().prefix("quorate-e2e-").tempdir().expect("a temporary directory");
         let pki = dir.path().join("pki");
@@ -240,6 +240,12 @@ impl Cluster {
         for place in places {
             cluster.add_node(place);
         }
+        cluster
+    }
+
+    /// A node for each place, formed into a cluster that has a leader.
+    pub fn start(places: Vec<Place>) -> Self {
+        let mut cluster = Self::prepare(places);
         for node in &mut cluster.nodes {
             node.start();
         }

@@ -1,0 +1,144 @@
+//! From the outage of a region to the changed answer. All programs probe every 2 s, need three failures, and see the same outage.
+//!
+//! The answer of Quorate is that of a BIND. gdnsd is a nameserver itself. HAProxy has no DNS: it answers that no server is left.
+
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RData, RecordType};
+
+use crate::common::cluster::{Cluster, EAST, ZONE};
+use crate::each_round;
+use crate::endpoints::{self, Endpoints};
+use crate::nodes::{self, QUORATE, Service};
+use crate::peers::{Load, Peer};
+use crate::table::Table;
+
+const INTERVAL: u32 = 2;
+/// Long enough for every peer to have seen each endpoint up.
+const WARM_UP: Duration = Duration::from_secs(4);
+
+struct Outage {
+    row: &'static str,
+    /// The group of endpoints that fails.
+    group: u8,
+    services: u8,
+    kills_leader: bool,
+}
+
+const OUTAGES: [Outage; 3] = [
+    Outage {
+        row: "outage to changed answer (probes every 2 s, fall = 3), s",
+        group: 1,
+        services: 1,
+        kills_leader: false,
+    },
+    Outage { row: "the same, and Quorate's leader dies with the region, s", group: 2, services: 1, kills_leader: true },
+    Outage {
+        row: "100 services leave at once: outage to the last answer, s",
+        group: 3,
+        services: 100,
+        kills_leader: false,
+    },
+];
+
+/// The two policies of Quorate: a name in the table, the first word of its services, and what the policy adds.
+const POLICIES: [(&str, &str, &str); 2] =
+    [(QUORATE, "usual", ""), ("Quorate with confirm = 1s", "quick", "confirm = '1s'")];
+
+impl Outage {
+    fn hosts(&self) -> Vec<Ipv4Addr> {
+        (1..=self.services).map(|host| Ipv4Addr::new(127, 0, self.group, host)).collect()
+    }
+
+    fn services(&self, word: &str, policy: &'static str) -> Vec<Service> {
+        let service = |host: Ipv4Addr| Service::new(&format!("{word}{}", host.to_bits()), host);
+        self.hosts().into_iter().map(|host| Service { policy, ..service(host) }).collect()
+    }
+}
+
+pub fn measure(table: &mut Table, rounds: u32) {
+    for round in each_round("outages", rounds) {
+        // The outages of all rounds divide the time between two probes evenly.
+        let phase = Duration::from_secs(INTERVAL.into()) * (2 * round + 1) / (2 * rounds);
+        for outage in &OUTAGES {
+            measure_outage(table, outage, phase);
+        }
+    }
+}
+
+/// A program, and whether all its answers have changed.
+type Watched<'a> = (&'a str, Box<dyn FnMut() -> bool + 'a>);
+
+fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
+    let services: Vec<_> = POLICIES.iter().flat_map(|(_, word, policy)| outage.services(word, policy)).collect();
+    let (endpoints, server) = (Endpoints::spawn(), nodes::bind(&services));
+    let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
+    nodes::apply(&cluster, &services, &endpoints);
+    let leader = cluster.leader();
+    let (hosts, load) = (outage.hosts(), Load { endpoints: outage.services.into(), interval: INTERVAL });
+    let gdnsd = Peer::gdnsd(&hosts, endpoints.port, load.interval);
+    let haproxies = [Peer::haproxy, Peer::quick_haproxy].map(|start| start(&hosts, endpoints.port, load.interval));
+    sleep(WARM_UP + phase);
+
+    let mut watched: Vec<Watched<'_>> = vec![];
+    for (program, word, policy) in POLICIES {
+        let names = outage.services(word, policy).into_iter().map(|service| service.name).collect();
+        watched.push((program, all_answer(server.address(), names, EAST.parse().expect("an address"))));
+    }
+    if let Some(gdnsd) = &gdnsd {
+        let names = (0..load.endpoints).map(|i| format!("s{i}")).collect();
+        watched.push((gdnsd.name, all_answer(gdnsd.address, names, endpoints::HEALTHY)));
+    }
+    for haproxy in haproxies.iter().flatten() {
+        watched.push((haproxy.name, Box::new(|| haproxy.has_no_server())));
+    }
+    for (program, has_changed) in &mut watched {
+        assert!(!has_changed(), "the answer of {program} changed before the outage");
+    }
+
+    let began = Instant::now();
+    endpoints.fail(outage.group);
+    if outage.kills_leader {
+        cluster.node(leader).kill();
+    }
+    let mut times = vec![None; watched.len()];
+    while times.contains(&None) {
+        assert!(began.elapsed() < Duration::from_secs(60), "some answers never changed: {times:?}");
+        for ((_, has_changed), time) in watched.iter_mut().zip(&mut times) {
+            if time.is_none() && has_changed() {
+                *time = Some(began.elapsed());
+            }
+        }
+        sleep(Duration::from_millis(5));
+    }
+    for ((program, _), time) in watched.iter().zip(times.into_iter().flatten()) {
+        table.add(outage.row, program, time.as_secs_f64());
+    }
+}
+
+/// Whether a nameserver has given this address for each of the hosts.
+fn all_answer(server: SocketAddr, mut hosts: Vec<String>, wanted: Ipv4Addr) -> Box<dyn FnMut() -> bool> {
+    Box::new(move || {
+        while hosts.pop_if(|host| look_up(server, host) == Some(wanted)).is_some() {}
+        hosts.is_empty()
+    })
+}
+
+/// The address that a nameserver gives for a host of the zone.
+fn look_up(server: SocketAddr, host: &str) -> Option<Ipv4Addr> {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    socket.set_read_timeout(Some(Duration::from_secs(5))).expect("a timeout");
+    let mut question = Message::query();
+    question.add_query(Query::query(Name::from_ascii(format!("{host}.{ZONE}.")).expect("a name"), RecordType::A));
+    socket.send_to(&question.to_vec().expect("a question"), server).expect("to ask");
+    let mut buffer = [0; 1500];
+    let length = socket.recv(&mut buffer).expect("an answer");
+    let answer = Message::from_vec(&buffer[..length]).expect("a DNS message");
+    answer.answers.iter().find_map(|record| match &record.data {
+        RData::A(address) => Some(address.0),
+        _ => None,
+    })
+}

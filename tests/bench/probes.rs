@@ -1,0 +1,151 @@
+//! What probing costs: processor time and memory with 100, 1,000 and 10,000 endpoints. Each probe opens a new connection.
+//!
+//! The figures of Quorate are those of the most expensive of three nodes, with everything else that it does.
+
+use std::io;
+use std::net::{Ipv4Addr, Shutdown};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::common::cluster::{Cluster, Node};
+use crate::each_round;
+use crate::endpoints::{self, Endpoints};
+use crate::nodes::{self, QUORATE, Service};
+use crate::peers::{Load, Peer};
+use crate::process::{cpu_seconds, peak_memory};
+use crate::table::Table;
+
+/// Probes of each of the two regions of a service.
+const PROBES: u32 = 10;
+/// Open status pages.
+const VIEWERS: usize = 100;
+/// One measurement of processor time.
+const WINDOW: Duration = Duration::from_secs(4);
+
+const LOADS: [(&str, Load); 3] = [
+    ("100 endpoints every 2 s", Load { endpoints: 100, interval: 2 }),
+    ("1,000 endpoints every 2 s", Load { endpoints: 1_000, interval: 2 }),
+    ("10,000 endpoints every 10 s", Load { endpoints: 10_000, interval: 10 }),
+];
+
+pub fn measure(table: &mut Table, rounds: u32) {
+    let endpoints = Endpoints::spawn();
+    for _ in each_round("probes", rounds) {
+        for (size, load) in LOADS {
+            let mut rows = Rows { table, endpoints: &endpoints, size, load };
+            rows.measure_quorate();
+            rows.measure_peers();
+        }
+    }
+}
+
+/// The rows of one load.
+struct Rows<'a> {
+    table: &'a mut Table,
+    endpoints: &'a Endpoints,
+    size: &'static str,
+    load: Load,
+}
+
+impl Rows<'_> {
+    /// With fewer endpoints, a program spends its time on other things than probes.
+    fn is_busy(&self) -> bool {
+        self.load.endpoints >= 1_000
+    }
+
+    /// Waits until each endpoint has been probed.
+    fn warm_up(&self) {
+        sleep(Duration::from_secs((self.load.interval + 1).into()));
+    }
+
+    fn measure_quorate(&mut self) {
+        let Load { endpoints, interval } = self.load;
+        let service = |i| Service { probes: PROBES, interval, ..Service::new(&format!("s{i}"), endpoints::HEALTHY) };
+        let services: Vec<_> = (0..endpoints / PROBES / 2).map(service).collect();
+        let server = nodes::bind(&services);
+        let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
+        nodes::apply(&cluster, &services, self.endpoints);
+        let pids: Vec<u32> = cluster.nodes.iter().filter_map(Node::pid).collect();
+        self.add_costs(QUORATE, &pids);
+        if self.is_busy() {
+            self.compare_with_loops(&pids);
+        }
+        if endpoints == 1_000 {
+            let leader = cluster.leader();
+            self.measure_status_pages(cluster.node(leader));
+        }
+    }
+
+    fn measure_peers(&mut self) {
+        let (port, load) = (self.endpoints.port, self.load);
+        let hosts: Vec<Ipv4Addr> = (0..load.endpoints).map(|i| Ipv4Addr::from(0x7f01_0001 + i)).collect();
+        for start in [Peer::haproxy, Peer::gdnsd] {
+            if let Some(peer) = start(&hosts, port, load.interval) {
+                self.add_costs(peer.name, &[peer.pid()]);
+            }
+        }
+        if let Some((blackbox, _prometheus)) = Peer::blackbox(port, load) {
+            self.add_costs(blackbox.name, &[blackbox.pid()]);
+        }
+        if self.is_busy() {
+            let peer = Peer::minimal_loop(port, load);
+            self.add_costs(peer.name, &[peer.pid()]);
+        }
+    }
+
+    /// Adds the costs of processes that probe equally often. The endpoints count the probes, so a slow program gains nothing.
+    fn add_costs(&mut self, program: &str, pids: &[u32]) {
+        self.warm_up();
+        if self.is_busy() {
+            let (before, began) = (self.endpoints.requests(), Instant::now());
+            let share = largest(busy(pids));
+            let count = u32::try_from(pids.len()).expect("a few");
+            let rate = f64::from((self.endpoints.requests() - before) / count) / began.elapsed().as_secs_f64();
+            let row = format!("processor time for 10,000 HTTP probes ({}), s", self.size);
+            self.table.add(&row, program, share / rate * 10_000.0);
+        }
+        let memory = largest(pids.iter().copied().map(peak_memory));
+        self.table.add(&format!("peak memory ({}), MB", self.size), program, memory);
+    }
+
+    /// Measures the nodes and a loop during the same seconds, because the speed of a virtual machine drifts.
+    fn compare_with_loops(&mut self, nodes: &[u32]) {
+        for start in [Peer::minimal_loop, Peer::grouped_loop] {
+            let peer = start(self.endpoints.port, self.load);
+            self.warm_up();
+            let mut shares = busy(&[nodes, &[peer.pid()]].concat());
+            let loop_share = shares.pop().expect("the loop's share");
+            let row = format!("processor time of Quorate as a multiple of a loop's, side by side ({})", self.size);
+            self.table.add(&row, peer.name, largest(shares) / loop_share);
+        }
+    }
+
+    fn measure_status_pages(&mut self, node: &Node) {
+        let pid = node.pid().expect("it runs");
+        let alone = busy(&[pid])[0];
+        let viewers: Vec<_> = (0..VIEWERS).map(|_| node.get("/events", "")).collect();
+        for viewer in &viewers {
+            let mut events = viewer.try_clone().expect("a second handle");
+            std::thread::spawn(move || io::copy(&mut events, &mut io::sink()));
+        }
+        self.warm_up();
+        let row = format!("100 open status pages ({}), percent of a core", self.size);
+        self.table.add(&row, QUORATE, (busy(&[pid])[0] - alone) * 100.0);
+        for viewer in viewers {
+            viewer.shutdown(Shutdown::Both).expect("an open connection");
+        }
+    }
+}
+
+/// Each process' share of a core during one window.
+fn busy(pids: &[u32]) -> Vec<f64> {
+    let spent = || pids.iter().copied().map(cpu_seconds).collect::<Vec<_>>();
+    let (before, began) = (spent(), Instant::now());
+    sleep(WINDOW);
+    let elapsed = began.elapsed().as_secs_f64();
+    spent().into_iter().zip(before).map(|(after, before)| (after - before) / elapsed).collect()
+}
+
+fn largest(figures: impl IntoIterator<Item = f64>) -> f64 {
+    figures.into_iter().fold(0.0, f64::max)
+}
