@@ -254,22 +254,24 @@ impl<L: Log> Leader<L> {
         let mut applied = self.log.applied();
         let mut workers: JoinSet<(ServiceName, Result<(), LeadershipLost>)> = JoinSet::new();
         let mut busy: BTreeSet<ServiceName> = BTreeSet::new();
-        let mut next_run = self.initial_schedule();
+        let (mut next_run, mut planned_at) = (self.initial_schedule(), None);
         loop {
-            applied.mark_unchanged();
-            // A service that returns after it was removed is adopted at once.
-            self.log.with_state(|state| next_run.retain(|service, _| state.services.contains_key(service)));
-            if self.propose_due().await.is_err() {
-                return;
+            // Each service's timer wakes this loop. Reading all services each time would cost the square of their number.
+            let position = *applied.borrow_and_update();
+            if planned_at.replace(position) != Some(position) {
+                // A service that returns after it was removed is adopted at once.
+                self.log.with_state(|state| next_run.retain(|service, _| state.services.contains_key(service)));
+                if self.propose_due().await.is_err() {
+                    return;
+                }
+                self.bring_forward(&mut next_run);
             }
             let now = Instant::now();
-            for (service, interval) in self.intervals() {
-                // The interval may be shorter than when the run was planned.
-                let at = next_run.entry(service.clone()).or_insert(now);
-                *at = (*at).min(now + interval);
+            for (service, at) in &mut next_run {
                 if *at <= now && busy.insert(service.clone()) {
-                    *at = now + interval;
-                    workers.spawn(self.clone().work(service));
+                    let interval = self.log.with_state(|state| Some(self.interval(state.services.get(service)?)));
+                    *at = now + interval.unwrap_or(ADOPTION_INTERVAL);
+                    workers.spawn(self.clone().work(service.clone()));
                 }
             }
             let wake = next_run.iter().filter(|(service, _)| !busy.contains(*service)).map(|(_, at)| *at).min();
@@ -324,6 +326,15 @@ impl<L: Log> Leader<L> {
         let intervals = self.intervals();
         let count = u32::try_from(intervals.len()).unwrap_or(u32::MAX);
         (0..).zip(intervals).map(|(i, (service, interval))| (service, now + interval / count * i)).collect()
+    }
+
+    /// Adds new services to the schedule, and moves those whose interval has become shorter.
+    fn bring_forward(&self, next_run: &mut BTreeMap<ServiceName, Instant>) {
+        let now = Instant::now();
+        for (service, interval) in self.intervals() {
+            let at = next_run.entry(service).or_insert(now);
+            *at = (*at).min(now + interval);
+        }
     }
 
     fn intervals(&self) -> Vec<(ServiceName, Duration)> {

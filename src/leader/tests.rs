@@ -1,6 +1,7 @@
 //! A leader against a log and a provider that fail at every step in turn.
 
 mod distant_sites;
+mod idle;
 mod long_reports;
 mod mass_failover;
 mod partial_writes;
