@@ -16,12 +16,13 @@ pub(super) fn mismatch(json: &Value, check: &HttpCheck, region: Option<&RegionNa
 
 fn value_mismatch(json: &Value, pointer: &str, wanted: &Scalar) -> Option<Failure> {
     let Some(found) = json.pointer(pointer) else { return Some(Failure::JsonMissing(pointer.to_owned())) };
-    let (equal, wanted) = match wanted {
-        Scalar::Bool(wanted) => (found.as_bool() == Some(*wanted), wanted.to_string()),
-        Scalar::Integer(wanted) => (found.as_i64() == Some(*wanted), wanted.to_string()),
-        Scalar::Text(wanted) => (found.as_str() == Some(wanted), format!("{wanted:?}")),
+    let wanted = match wanted {
+        Scalar::Bool(wanted) if found != wanted => wanted.to_string(),
+        Scalar::Integer(wanted) if found != wanted => wanted.to_string(),
+        Scalar::Text(wanted) if found != wanted => format!("{wanted:?}"),
+        _ => return None,
     };
-    (!equal).then(|| Failure::Json { pointer: pointer.to_owned(), wanted })
+    Some(Failure::Json { pointer: pointer.to_owned(), wanted })
 }
 
 fn wrong_region(json: &Value, region: Option<&RegionName>) -> Option<Failure> {

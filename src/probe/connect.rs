@@ -71,13 +71,13 @@ impl Resolver {
 
     /// The addresses of a target that probes may reach, in the system's order of preference; at least one.
     pub(super) async fn resolve(&self, target: &Target) -> Result<Vec<SocketAddr>, Failure> {
-        let addresses = match target.host.parse::<IpAddr>() {
-            Ok(address) => vec![address],
-            Err(_) => self.look_up(&target.host).result.await.map_err(Failure::Resolve)?,
+        let addresses: &[IpAddr] = match target.host.parse() {
+            Ok(address) => &[address],
+            Err(_) => &self.look_up(&target.host).result.await.map_err(Failure::Resolve)?,
         };
-        let mut allowed = Vec::new();
-        let mut refusal = "it has no address".to_owned();
-        for address in addresses {
+        // A lookup without addresses has failed, so there is a refusal if none is allowed.
+        let (mut allowed, mut refusal) = (Vec::new(), String::new());
+        for &address in addresses {
             match self.networks.check(address) {
                 Ok(()) => allowed.push(SocketAddr::new(address, target.port)),
                 Err(why) => refusal = why,

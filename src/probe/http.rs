@@ -6,7 +6,7 @@
 //! so far, or JSON is expected.
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, Uri, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Empty};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
@@ -65,11 +65,11 @@ pub(super) fn request(check: &HttpCheck, path: &str) -> Result<Request<Empty<Byt
         .method(method)
         .uri(path)
         .header(header::HOST, authority(check))
-        .header(header::USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
-        .header(header::ACCEPT, "*/*")
+        .header(header::USER_AGENT, HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION"))))
+        .header(header::ACCEPT, HeaderValue::from_static("*/*"))
         // A cache that answers for a dead region hides the outage.
-        .header(header::CACHE_CONTROL, "no-cache")
-        .header(header::CONNECTION, "close")
+        .header(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"))
+        .header(header::CONNECTION, HeaderValue::from_static("close"))
         .body(Empty::new())
         .map_err(|error| Failure::Unsendable(error.to_string()))
 }
@@ -79,9 +79,11 @@ fn authority(check: &HttpCheck) -> String {
     if let Some(host) = &check.host {
         return host.clone();
     }
-    let host = &check.target.host;
-    let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-    if check.target.port == default_port(check) { host } else { format!("{host}:{}", check.target.port) }
+    let address = check.target.to_string();
+    match address.rsplit_once(':') {
+        Some((host, _)) if check.target.port == default_port(check) => host.to_owned(),
+        _ => address,
+    }
 }
 
 fn default_port(check: &HttpCheck) -> u16 {
@@ -250,4 +252,33 @@ pub(super) fn redirected(check: &HttpCheck, path: &str, location: &str) -> Resul
         return Err(Failure::RedirectAway(quote(&format!("{}://{host}", uri.scheme_str().unwrap_or(scheme)))));
     }
     Ok(uri.path_and_query().map_or("/".to_owned(), ToString::to_string))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::service_file;
+    use crate::core::Check;
+
+    #[test]
+    fn the_host_header_has_no_default_port() {
+        for (url, expected) in [
+            ("http://example.com/", "example.com"),
+            ("http://example.com:443/", "example.com:443"),
+            ("https://example.com:443/", "example.com"),
+            ("http://[2001:db8::1]/", "[2001:db8::1]"),
+            ("https://[2001:db8::1]:8443/", "[2001:db8::1]:8443"),
+        ] {
+            let region = |name, value| {
+                format!(
+                    "[[region]]\nname = '{name}'\nvalues = {{ A = ['{value}'] }}\nprobe = {{ http = '{url}{name}' }}\n"
+                )
+            };
+            let record = "[[record]]\nprovider = 'main'\nzone = 'example.com'\nname = 'app'\ntype = 'A'\nttl = 60\n";
+            let file = format!("name = 'app'\n{record}{}{}", region("eu", "192.0.2.1"), region("us", "192.0.2.2"));
+            let (service, _) = service_file::parse(&file).unwrap();
+            let Check::Http(check) = &service.regions[0].probes[0].check else { panic!("{url} is not HTTP") };
+            assert_eq!(authority(check), expected);
+        }
+    }
 }

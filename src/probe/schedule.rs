@@ -181,14 +181,15 @@ impl Schedule {
 
     /// Probes the endpoint sooner than at its offset if it is not known yet whether its failure lasts.
     fn confirm(&mut self, id: EndpointId) {
-        let Some(slot) = self.slots.get(&id) else { return };
+        let is_quick = |slot: &&Slot| slot.endpoint.confirm_interval < interval(&slot.endpoint);
+        let Some(slot) = self.slots.get(&id).filter(is_quick) else { return };
         let Endpoint { confirm_interval, report_threshold, .. } = *slot.endpoint;
         let own = self.shared.tracker().current_run(id);
         let (fails, is_known) = match own {
             Some((Outcome::Fail, count)) => (true, count >= report_threshold),
             _ => (self.failing.contains(&id), false),
         };
-        if !fails || is_known || slot.running.is_some() || confirm_interval >= interval(&slot.endpoint) {
+        if !fails || is_known || slot.running.is_some() {
             return;
         }
         let now = Instant::now();
