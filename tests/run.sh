@@ -31,7 +31,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
   CONTROLS_SEARCH=1                 searches the seeds of tests/controls/seeds.txt again
-  QUORATE_PART_TIMEOUT              the longest time for one part (default 30m)
+  QUORATE_PART_TIMEOUT              the longest time for one part (default 30m; 3h for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage, 130 interrupted.
 
@@ -401,7 +401,7 @@ run_bench() {
 if [[ $mode == bench ]]; then
     ((${#chosen[@]})) || chosen=("${known[@]}")
     prepare "${build_needs[@]}" "${bench_needs[@]}"
-    verbose=yes
+    verbose=yes QUORATE_PART_TIMEOUT=${QUORATE_PART_TIMEOUT:-3h}
     if build cargo bench --bench bench; then
         for name in "${chosen[@]}"; do run_bench "$name"; done
         echo

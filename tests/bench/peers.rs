@@ -132,13 +132,13 @@ impl Peer {
 
     /// The least that a program can do: connect, ask, read.
     pub fn minimal_loop(port: u16, load: Load) -> Self {
-        Self::requests("a minimal loop in Rust", (HEALTHY, port).into(), PATH, load, 1)
+        Self::requests("a minimal loop", (HEALTHY, port).into(), PATH, load, 1)
     }
 
     /// The same, but it wakes only every 100 ms, as Quorate does.
     pub fn grouped_loop(port: u16, load: Load) -> Self {
         let group = load.endpoints / load.interval / 10;
-        Self::requests("that loop, waking every 100 ms", (HEALTHY, port).into(), PATH, load, group)
+        Self::requests("a loop that probes in groups", (HEALTHY, port).into(), PATH, load, group)
     }
 
     fn requests(name: &'static str, target: SocketAddr, path: &str, load: Load, group: u32) -> Self {

@@ -1,6 +1,6 @@
 //! What probing costs: processor time and memory with 100, 1,000 and 10,000 endpoints. Each probe opens a new connection.
 //!
-//! The figures of Quorate are those of the most expensive of three nodes, with everything else that it does.
+//! The figures of Quorate are those of a whole node in a cluster of three. Its leader also reads one record for 20 endpoints.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown};
@@ -20,7 +20,9 @@ const PROBES: u32 = 10;
 /// Open status pages.
 const VIEWERS: usize = 100;
 /// One measurement of processor time.
-const WINDOW: Duration = Duration::from_secs(4);
+const WINDOW: Duration = Duration::from_secs(6);
+/// A loop has its full speed once it has started.
+const LOOP_START: Duration = Duration::from_secs(1);
 
 const LOADS: [(&str, Load); 3] = [
     ("100 endpoints every 2 s", Load { endpoints: 100, interval: 2 }),
@@ -38,6 +40,9 @@ pub fn measure(table: &mut Table, rounds: u32) {
         }
     }
 }
+
+/// A name in the table, and a process id.
+type Program = (&'static str, u32);
 
 /// The rows of one load.
 struct Rows<'a> {
@@ -65,13 +70,16 @@ impl Rows<'_> {
         let server = nodes::bind(&services);
         let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
         nodes::apply(&cluster, &services, self.endpoints);
-        let pids: Vec<u32> = cluster.nodes.iter().filter_map(Node::pid).collect();
-        self.add_costs(QUORATE, &pids);
+        let leader = cluster.leader();
+        let roles = [("Quorate, leader", leader), ("Quorate, follower", leader % 3 + 1)];
+        let roles = roles.map(|(role, id)| (role, cluster.node(id).pid().expect("it runs")));
+        self.add_costs(&roles, 3);
         if self.is_busy() {
-            self.compare_with_loops(&pids);
+            for start in [Peer::minimal_loop, Peer::grouped_loop] {
+                self.compare_with_loop(&roles, &start(self.endpoints.port, self.load));
+            }
         }
         if endpoints == 1_000 {
-            let leader = cluster.leader();
             self.measure_status_pages(cluster.node(leader));
         }
     }
@@ -81,48 +89,49 @@ impl Rows<'_> {
         let hosts: Vec<Ipv4Addr> = (0..load.endpoints).map(|i| Ipv4Addr::from(0x7f01_0001 + i)).collect();
         for start in [Peer::haproxy, Peer::gdnsd] {
             if let Some(peer) = start(&hosts, port, load.interval) {
-                self.add_costs(peer.name, &[peer.pid()]);
+                self.add_costs(&[program(&peer)], 1);
             }
         }
         if let Some((blackbox, _prometheus)) = Peer::blackbox(port, load) {
-            self.add_costs(blackbox.name, &[blackbox.pid()]);
+            self.add_costs(&[program(&blackbox)], 1);
         }
         if self.is_busy() {
             let peer = Peer::minimal_loop(port, load);
-            self.add_costs(peer.name, &[peer.pid()]);
+            self.add_costs(&[program(&peer)], 1);
         }
     }
 
-    /// Adds the costs of processes that probe equally often. The endpoints count the probes, so a slow program gains nothing.
-    fn add_costs(&mut self, program: &str, pids: &[u32]) {
+    /// Adds the costs of some of the processes that probe. The endpoints count the probes, so a slow program gains nothing.
+    fn add_costs(&mut self, programs: &[Program], probing: u32) {
         self.warm_up();
         if self.is_busy() {
             let (before, began) = (self.endpoints.requests(), Instant::now());
-            let share = largest(busy(pids));
-            let count = u32::try_from(pids.len()).expect("a few");
-            let rate = f64::from((self.endpoints.requests() - before) / count) / began.elapsed().as_secs_f64();
+            let shares = busy(programs);
+            let rate = f64::from((self.endpoints.requests() - before) / probing) / began.elapsed().as_secs_f64();
             let row = format!("processor time for 10,000 HTTP probes ({}), s", self.size);
-            self.table.add(&row, program, share / rate * 10_000.0);
+            for ((name, _), share) in programs.iter().zip(shares) {
+                self.table.add(&row, name, share / rate * 10_000.0);
+            }
         }
-        let memory = largest(pids.iter().copied().map(peak_memory));
-        self.table.add(&format!("peak memory ({}), MB", self.size), program, memory);
+        for (name, pid) in programs {
+            self.table.add(&format!("peak memory ({}), MB", self.size), name, peak_memory(*pid));
+        }
     }
 
     /// Measures the nodes and a loop during the same seconds, because the speed of a virtual machine drifts.
-    fn compare_with_loops(&mut self, nodes: &[u32]) {
-        for start in [Peer::minimal_loop, Peer::grouped_loop] {
-            let peer = start(self.endpoints.port, self.load);
-            self.warm_up();
-            let mut shares = busy(&[nodes, &[peer.pid()]].concat());
-            let loop_share = shares.pop().expect("the loop's share");
-            let row = format!("processor time of Quorate as a multiple of a loop's, side by side ({})", self.size);
-            self.table.add(&row, peer.name, largest(shares) / loop_share);
+    fn compare_with_loop(&mut self, nodes: &[Program], probe_loop: &Peer) {
+        sleep(LOOP_START);
+        let mut shares = busy(&[nodes, &[program(probe_loop)]].concat());
+        let loop_share = shares.pop().expect("the loop's share");
+        let row = format!("processor time as a multiple of {}, side by side ({})", probe_loop.name, self.size);
+        for ((name, _), share) in nodes.iter().zip(shares) {
+            self.table.add(&row, name, share / loop_share);
         }
     }
 
     fn measure_status_pages(&mut self, node: &Node) {
-        let pid = node.pid().expect("it runs");
-        let alone = busy(&[pid])[0];
+        let leader = [(QUORATE, node.pid().expect("it runs"))];
+        let alone = busy(&leader)[0];
         let viewers: Vec<_> = (0..VIEWERS).map(|_| node.get("/events", "")).collect();
         for viewer in &viewers {
             let mut events = viewer.try_clone().expect("a second handle");
@@ -130,22 +139,22 @@ impl Rows<'_> {
         }
         self.warm_up();
         let row = format!("100 open status pages ({}), percent of a core", self.size);
-        self.table.add(&row, QUORATE, (busy(&[pid])[0] - alone) * 100.0);
+        self.table.add(&row, QUORATE, (busy(&leader)[0] - alone) * 100.0);
         for viewer in viewers {
             viewer.shutdown(Shutdown::Both).expect("an open connection");
         }
     }
 }
 
-/// Each process' share of a core during one window.
-fn busy(pids: &[u32]) -> Vec<f64> {
-    let spent = || pids.iter().copied().map(cpu_seconds).collect::<Vec<_>>();
+fn program(peer: &Peer) -> Program {
+    (peer.name, peer.pid())
+}
+
+/// Each program's share of a core during one window.
+fn busy(programs: &[Program]) -> Vec<f64> {
+    let spent = || programs.iter().map(|(_, pid)| cpu_seconds(*pid)).collect::<Vec<_>>();
     let (before, began) = (spent(), Instant::now());
     sleep(WINDOW);
     let elapsed = began.elapsed().as_secs_f64();
     spent().into_iter().zip(before).map(|(after, before)| (after - before) / elapsed).collect()
-}
-
-fn largest(figures: impl IntoIterator<Item = f64>) -> f64 {
-    figures.into_iter().fold(0.0, f64::max)
 }
