@@ -36,6 +36,7 @@
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
 //! | How do nodes of two releases get the same state? | `core/version.rs`: changed rules; `core/sentence.rs`: changed words |
+//! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
 //! | What does a rollout wait for, and when does traffic return? | `core/state/rollouts.rs`; `leader/guards.rs` asks the guards |

@@ -14,8 +14,6 @@ use crate::core::{MembershipChange, NodeId};
 
 /// How long a replacement waits for the new member to catch up.
 const CATCH_UP: Duration = Duration::from_secs(45);
-/// How long a change may take: longer than a replacement, which is the slowest.
-pub const CHANGE_DEADLINE: Duration = Duration::from_secs(60);
 
 impl Raft {
     /// Makes a change. Only the leader can.
@@ -102,6 +100,10 @@ impl Raft {
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         if !self.voters()?.contains(&to) {
             return Err(MemberError::Refused(format!("node {to} is not a voter")));
+        }
+        if to == self.id() {
+            // openraft would step down, and another node would be elected.
+            return Ok(());
         }
         let trigger = self.0.openraft.trigger();
         trigger.transfer_leader(to).await.map_err(|e| MemberError::Fatal(e.to_string()))?;

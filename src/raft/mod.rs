@@ -14,6 +14,7 @@ mod members;
 mod network;
 mod peer_status;
 mod peers;
+mod proof;
 mod server;
 #[cfg(feature = "testing")]
 #[path = "../../tests/simulation/raft_log.rs"]
@@ -27,23 +28,21 @@ mod wire;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{
-    ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, LinearizableReadError, RaftError,
-};
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::storage::RaftLogStorage;
-use openraft::{Config, LinearizerOption, SnapshotPolicy};
+use openraft::{Config, SnapshotPolicy};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 pub use self::backup::{Backup, BackupError, Restoration, StoppedNode};
 pub use self::error::{InitError, MemberError, NotApplied, NotLeader, ProposeError, StartError};
 use self::guard::HeardLeader;
-pub use self::members::CHANGE_DEADLINE;
 use self::network::Network;
 use self::peer_status::PeerStatuses;
 pub use self::peer_status::Program;
 pub use self::peers::{Peers, ReportAnswer};
+pub use self::proof::LeadershipProof;
 pub use self::server::PeerHandler;
 use self::server::{OpenRaft, PeerServer};
 use self::state_machine::StateMachine;
@@ -88,18 +87,6 @@ pub struct Options {
     pub routes: BTreeMap<NodeId, String>,
     /// Records all applied entries.
     pub history: Option<Arc<Recorder>>,
-}
-
-/// Proof that this node was the leader at some time during [`Raft::confirm`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeadershipProof {
-    /// The term that it leads.
-    pub term: u64,
-    /// All entries that were committed when the call began are applied; this is the last of them.
-    pub index: u64,
-    /// No other node can be elected before this time, if clocks run evenly, no voter restarts and nobody transfers the
-    /// leadership. Use it as a deadline for a write, not as a permission: only the fence refuses a late write.
-    pub lease_until: Instant,
 }
 
 /// The leader as this node knows it. This is a hint: a leader that is cut off believes in itself for seconds.
@@ -236,27 +223,6 @@ impl Raft {
             // Between distant sites, a lease often ends just before the next one arrives. Nothing was added to the log.
             tokio::time::sleep(self.0.round_trip / 4).await;
         }
-    }
-
-    /// Asks a quorum whether this node is the leader (ReadIndex), and waits until all committed entries are applied here.
-    pub async fn confirm(&self) -> Result<LeadershipProof, NotLeader> {
-        let began = Instant::now();
-        let option = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(ANSWER_TIMEOUT);
-        let round = tokio::time::timeout(OUTCOME_TIMEOUT, self.0.openraft.get_read_linearizer(option)).await;
-        let state = match round {
-            Ok(Ok(linearizer)) => linearizer,
-            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to)))) => {
-                return Err(NotLeader { leader: known_leader(to) });
-            }
-            // Without an answer of a quorum the leader is unknown.
-            Ok(Err(_)) | Err(_) => return Err(NotLeader { leader: None }),
-        };
-        let at = position(*state.read_log_id().log_id());
-        self.wait_applied(at.index, OUTCOME_TIMEOUT).await.map_err(|_| NotLeader { leader: None })?;
-        // A tenth less, because clocks may run at different speeds.
-        let lease = lease(self.0.round_trip);
-        let lease_until = began + lease - lease / 10;
-        Ok(LeadershipProof { term: at.term, index: at.index, lease_until })
     }
 
     /// Waits until the entry at `index` is applied here.

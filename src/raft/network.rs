@@ -182,7 +182,14 @@ impl PeerClient {
                     unanswered.overdue(patience).await;
                     peers.no_answer(peer, patience)
                 };
-                next_answer(answers?, &unanswered, overdue, term, pause).await
+                let (answer, rest) = next_answer(answers?, &unanswered, overdue, term, pause).await?;
+                // A peer answers the requests of a stream in their order. It accepts this leader also if its log lacks entries.
+                if let (Some(sent), Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) =
+                    (unanswered.remove_oldest(), &answer)
+                {
+                    peers.acknowledgements().record(peer, term, sent);
+                }
+                Some((answer, rest))
             }
         });
         Ok(answers.boxed())
@@ -345,7 +352,6 @@ async fn next_answer(
         message = answers.message() => message,
         no_answer = overdue => Err(no_answer),
     };
-    unanswered.remove_oldest();
     match message {
         Ok(None) => {
             OptionFuture::from(pause_at_end.map(tokio::time::sleep)).await;
@@ -409,8 +415,9 @@ impl UnansweredRequests {
         self.sent().has_gap
     }
 
-    fn remove_oldest(&self) {
-        self.sent().at.pop_front();
+    /// Returns when it was sent.
+    fn remove_oldest(&self) -> Option<Instant> {
+        self.sent().at.pop_front()
     }
 
     /// Waits until a request has been unanswered for `patience`.

@@ -16,6 +16,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
+use super::proof::Acknowledgements;
 use super::{ANSWER_TIMEOUT, guard::HeardLeader, peer_status::PeerStatuses, store::StoreKey, types::Member, wire};
 use crate::core::{NodeId, Position, Report};
 use crate::proto::raft as pb;
@@ -64,6 +65,7 @@ struct Inner {
     routes: BTreeMap<NodeId, String>,
     connections: Mutex<BTreeMap<NodeId, Connection>>,
     heard_leader: HeardLeader,
+    acknowledgements: Acknowledgements,
     statuses: PeerStatuses,
 }
 
@@ -77,8 +79,12 @@ struct Connection {
 
 impl Peers {
     pub(super) fn new(tls: watch::Receiver<PeerTls>, routes: BTreeMap<NodeId, String>, statuses: PeerStatuses) -> Self {
-        let (connections, heard_leader) = (Mutex::default(), HeardLeader::default());
-        Self(Arc::new(Inner { tls, routes, connections, heard_leader, statuses }))
+        let (connections, heard_leader, acknowledgements) = Default::default();
+        Self(Arc::new(Inner { tls, routes, connections, heard_leader, acknowledgements, statuses }))
+    }
+
+    pub(super) fn acknowledgements(&self) -> &Acknowledgements {
+        &self.0.acknowledgements
     }
 
     pub(super) fn heard_leader(&self) -> &HeardLeader {

@@ -61,18 +61,25 @@ pub struct Cluster {
     addresses: BTreeMap<NodeId, SocketAddr>,
     /// By sender and receiver.
     links: BTreeMap<(NodeId, NodeId), Link>,
+    latency: Duration,
     snapshot_every: u64,
 }
 
 impl Cluster {
     /// A cluster of three nodes.
     pub async fn new(snapshot_every: u64) -> Self {
+        Self::with_latency(snapshot_every, Duration::ZERO).await
+    }
+
+    /// Three nodes whose messages are under way for about this time.
+    pub async fn with_latency(snapshot_every: u64, latency: Duration) -> Self {
         let mut cluster = Self {
             pki: Pki::new("test"),
             dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             links: BTreeMap::new(),
+            latency,
             snapshot_every,
         };
         for id in 1..=3 {
@@ -96,8 +103,8 @@ impl Cluster {
         // A stopped node must find its port free again.
         let address = (Ipv4Addr::LOCALHOST, free_port()).into();
         for (other, to) in &self.addresses {
-            self.links.insert((*other, id), Link::to(address).await);
-            self.links.insert((id, *other), Link::to(*to).await);
+            self.links.insert((*other, id), Link::slow(address, self.latency).await);
+            self.links.insert((id, *other), Link::slow(*to, self.latency).await);
         }
         self.addresses.insert(id, address);
     }

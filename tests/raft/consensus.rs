@@ -1,5 +1,7 @@
 //! Elections, replication, a leader that is cut off, snapshots, and changes of the membership.
 
+use std::time::Duration;
+
 use quorate::core::{Report, Response};
 use quorate::raft::{ANSWER_TIMEOUT, MemberError, ProposeError, Raft, StartError};
 
@@ -63,6 +65,39 @@ async fn a_proof_of_leadership_waits_for_no_timer() {
         _ = limit => panic!("no proof while the clock stands still"),
         proof = cluster.nodes[&leader].raft.confirm() => assert!(proof.is_ok(), "{proof:?}"),
     }
+}
+
+/// An answer that was under way already says nothing about the present: another leader may have been elected since (invariant 2).
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proof_of_leadership_counts_no_answer_to_an_earlier_request() {
+    // A link delays each message by four fifths of this at least.
+    let cluster = Cluster::with_latency(1_000, Duration::from_millis(100)).await;
+    let (leader, term) = cluster.leader(&ALL).await;
+    let raft = &cluster.nodes[&leader].raft;
+    for round in 0..5 {
+        // The first commit makes the leader send its index while the second entry waits for its answer.
+        let propose = async |delay| {
+            tokio::time::sleep(Duration::from_millis(delay)).await;
+            raft.propose(term, tick(round)).await.unwrap()
+        };
+        let confirm = async {
+            tokio::time::sleep(Duration::from_millis(150)).await;
+            let began = tokio::time::Instant::now();
+            raft.confirm().await.unwrap();
+            began.elapsed()
+        };
+        let (_, _, took) = tokio::join!(propose(0), propose(50), confirm);
+        assert!(took >= Duration::from_millis(160), "a quorum cannot have answered within {took:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_to_the_leader_changes_nothing() {
+    let cluster = Cluster::new(1_000).await;
+    let (leader, term) = cluster.leader(&ALL).await;
+    let raft = &cluster.nodes[&leader].raft;
+    raft.transfer_leader(leader).await.unwrap();
+    raft.propose(term, tick(1)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
