@@ -16,7 +16,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
@@ -38,10 +38,10 @@ use crate::tls::ANY_NODE;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// An unreachable node must not use up the time that the next one needs.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many times to ask a node that does not lead. An election may make it the leader meanwhile.
-const REDIRECTS: usize = 3;
-/// The pause before a node is asked again.
-const REDIRECT_PAUSE: Duration = Duration::from_millis(300);
+/// For how long nodes that do not lead are asked again. An election may make one of them the leader meanwhile.
+const ELECTION: Duration = Duration::from_millis(1_500);
+/// The pause before they are asked again.
+const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 /// The largest answer, in bytes.
 const ANSWER_LIMIT: usize = 64 << 20;
 
@@ -241,31 +241,31 @@ impl Session {
         method: impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
     ) -> Result<T, Failure> {
         let mut attempts: Vec<(Attempt, NoAnswer)> = vec![];
-        let mut asked: Vec<String> = vec![];
         let mut next: VecDeque<String> = self.nodes.iter().cloned().collect();
-        while let Some(node) = next.pop_front() {
-            let error = match self.ask(&node, message.clone(), &method).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(status)) => return Err(Failure::from_status(&status)),
-                Err(NoAnswer::Lost(error)) if kind == Kind::Write => return Err(outcome_unknown(&node, &error)),
-                Err(error) => error,
-            };
-            let leader = error.leader();
-            asked.push(node.clone());
-            attempts.retain(|(earlier, _)| earlier.node != node);
-            attempts.push((Attempt { node, error: error.to_string() }, error));
-            let Some(leader) = leader else { continue };
-            let times_asked = asked.iter().filter(|node| **node == leader).count();
-            let is_silent = |(node, error): &(Attempt, NoAnswer)| node.node == leader && error.leader().is_none();
-            if times_asked < REDIRECTS && !attempts.iter().any(is_silent) {
-                if times_asked > 0 {
-                    sleep(REDIRECT_PAUSE).await;
+        let mut give_up_at = None;
+        loop {
+            while let Some(node) = next.pop_front() {
+                let error = match self.ask(&node, message.clone(), &method).await {
+                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Err(status)) => return Err(Failure::from_status(&status)),
+                    Err(NoAnswer::Lost(error)) if kind == Kind::Write => return Err(outcome_unknown(&node, &error)),
+                    Err(error) => error,
+                };
+                let leader = error.leader();
+                attempts.retain(|(earlier, _)| earlier.node != node);
+                attempts.push((Attempt { node, error: error.to_string() }, error));
+                if let Some(leader) = leader.filter(|leader| attempts.iter().all(|(asked, _)| asked.node != *leader)) {
+                    next.retain(|node| *node != leader);
+                    next.push_front(leader);
                 }
-                next.retain(|node| *node != leader);
-                next.push_front(leader);
             }
+            next.extend(attempts.iter().filter(|(_, why)| why.may_lead_soon()).map(|(asked, _)| asked.node.clone()));
+            let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + ELECTION.min(self.timeout));
+            if next.is_empty() || Instant::now() >= give_up_at {
+                return Err(no_answer(&attempts));
+            }
+            sleep(ELECTION_PAUSE).await;
         }
-        Err(no_answer(&attempts))
     }
 
     /// The answers of all nodes that give one.
@@ -381,6 +381,11 @@ impl NoAnswer {
         Self::Connect { error, certificate: false }
     }
 
+    /// Whether the node is a member that changed nothing because it does not lead.
+    fn may_lead_soon(&self) -> bool {
+        matches!(self, Self::Unavailable(status) if status.code() == Code::Unavailable)
+    }
+
     /// The address of the leader that the node named.
     fn leader(&self) -> Option<String> {
         let Self::Unavailable(status) = self else { return None };
@@ -458,7 +463,9 @@ fn no_answer(attempts: &[(Attempt, NoAnswer)]) -> Failure {
         _ if answers > 0 && answers < attempts.len() => {
             "a majority of the nodes must run and reach each other; `--consistency stale` reads what one node knows"
         }
-        _ if answers > 0 => "try again in a few seconds; `--consistency stale` reads what one node knows",
+        _ if answers > 0 => {
+            "try again; if it lasts, the logs of the nodes say why. `--consistency stale` reads what one node knows"
+        }
         _ => "is `quorated` running there, and may you reach its port?",
     };
     failure.hint(hint)

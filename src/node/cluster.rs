@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
 
 use super::Node;
 use crate::api::grpc::{Cluster, ClusterError, Consistency, ReadInfo};
@@ -22,7 +21,7 @@ use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
 use crate::proto::raft::EndpointChecks;
 use crate::proto::v1;
-use crate::raft::{InitError, Member, MemberError, MemberStatus, OUTCOME_TIMEOUT, PeerHandler};
+use crate::raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
 use crate::runtime::WallClock;
 
 /// How long a linearizable read may take to catch up.
@@ -155,25 +154,15 @@ impl Cluster for Node {
             return self.init(members).await;
         }
         self.initialised()?;
-        let (member, new_leader) = match &change {
-            MembershipChange::Init { .. } | MembershipChange::Add { .. } => (None, None),
-            MembershipChange::Promote { id }
-            | MembershipChange::Remove { id }
-            | MembershipChange::Replace { old: id, .. } => (Some(*id), None),
-            MembershipChange::Transfer { to, .. } => (Some(*to), Some(*to)),
-        };
-        if let Some(id) = member.filter(|id| self.raft.member(*id).is_none()) {
+        if let MembershipChange::Promote { id }
+        | MembershipChange::Remove { id }
+        | MembershipChange::Replace { old: id, .. }
+        | MembershipChange::Transfer { to: id, .. } = change
+            && self.raft.member(id).is_none()
+        {
             return Err(ClusterError::NoMember(id));
         }
-        self.raft.change(change).await.map_err(|error| self.member_error(error))?;
-        let Some(to) = new_leader else { return Ok(()) };
-        // This node may hear of the new leader later than the old one does.
-        let mut leadership = self.raft.leadership();
-        let seen = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|(id, _)| *id == to));
-        match timeout(CATCH_UP, seen).await {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(ClusterError::OutcomeUnknown { after: CATCH_UP }),
-        }
+        self.raft.change(change).await.map_err(|error| self.member_error(error))
     }
 }
 
@@ -260,7 +249,7 @@ impl Node {
             MemberError::NotLeader(not) => self.unavailable(description, not.leader),
             MemberError::Refused(_) => ClusterError::Forbidden { reason: "MEMBERSHIP", description },
             MemberError::NotCaughtUp { .. } => ClusterError::Forbidden { reason: "NOT_CAUGHT_UP", description },
-            MemberError::Unknown(_) => ClusterError::OutcomeUnknown { after: OUTCOME_TIMEOUT },
+            MemberError::Unknown(_) => ClusterError::OutcomeUnknown,
             MemberError::Fatal(_) => ClusterError::Internal(description),
         }
     }

@@ -14,7 +14,7 @@ use crate::core::{Action, NodeId, Position, Report, Response};
 use crate::leader::{Leader, LeadershipLost, ReportReply};
 use crate::probe::RecentCheck;
 use crate::proto::raft as pb;
-use crate::raft::{ANSWER_TIMEOUT, Member, OUTCOME_TIMEOUT, PeerHandler, Raft, ReportAnswer};
+use crate::raft::{ANSWER_TIMEOUT, Member, PeerHandler, Raft, ReportAnswer};
 
 /// The pause before peers are asked for their status again.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ impl Node {
         let leader = self.local_leader().await.ok_or_else(|| self.no_leader())?;
         leader.propose(action).await.map_err(|LeadershipLost| {
             warn!("this node lost its leadership: the outcome of a change is unknown");
-            ClusterError::OutcomeUnknown { after: OUTCOME_TIMEOUT }
+            ClusterError::OutcomeUnknown
         })
     }
 

@@ -189,6 +189,18 @@ async fn a_node_that_becomes_leader_meanwhile_is_asked_again() {
     old.run(&["freeze", "app", "--reason", "x"]).await.ends(0);
 }
 
+/// The leader is dead, and its follower names it until the election.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_waits_for_an_election() {
+    let world = World::new().await;
+    let dead = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    for leader in [None, Some((2, dead.to_string()))] {
+        world.fake.fails_next.lock().unwrap().push(ClusterError::Unavailable { why: "not here".into(), leader });
+    }
+    world.run(&["freeze", "app", "--reason", "x"]).await.ends(0);
+    assert!(world.fake.fails_next.lock().unwrap().is_empty());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_says_nothing_is_left_behind() {
     let world = World::new().await;
@@ -240,14 +252,14 @@ async fn each_error_has_its_exit_code() {
         (forbidden, 3, "the last voter must stay (LAST_VOTER)"),
         (ClusterError::NoMember(9), 4, "there is no member 9"),
         (ClusterError::Unavailable { why: "cut off".into(), leader }, 5, "leader: node 2 at 192.0.2.2:7700"),
-        (ClusterError::OutcomeUnknown { after: Duration::from_secs(4) }, 6, "the outcome is unknown"),
+        (ClusterError::OutcomeUnknown, 6, "the outcome is unknown"),
         (ClusterError::Internal("disk".into()), 1, "disk"),
     ] {
         *world.fake.fails.lock().unwrap() = Some(error);
         world.run(&["unfreeze"]).await.ends(code).complains(text);
     }
     // A membership change does not start if its start cannot be logged.
-    *world.fake.fails.lock().unwrap() = Some(ClusterError::OutcomeUnknown { after: Duration::from_secs(4) });
+    *world.fake.fails.lock().unwrap() = Some(ClusterError::OutcomeUnknown);
     world.run(&["member", "remove", "3"]).await.ends(5).complains("nothing was changed");
     *world.fake.fails.lock().unwrap() = Some(ClusterError::Internal("disk".into()));
     let json = world.run(&["-o", "json", "member", "remove", "3"]).await.ends(1);

@@ -57,7 +57,7 @@ pub async fn run_audited(cluster: Arc<dyn Cluster>, by: Actor, change: Membershi
     let started = match cluster.propose(announcement).await {
         Ok(Applied::Started(index)) => index,
         Ok(other) => return Err(Status::internal(format!("the log answered {other:?} to a membership change"))),
-        Err(ClusterError::OutcomeUnknown { .. }) => {
+        Err(ClusterError::OutcomeUnknown) => {
             let why = "the change could not be logged: nothing was changed".to_owned();
             return Err(ClusterError::Unavailable { why, leader: None }.into());
         }
@@ -69,7 +69,7 @@ pub async fn run_audited(cluster: Arc<dyn Cluster>, by: Actor, change: Membershi
     };
     let outcome = match &result {
         Ok(()) => AuditOutcome::Done,
-        Err(error @ (ClusterError::OutcomeUnknown { .. } | ClusterError::Internal(_))) => {
+        Err(error @ (ClusterError::OutcomeUnknown | ClusterError::Internal(_))) => {
             AuditOutcome::Unknown(error.to_string())
         }
         Err(error) => AuditOutcome::Refused(error.to_string()),

@@ -1,6 +1,6 @@
 //! What the servers need from the cluster: read, propose, change the membership. `node` implements it, and so do tests.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -42,11 +42,8 @@ pub enum ClusterError {
         /// Who leads as far as this node knows, and where.
         leader: Option<(NodeId, String)>,
     },
-    #[error("no answer within {}: the outcome is unknown", crate::core::human_duration(*.after))]
-    OutcomeUnknown {
-        /// How long this node waited.
-        after: Duration,
-    },
+    #[error("the leader changed, or no quorum answered in time: the outcome is unknown")]
+    OutcomeUnknown,
     /// A membership change that the state forbids. Nothing was changed.
     #[error("{description}")]
     Forbidden {

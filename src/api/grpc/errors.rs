@@ -60,7 +60,7 @@ impl From<ClusterError> for Status {
                 [(LEADER, id.to_string()), (LEADER_ADDRESS, address)],
             ),
             ClusterError::Unavailable { leader: None, .. } => status(Code::Unavailable, "NO_LEADER", message, []),
-            ClusterError::OutcomeUnknown { .. } => status(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", message, []),
+            ClusterError::OutcomeUnknown => status(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", message, []),
             ClusterError::Forbidden { reason, .. } => status(Code::FailedPrecondition, reason, message, []),
             ClusterError::NoMember(_) => status(Code::NotFound, "NO_MEMBER", message, []),
             ClusterError::Invalid(violations) => invalid(message, violations),
