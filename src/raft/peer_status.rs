@@ -32,7 +32,7 @@ use super::store::StoreKey;
 use super::store::writer::DurableWrites;
 use super::types::Member;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use crate::core::{ClusterVersion, NodeId, StoreMark};
+use crate::core::{ClusterVersion, NodeId, StoreMark, millis};
 use crate::proto::raft as pb;
 
 /// The release of this program.
@@ -42,6 +42,8 @@ const RELEASE: &str = env!("CARGO_PKG_VERSION");
 const GREETING_PAUSE: Duration = Duration::from_millis(200);
 /// How many answers in a row must be too slow before this node warns. A busy minute is no reason.
 const SLOW_ANSWERS: u32 = 120;
+/// Without a leader it warns after every so many, because they may be the reason.
+const SLOW_ANSWERS_WITHOUT_LEADER: u32 = 5;
 
 /// Why a node is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,12 +113,14 @@ struct HeardStatus {
     refuses_us: Option<RefusalReason>,
     /// How many answers in a row took longer than twice the configured round trip.
     slow_answers: u32,
+    /// Its own `round_trip`.
+    round_trip_ms: u64,
 }
 
 impl HeardStatus {
     fn nothing() -> Self {
-        let (program, hashes) = (Program::default(), BTreeMap::new());
-        Self { at: Instant::now(), applied: None, store: None, program, hashes, refuses_us: None, slow_answers: 0 }
+        let (applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms) = Default::default();
+        Self { at: Instant::now(), applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms }
     }
 }
 
@@ -183,7 +187,7 @@ impl PeerStatuses {
     }
 
     /// What a peer that asks for this node's status needs to know.
-    pub(super) fn answer(&self, caller: NodeId) -> pb::GetStatusResponse {
+    pub(super) fn answer(&self, caller: NodeId, round_trip: Duration) -> pb::GetStatusResponse {
         let applied = *self.state_machine.position().borrow();
         let hashes = self.state_machine.compared_hashes();
         pb::GetStatusResponse {
@@ -193,6 +197,7 @@ impl PeerStatuses {
             caller_removed: self.state_machine.is_removed(caller),
             state_hashes: hashes.into_iter().map(|(index, hash)| pb::StateHash { index, hash }).collect(),
             known_version: ClusterVersion::known(),
+            round_trip_ms: millis(round_trip),
         }
     }
 
@@ -283,14 +288,16 @@ impl Peers {
             }
         }
     }
+}
 
+impl Raft {
     /// Asks a peer for its status. Returns whether it answered.
-    async fn ask_status(&self, id: NodeId, member: &Member, round_trip: Duration, deadline: Duration) -> bool {
-        let (statuses, began) = (self.statuses(), Instant::now());
+    async fn ask_status(&self, id: NodeId, member: &Member, deadline: Duration) -> bool {
+        let (statuses, began) = (self.peers().statuses(), Instant::now());
         let known = statuses.known_mark(id);
         let call = async {
-            let mut client = self.client(id, member)?;
-            self.answer(id, deadline, client.get_status(pb::GetStatusRequest {})).await
+            let mut client = self.peers().client(id, member)?;
+            self.peers().answer(id, deadline, client.get_status(pb::GetStatusRequest {})).await
         };
         let Ok(answer) = call.await else {
             statuses.heard().entry(id).or_insert_with(HeardStatus::nothing);
@@ -303,22 +310,35 @@ impl Peers {
         let program = Program { release: answer.release, known_version: answer.known_version };
         let lacks = refusal.filter(|(refused, _)| *refused != id).map(|(_, reason)| reason);
         let refuses_us = if answer.caller_removed { Some(RefusalReason::Removed) } else { lacks };
-        let (at, took) = (Instant::now(), began.elapsed());
-        let slow_before = statuses.heard().get(&id).map_or(0, |last| last.slow_answers);
-        let slow_answers = if took > round_trip * 2 { slow_before.saturating_add(1) } else { 0 };
-        if slow_answers == SLOW_ANSWERS {
-            let took = took.as_millis();
+        let (at, applied, round_trip_ms) = (Instant::now(), answer.applied, answer.round_trip_ms);
+        let slow_answers = self.check_timing(id, began.elapsed(), round_trip_ms);
+        let heard = HeardStatus { at, applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms };
+        statuses.heard().insert(id, heard);
+        true
+    }
+
+    /// Warns if `round_trip` is too short for a peer, or differs from the peer's. Returns how many of its answers in a row were slow.
+    fn check_timing(&self, id: NodeId, took: Duration, peer_ms: u64) -> u32 {
+        let (took, own_ms) = (millis(took), millis(self.0.round_trip));
+        let last = self.peers().statuses().heard().get(&id).map(|last| (last.slow_answers, last.round_trip_ms));
+        let (slow_before, peer_ms_before) = last.unwrap_or_default();
+        if ![0, own_ms, peer_ms_before].contains(&peer_ms) {
+            warn!(
+                "`round_trip` of [timing] is {own_ms} ms here and {peer_ms} ms on node {id}: set the same on all nodes"
+            );
+        }
+        if took <= own_ms * 2 {
+            return 0;
+        }
+        let slow = slow_before.saturating_add(1);
+        if slow == SLOW_ANSWERS || slow.is_multiple_of(SLOW_ANSWERS_WITHOUT_LEADER) && self.live_leader().is_none() {
             warn!(
                 "node {id} needs {took} ms to answer, and elections may fail: set `round_trip` of [timing] to that on all nodes"
             );
         }
-        let heard = HeardStatus { at, applied: answer.applied, store, program, hashes, refuses_us, slow_answers };
-        statuses.heard().insert(id, heard);
-        true
+        slow
     }
-}
 
-impl Raft {
     /// The newest mark that this node knows of a node's store.
     pub fn known_store(&self, id: NodeId) -> Option<StoreMark> {
         self.peers().statuses().known_mark(id)
@@ -328,8 +348,7 @@ impl Raft {
     pub async fn ask_peers(&self, deadline: Duration) -> BTreeMap<NodeId, bool> {
         let membership = self.0.openraft.metrics().borrow_watched().membership_config.clone();
         let peers = membership.nodes().filter(|(id, _)| **id != self.id());
-        let asked = peers
-            .map(async |(id, member)| (*id, self.peers().ask_status(*id, member, self.0.round_trip, deadline).await));
+        let asked = peers.map(async |(id, member)| (*id, self.ask_status(*id, member, deadline).await));
         let answered = join_all(asked).await.into_iter().collect();
         self.peers().statuses().check_own_refusal(&answered);
         self.peers().statuses().compare_states(&membership.voter_ids().collect());

@@ -194,7 +194,7 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
     async fn get_status(&self, request: Request<pb::GetStatusRequest>) -> Reply<pb::GetStatusResponse> {
         // A refused node may ask, so that it can say why it is refused.
         let caller = self.certified(&request)?;
-        Ok(Response::new(self.raft.peers().statuses().answer(caller)))
+        Ok(Response::new(self.raft.peers().statuses().answer(caller, self.raft.0.round_trip)))
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> Reply<pb::ReportResponse> {

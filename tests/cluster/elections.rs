@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::stage::{Health, POLICY, Regions, Watch, with_defaults};
-use crate::common::cluster::{Cluster, EAST, Place, SOON, WEST, ZONE, rfc2136};
+use crate::common::cluster::{Cluster, EAST, Place, SOON, WEST, ZONE, rfc2136, until};
 use crate::common::dns_server::DnsServer;
 use crate::common::link::Link;
 
@@ -50,4 +50,21 @@ async fn distant_sites_write_to_a_slow_provider() {
     let moved = watch.until(EAST, SOON).duration_since(died);
     println!("MEASURED 200 ms between sites, 600 ms to the DNS server: outage to dig {} ms", moved.as_millis());
     assert_eq!(watch.end(), [WEST, EAST]);
+}
+
+/// No node can win an election here, and only the logs can say why.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_wrong_round_trip_is_logged() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let provider = rfc2136(server.address(), server.address());
+    let place = |timing| Place { latency: Duration::from_millis(100), timing, ..Place::local(provider.clone()) };
+    let [short, shorter] = ["[timing]\nround_trip = '20ms'", "[timing]\nround_trip = '10ms'"];
+    let mut cluster = Cluster::prepare([short, short, shorter].map(place).into());
+    cluster.form();
+    for text in ["is 20 ms here and 10 ms on node 3", "ms to answer, and elections may fail: set `round_trip`"] {
+        until(text, SOON, || cluster.node(1).log().contains(text).then_some(()));
+    }
+    let log = cluster.node(1).log();
+    assert_eq!(log.matches("set the same on all nodes").count(), 1, "{log}");
 }

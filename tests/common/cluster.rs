@@ -246,15 +246,18 @@ impl Cluster {
     /// A node for each place, formed into a cluster that has a leader.
     pub fn start(places: Vec<Place>) -> Self {
         let mut cluster = Self::prepare(places);
-        for node in &mut cluster.nodes {
-            node.start();
-        }
-        let members: Vec<String> = cluster.nodes.iter().map(Node::as_member).collect();
-        let mut args = vec!["member", "init"];
-        args.extend(members.iter().map(String::as_str));
-        until("the first node forms the cluster", SOON, || (cluster.at(1, &args).exit == 0).then_some(()));
+        cluster.form();
         cluster.leader();
         cluster
+    }
+
+    /// Starts the nodes, and makes them the members of a new cluster.
+    pub fn form(&mut self) {
+        self.nodes.iter_mut().for_each(Node::start);
+        let members: Vec<String> = self.nodes.iter().map(Node::as_member).collect();
+        let mut args = vec!["member", "init"];
+        args.extend(members.iter().map(String::as_str));
+        until("the first node forms the cluster", SOON, || (self.at(1, &args).exit == 0).then_some(()));
     }
 
     /// Three nodes on loopback that update `server`.
