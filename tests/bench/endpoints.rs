@@ -1,11 +1,10 @@
 //! Many HTTP endpoints in a process of their own, cheap enough that they do not disturb a measurement.
 //!
 //! One port on all loopback addresses serves them: `/<region>/health` answers 200 with `{"status":"UP","region":"<region>"}`, until
-//! [`Endpoints::fail`] makes the addresses 127.0.<group>.0/24 answer 503.
+//! [`Endpoints::fail`] makes all addresses but [`HEALTHY`] fail.
 
-use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -16,6 +15,13 @@ use tokio::net::{TcpSocket, TcpStream};
 pub const HEALTHY: Ipv4Addr = Ipv4Addr::new(127, 0, 99, 1);
 /// Connections that may wait to be accepted. A dropped one would look like a failed probe.
 const BACKLOG: u32 = 4096;
+
+#[derive(Debug, Clone, Copy)]
+pub enum Failure {
+    Answers503,
+    /// It accepts connections, and never answers.
+    Hangs,
+}
 
 /// The server's process; killed when dropped.
 pub struct Endpoints {
@@ -34,9 +40,9 @@ impl Endpoints {
         Self { port: line.trim().parse().expect("a port"), child }
     }
 
-    /// Lets the endpoints of a group fail from now on.
-    pub fn fail(&self, group: u8) {
-        get((Ipv4Addr::new(127, 0, group, 1), self.port).into(), "/fail");
+    /// Lets the endpoints fail from now on.
+    pub fn fail(&self, failure: Failure) {
+        get((HEALTHY, self.port).into(), &format!("/{failure:?}"));
     }
 
     /// How many requests were answered so far.
@@ -65,8 +71,7 @@ pub fn get(server: SocketAddr, path: &str) -> String {
 
 #[derive(Default)]
 struct State {
-    /// The first three bytes of the addresses that fail.
-    down: BTreeSet<[u8; 3]>,
+    failure: Option<Failure>,
     requests: u32,
 }
 
@@ -91,8 +96,7 @@ pub fn serve() -> io::Result<()> {
 }
 
 async fn answer(mut stream: TcpStream, state: Arc<Mutex<State>>) -> io::Result<()> {
-    let IpAddr::V4(address) = stream.local_addr()?.ip() else { return Ok(()) };
-    let [a, b, group, _] = address.octets();
+    let may_fail = stream.local_addr()?.ip() != HEALTHY;
     let mut buffer = [0; 2048];
     let mut length = 0;
     // A request fits one buffer; what does not is cut off.
@@ -103,24 +107,32 @@ async fn answer(mut stream: TcpStream, state: Arc<Mutex<State>>) -> io::Result<(
         }
         length += read;
     }
-    let response = state.lock().unwrap().respond(&String::from_utf8_lossy(&buffer[..length]), [a, b, group]);
+    let response = state.lock().unwrap().respond(&String::from_utf8_lossy(&buffer[..length]), may_fail);
+    let Some(response) = response else {
+        // Until the client gives up.
+        return stream.read(&mut buffer).await.map(drop);
+    };
     stream.write_all(response.as_bytes()).await?;
     stream.shutdown().await
 }
 
 impl State {
-    fn respond(&mut self, request: &str, group: [u8; 3]) -> String {
+    fn respond(&mut self, request: &str, may_fail: bool) -> Option<String> {
         let path = request.split(' ').nth(1).unwrap_or_default();
         match path {
-            "/requests" => return self.requests.to_string(),
-            "/fail" => drop(self.down.insert(group)),
+            "/requests" => return Some(self.requests.to_string()),
+            "/Answers503" => self.failure = Some(Failure::Answers503),
+            "/Hangs" => self.failure = Some(Failure::Hangs),
             _ => self.requests += 1,
         }
         let region = path.trim_matches('/').split('/').next().unwrap_or_default();
-        let (status, word) =
-            if self.down.contains(&group) { ("503 Service Unavailable", "DOWN") } else { ("200 OK", "UP") };
+        let (status, word) = match self.failure.filter(|_| may_fail) {
+            None => ("200 OK", "UP"),
+            Some(Failure::Answers503) => ("503 Service Unavailable", "DOWN"),
+            Some(Failure::Hangs) => return None,
+        };
         let body = format!(r#"{{"status":"{word}","region":"{region}"}}"#);
         let head = "content-type: application/json\r\nconnection: close";
-        format!("HTTP/1.1 {status}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+        Some(format!("HTTP/1.1 {status}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
     }
 }

@@ -11,7 +11,7 @@ use hickory_proto::rr::{Name, RData, RecordType};
 
 use crate::common::cluster::{Cluster, EAST, ZONE};
 use crate::each_round;
-use crate::endpoints::{self, Endpoints};
+use crate::endpoints::{self, Endpoints, Failure};
 use crate::nodes::{self, QUORATE, Service};
 use crate::peers::{Load, Peer};
 use crate::table::Table;
@@ -22,26 +22,23 @@ const WARM_UP: Duration = Duration::from_secs(4);
 
 struct Outage {
     row: &'static str,
-    /// The group of endpoints that fails.
-    group: u8,
+    failure: Failure,
     services: u8,
     kills_leader: bool,
 }
 
-const OUTAGES: [Outage; 3] = [
-    Outage {
-        row: "outage to changed answer (probes every 2 s, fall = 3), s",
-        group: 1,
-        services: 1,
-        kills_leader: false,
-    },
-    Outage { row: "the same, and Quorate's leader dies with the region, s", group: 2, services: 1, kills_leader: true },
-    Outage {
-        row: "100 services leave at once: outage to the last answer, s",
-        group: 3,
-        services: 100,
-        kills_leader: false,
-    },
+const OUTAGE: Outage = Outage {
+    row: "a region answers 503: outage to changed answer (probes every 2 s, fall = 3), s",
+    failure: Failure::Answers503,
+    services: 1,
+    kills_leader: false,
+};
+
+const OUTAGES: [Outage; 4] = [
+    OUTAGE,
+    Outage { row: "the same, and Quorate's leader dies with the region, s", kills_leader: true, ..OUTAGE },
+    Outage { row: "the region hangs instead (timeout = 1 s), s", failure: Failure::Hangs, ..OUTAGE },
+    Outage { row: "100 services leave at once: outage to the last answer, s", services: 100, ..OUTAGE },
 ];
 
 /// The two policies of Quorate: a name in the table, the first word of its services, and what the policy adds.
@@ -50,7 +47,7 @@ const POLICIES: [(&str, &str, &str); 2] =
 
 impl Outage {
     fn hosts(&self) -> Vec<Ipv4Addr> {
-        (1..=self.services).map(|host| Ipv4Addr::new(127, 0, self.group, host)).collect()
+        (1..=self.services).map(|host| Ipv4Addr::new(127, 0, 1, host)).collect()
     }
 
     fn services(&self, word: &str, policy: &'static str) -> Vec<Service> {
@@ -100,7 +97,7 @@ fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
     }
 
     let began = Instant::now();
-    endpoints.fail(outage.group);
+    endpoints.fail(outage.failure);
     if outage.kills_leader {
         cluster.node(leader).kill();
     }

@@ -96,7 +96,7 @@ impl Peer {
         }
         let (dir, own_port) = (tempfile::tempdir().expect("a directory"), free_port());
         let mut config = format!(
-            "global\n maxconn 100\ndefaults\n mode http\n timeout connect 1s\n timeout client 1s\n timeout server 1s\n\
+            "global\n maxconn 100\ndefaults\n mode http\n timeout connect 1s\n timeout check 1s\n timeout client 1s\n timeout server 1s\n\
              frontend f\n bind 127.0.0.1:{own_port}\n monitor-uri /\n monitor fail if {{ nbsrv(b) eq 0 }}\n\
              backend b\n option httpchk GET {PATH}\n"
         );

@@ -125,7 +125,7 @@ fn confirm(
         findings.problem(at, "with fall = 1 there is nothing to confirm").hint = Some("remove it".to_owned());
     } else if confirm < shortest {
         let message = format!("{fall} failures take {} at least", file_duration(shortest));
-        findings.problem(at, message);
+        findings.problem(at, message).hint = Some("for a shorter time, lower fall".to_owned());
     } else if confirm > longest {
         let message = format!("{fall} failures take {} at most with these probes", file_duration(longest));
         findings.problem(at, message).hint = Some("for a longer time, raise fall".to_owned());
