@@ -491,7 +491,8 @@ impl Run<'_> {
                     orders.push(Order::Unfreeze(name.to_owned()));
                 }
                 // The record has a mistyped address, which no region has any more.
-                if let Some(active) = service.active.as_ref().filter(|_| service.has_foreign_values) {
+                if let Some(active) = service.active.as_ref().filter(|_| self.cluster.world.has_foreign_values(service))
+                {
                     let (service, to, overrides) = (name.to_owned(), active.to_string(), vec!["drift".to_owned()]);
                     orders.push(Order::Switch { service, to, overrides, expected: None });
                 }

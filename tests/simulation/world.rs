@@ -99,6 +99,8 @@ pub struct Inner {
     random: Option<Random>,
     pending: Vec<Pending>,
     records: BTreeMap<Record, RrSet>,
+    /// The records that somebody else wrote last, not Quorate.
+    reset: BTreeSet<Record>,
     /// By the name of the fence, which all records of one name share.
     fences: BTreeMap<String, quorate::core::Fence>,
     /// The writes that the invariants have not checked yet.
@@ -142,6 +144,7 @@ impl World {
         match change {
             OutsideChange::Reset(region) => {
                 world.records.extend(service.answers(&REGIONS[region].parse().expect("a name")));
+                world.reset.extend(service.service.records.iter().cloned());
             }
             OutsideChange::DeleteFence => {
                 world.fences.retain(|name, _| {
@@ -155,6 +158,7 @@ impl World {
     pub fn write_late(&self, record: &Record, left: Reading) {
         let mut world = self.lock();
         world.records.extend(left.rrset.map(|rrset| (record.clone(), rrset)));
+        world.reset.remove(record);
         if let FenceReading::Present(fence) = left.fence {
             world.fences.insert(record.fence_name().to_string(), fence);
         }
@@ -185,6 +189,15 @@ impl World {
     pub fn read(&self, record: &Record) -> Reading {
         self.lock().read(record)
     }
+
+    /// Whether the cluster waits for a person, because somebody else wrote values that no region has now.
+    pub fn has_foreign_values(&self, service: &ServiceState) -> bool {
+        let world = self.lock();
+        let is_foreign =
+            |record| world.reset.contains(record) && service.answering_region(record, &world.records[record]).is_none();
+        // During a switch, the leader reports them as the reason why it is stalled, not as drift.
+        service.has_foreign_values || service.stalled.is_some() && service.service.records.iter().any(is_foreign)
+    }
 }
 
 impl Inner {
@@ -214,6 +227,7 @@ impl Inner {
                 let is_applied = refusal.is_none() && condition_holds;
                 if is_applied {
                     self.records.insert(change.record.clone(), change.rrset.clone());
+                    self.reset.remove(&change.record);
                     self.fences.insert(change.record.fence_name().to_string(), change.fence.clone());
                 }
                 let arrived_at = self.now;

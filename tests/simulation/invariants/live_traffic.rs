@@ -131,7 +131,7 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
     if service.frozen.is_some() || view.state().freeze.is_some() {
         return Some("a person froze the service");
     }
-    if service.has_foreign_values {
+    if view.world.has_foreign_values(service) {
         return Some("the record has values of no region, which only a person may overwrite");
     }
     let down_since = service.down_since(&name(dead));
