@@ -61,7 +61,8 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
     // The region of a new service is not there yet.
     regions.east.set(Health::Closed);
     let new = good.replace("name = 'app'", "name = 'new'");
-    needs_yes(&cluster, &new, "probe", &["new probe 1 of east fails", "cannot connect"]);
+    // The reset reaches a probe during its connect or just after, and the reason begins accordingly.
+    needs_yes(&cluster, &new, "probe", &["new probe 1 of east fails"]);
     regions.east.set(Health::Up);
     until("east is up again", SOON, || (cluster.app()?["regions"][1]["verdict"] == "up").then_some(()));
 
