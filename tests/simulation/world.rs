@@ -196,7 +196,8 @@ impl World {
         let is_foreign =
             |record| world.reset.contains(record) && service.answering_region(record, &world.records[record]).is_none();
         // During a switch, the leader reports them as the reason why it is stalled, not as drift.
-        service.has_foreign_values || service.stalled.is_some() && service.service.records.iter().any(is_foreign)
+        let advises_override = service.stalled.as_ref().is_some_and(|why| why.to_string().contains("--override drift"));
+        service.has_foreign_values || advises_override && service.service.records.iter().any(is_foreign)
     }
 }
 
