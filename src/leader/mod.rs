@@ -60,6 +60,8 @@ const ADOPTION_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the leader reads a record that may answer a region that is down: a late write, a person or another system may have
 /// changed it.
 const OUTDATED_INTERVAL: Duration = Duration::from_secs(5);
+/// Reads that are due this soon begin together with the present work. Waking a thread for each costs as much as the read.
+const READ_AHEAD: Duration = Duration::from_millis(250);
 
 /// This node no longer leads, or no quorum confirms it. Its successor continues the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -254,27 +256,27 @@ impl<L: Log> Leader<L> {
         let mut applied = self.log.applied();
         let mut workers: JoinSet<(ServiceName, Result<(), LeadershipLost>)> = JoinSet::new();
         let mut busy: BTreeSet<ServiceName> = BTreeSet::new();
-        let (mut next_run, mut planned_at) = (self.initial_schedule(), None);
+        let (mut next_run, mut planned_at) = (self.log.with_state(|state| self.initial_schedule(state)), None);
         loop {
             // Each service's timer wakes this loop. Reading all services each time would cost the square of their number.
             let position = *applied.borrow_and_update();
             if planned_at.replace(position) != Some(position) {
-                // A service that returns after it was removed is adopted at once.
-                self.log.with_state(|state| next_run.retain(|service, _| state.services.contains_key(service)));
                 if self.propose_due().await.is_err() {
                     return;
                 }
-                self.bring_forward(&mut next_run);
+                self.log.with_state(|state| self.update_schedule(state, &mut next_run));
             }
             let now = Instant::now();
+            let (soon, mut wake) = (now + READ_AHEAD, now + ADOPTION_INTERVAL);
             for (service, at) in &mut next_run {
-                if *at <= now && busy.insert(service.clone()) {
+                if *at <= soon && busy.insert(service.clone()) {
                     let interval = self.log.with_state(|state| Some(self.interval(state.services.get(service)?)));
                     *at = now + interval.unwrap_or(ADOPTION_INTERVAL);
                     workers.spawn(self.clone().work(service.clone()));
+                } else if *at < wake && !busy.contains(service) {
+                    wake = *at;
                 }
             }
-            let wake = next_run.iter().filter(|(service, _)| !busy.contains(*service)).map(|(_, at)| *at).min();
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
                 Some(done) = workers.join_next() => match done {
@@ -290,7 +292,7 @@ impl<L: Log> Leader<L> {
                         return;
                     }
                 },
-                () = sleep_until(wake.unwrap_or(now + ADOPTION_INTERVAL)) => {}
+                () = sleep_until(wake) => {}
             }
         }
     }
@@ -321,26 +323,23 @@ impl<L: Log> Leader<L> {
     }
 
     /// Spreads a new leader's first reads over each service's interval, because providers limit the rate of requests.
-    fn initial_schedule(&self) -> BTreeMap<ServiceName, Instant> {
+    fn initial_schedule(&self, state: &State) -> BTreeMap<ServiceName, Instant> {
         let now = Instant::now();
-        let intervals = self.intervals();
-        let count = u32::try_from(intervals.len()).unwrap_or(u32::MAX);
-        (0..).zip(intervals).map(|(i, (service, interval))| (service, now + interval / count * i)).collect()
+        let count = u32::try_from(state.services.len()).unwrap_or(u32::MAX);
+        let first_run = |i: u32, service| now + self.interval(service) / count * i;
+        (0..).zip(&state.services).map(|(i, (name, service))| (name.clone(), first_run(i, service))).collect()
     }
 
-    /// Adds new services to the schedule, and moves those whose interval has become shorter.
-    fn bring_forward(&self, next_run: &mut BTreeMap<ServiceName, Instant>) {
+    /// Adds new services to the schedule, drops removed ones, and moves those whose interval has become shorter.
+    fn update_schedule(&self, state: &State, next_run: &mut BTreeMap<ServiceName, Instant>) {
         let now = Instant::now();
-        for (service, interval) in self.intervals() {
-            let at = next_run.entry(service).or_insert(now);
-            *at = (*at).min(now + interval);
+        if !next_run.keys().eq(state.services.keys()) {
+            let planned = |name: &ServiceName| (name.clone(), next_run.get(name).copied().unwrap_or(now));
+            *next_run = state.services.keys().map(planned).collect();
         }
-    }
-
-    fn intervals(&self) -> Vec<(ServiceName, Duration)> {
-        self.log.with_state(|state| {
-            state.services.iter().map(|(name, service)| (name.clone(), self.interval(service))).collect()
-        })
+        for (at, service) in next_run.values_mut().zip(state.services.values()) {
+            *at = (*at).min(now + self.interval(service));
+        }
     }
 
     /// How long a service's records may wait for the leader.

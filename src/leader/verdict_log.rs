@@ -42,16 +42,17 @@ impl VerdictLog {
         });
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
         for (name, service) in &state.services {
-            for region in &service.service.regions {
-                let key = (name.clone(), region.name.clone());
-                let down_since = service.down_since(&region.name);
-                let is_down = down_since.is_some();
-                let is_change = if is_down { self.down.insert(key.clone()) } else { self.down.remove(&key) };
+            for (region, current) in &service.verdicts {
+                let is_down = current.decided.is_some_and(|decided| !decided.is_up);
+                let key = || (name.clone(), region.clone());
+                let is_change =
+                    if is_down { self.down.insert(key()) } else { !self.down.is_empty() && self.down.remove(&key()) };
                 if is_change {
-                    let tally = state.tally(service, &region.name);
-                    let at = down_since.or(service.up_since(&region.name)).unwrap_or_default();
+                    let tally = state.tally(service, region);
+                    let at = current.decided.map(|decided| decided.since).unwrap_or_default();
                     let blocked_by = state.failover_blocked_by(service);
-                    changes.push(VerdictChange { service: key.0, region: key.1, is_down, at, wall, tally, blocked_by });
+                    let (service, region) = key();
+                    changes.push(VerdictChange { service, region, is_down, at, wall, tally, blocked_by });
                 }
             }
         }

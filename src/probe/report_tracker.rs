@@ -209,18 +209,26 @@ impl ReportTracker {
         self.is_urgent = false;
         let (mut runs, mut lost, mut reported, mut unchanged) = (Vec::new(), Vec::new(), Vec::new(), 0);
         let mut length = 0;
-        self.endpoints.values_mut().for_each(|endpoint| endpoint.drop_stale_run(now));
+        // Most endpoints have no news, and are visited only here.
+        let mut order = Vec::new();
+        for (&id, endpoint) in &mut self.endpoints {
+            endpoint.drop_stale_run(now);
+            if !is_full && endpoint.current.as_ref().is_some_and(|run| !endpoint.has_news(run)) {
+                unchanged += 1;
+            } else {
+                order.push((id, &*endpoint));
+            }
+        }
         // If not everything fits, new outcomes come before other news.
-        let mut order: Vec<_> = self.endpoints.iter().collect();
         order.sort_by_key(|(_, endpoint)| !is_full && !endpoint.has_new_outcome());
-        for (&id, endpoint) in order {
+        for (id, endpoint) in order {
             if self.blind_reason.is_some() {
                 // The state drops all runs of a node that reports itself blind.
                 reported.push((id, None));
                 continue;
             }
             match &endpoint.current {
-                Some(run) if is_full || endpoint.has_news(run) => {
+                Some(run) => {
                     if length >= REPORT_LIMIT {
                         self.is_urgent |= is_full || endpoint.has_new_outcome();
                         // The state keeps what it knows until the next report.
@@ -232,7 +240,6 @@ impl ReportTracker {
                     endpoint.append_unreported(id, run, &mut runs);
                     length += runs[added..].iter().map(Run::length).sum::<usize>();
                 }
-                Some(_) => unchanged += 1,
                 None if endpoint.reported.is_some() => {
                     reported.push((id, None));
                     if !is_full {

@@ -20,13 +20,15 @@ use crate::core::verdict::Verdict;
 impl State {
     /// Applies one committed command.
     pub fn apply(&mut self, position: Position, command: &Command) -> Response {
-        let fresh_before = if changes_no_opinion(&command.action) { self.fresh_nodes() } else { None };
+        let ttls = changes_no_opinion(&command.action).then(|| self.ttl_range());
+        let fresh_nodes = |state: &Self| state.fresh_nodes(ttls?);
+        let fresh_before = fresh_nodes(self);
         self.enter_term(position);
         self.log_time = self.log_time.max(command.at);
         self.keep_wall(command.wall);
         let stamp = Stamp { at: self.log_time, wall: command.wall, term: position.term, index: position.index };
         let response = self.apply_action(stamp, &command.action);
-        if fresh_before.is_none() || self.fresh_nodes() != fresh_before {
+        if fresh_before.is_none() || fresh_nodes(self) != fresh_before {
             self.refresh_verdicts();
         }
         response

@@ -113,11 +113,8 @@ impl State {
         }
     }
 
-    /// The nodes whose observations are all fresh. `None` if only a part of some node's observations is.
-    ///
-    /// While this set stays the same and no run changes, no opinion changes either. That spares the count of every region at
-    /// every heartbeat.
-    pub(super) fn fresh_nodes(&self) -> Option<BTreeSet<NodeId>> {
+    /// The shortest and the longest time for which an observation counts.
+    pub(super) fn ttl_range(&self) -> (Duration, Duration) {
         let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
         for service in self.services.values() {
             for probe in service.service.regions.iter().flat_map(|region| &region.probes) {
@@ -125,6 +122,14 @@ impl State {
                 (shortest, longest) = (shortest.min(ttl), longest.max(ttl));
             }
         }
+        (shortest, longest)
+    }
+
+    /// The nodes whose observations are all fresh. `None` if only a part of some node's observations is.
+    ///
+    /// While this set stays the same and no run changes, no opinion changes either. That spares the count of every region at
+    /// every heartbeat.
+    pub(super) fn fresh_nodes(&self, (shortest, longest): (Duration, Duration)) -> Option<BTreeSet<NodeId>> {
         let mut fresh = BTreeSet::new();
         for node in self.voters.keys() {
             let Some(observations) = self.current_observations(*node) else { continue };
