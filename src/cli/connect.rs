@@ -262,7 +262,7 @@ impl Session {
             next.extend(attempts.iter().filter(|(_, why)| why.may_lead_soon()).map(|(asked, _)| asked.node.clone()));
             let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + ELECTION.min(self.timeout));
             if next.is_empty() || Instant::now() >= give_up_at {
-                return Err(no_answer(&attempts));
+                return Err(no_answer(kind, &attempts));
             }
             sleep(ELECTION_PAUSE).await;
         }
@@ -432,7 +432,7 @@ fn outcome_unknown(node: &str, error: &str) -> Failure {
         .hint("read the state before you try again")
 }
 
-fn no_answer(attempts: &[(Attempt, NoAnswer)]) -> Failure {
+fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
     let statuses = attempts.iter().filter_map(|(_, why)| match why {
         NoAnswer::Unavailable(status) => Some(&**status),
         _ => None,
@@ -450,23 +450,22 @@ fn no_answer(attempts: &[(Attempt, NoAnswer)]) -> Failure {
         (_, true) => "the cluster cannot do it now",
         (_, false) => "no node answered",
     };
-    let mut failure = Failure::new(exit, message);
+    let outcome = if kind == Kind::Write { "; this change was not made" } else { "" };
+    let mut failure = Failure::new(exit, format!("{message}{outcome}"));
     if let Some(answered) = answered {
         failure.more = answered.more;
     }
     failure.more.attempts = attempts.iter().map(|(attempt, _)| attempt.clone()).collect();
-    let answers = statuses.len();
-    let hint = match exit {
-        Exit::Forbidden => {
-            "check --ca, --cert and --key; `quoratectl pki issue` makes certificates of this cluster's CA"
+    let stale = if kind == Kind::Read { "; `--consistency stale` reads what one node knows" } else { "" };
+    let hint = match (exit, statuses.len()) {
+        (Exit::Forbidden, _) => {
+            "check --ca, --cert and --key; `quoratectl pki issue` makes certificates of this cluster's CA".to_owned()
         }
-        _ if answers > 0 && answers < attempts.len() => {
-            "a majority of the nodes must run and reach each other; `--consistency stale` reads what one node knows"
+        (_, 0) => "is `quorated` running there, and may you reach its port?".to_owned(),
+        (_, answers) if answers < attempts.len() => {
+            format!("a majority of the nodes must run and reach each other{stale}")
         }
-        _ if answers > 0 => {
-            "try again; if it lasts, the logs of the nodes say why. `--consistency stale` reads what one node knows"
-        }
-        _ => "is `quorated` running there, and may you reach its port?",
+        _ => format!("try again; if it lasts, the logs of the nodes say why{stale}"),
     };
     failure.hint(hint)
 }

@@ -9,7 +9,7 @@ use super::connect::{Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::verdict::{age, headline, opinions, without_leader};
-use crate::core::Rule;
+use crate::core::{Rule, earliest};
 use crate::proto::v1::{self, ExplainResponse, RuleResult};
 
 /// What to explain.
@@ -55,9 +55,13 @@ fn blocked_by(answer: &ExplainResponse) -> String {
     let until = match answer.earliest_in_ms {
         Some(left) if rule == Rule::CandidateUp.as_str() => {
             let region = answer.candidate.as_deref().unwrap_or_default();
-            format!("it waits until {} is up, {} at the earliest", printable(region), ms(left))
+            format!(
+                "it waits until {} is up, which can be {}",
+                printable(region),
+                earliest(Duration::from_millis(left))
+            )
         }
-        Some(left) => format!("a switch is possible in {} at the earliest{}", ms(left), clock_in(left)),
+        Some(left) => format!("a switch is possible {}{}", earliest(Duration::from_millis(left)), clock_in(left)),
         None => "it waits for a person or an event".to_owned(),
     };
     format!("blocked by {}: {until}\n", printable(rule))
@@ -82,7 +86,7 @@ pub fn rules(rules: &[RuleResult]) -> String {
         let outcome = if rule.overridden { format!("{outcome} (overridden)") } else { outcome.to_string() };
         let clears = match (rule.clears_in_ms, rule.earliest_in_ms) {
             (Some(left), _) => format!("in {}", ms(left)),
-            (None, Some(left)) => format!("in {} at the earliest", ms(left)),
+            (None, Some(left)) => earliest(Duration::from_millis(left)),
             (None, None) => String::new(),
         };
         [rule.rule.clone(), outcome, rule.detail.clone(), clears]

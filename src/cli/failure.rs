@@ -75,7 +75,7 @@ pub struct More {
     pub violations: Vec<Violation>,
     /// The nodes that were tried, and why each did not answer.
     pub attempts: Vec<Attempt>,
-    /// Who leads, as far as the node that answered knows.
+    /// For programs: the leader that a node named. It may be dead, so the text leaves it out.
     pub leader: Option<String>,
     /// What to do.
     pub hint: Option<String>,
@@ -170,9 +170,6 @@ impl Failure {
         for Attempt { node, error } in &self.more.attempts {
             let _ = writeln!(text, "  {node}: {}", printable(error));
         }
-        if let Some(leader) = &self.more.leader {
-            let _ = writeln!(text, "leader: {}", printable(leader));
-        }
         if let Some(hint) = &self.more.hint {
             let _ = writeln!(text, "hint: {hint}");
         }
@@ -239,15 +236,16 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_named_and_the_terminal_is_safe() {
+    fn programs_learn_the_leader_and_the_terminal_is_safe() {
         let status = status(
             Code::Unavailable,
             "NO_LEADER_HERE",
             "node 1 cut \u{1b}[31moff",
             [(LEADER, "2".into()), (LEADER_ADDRESS, "192.0.2.2:7700".into())],
         );
-        let text = Failure::from_status(&status).text();
-        assert!(text.contains("leader: node 2 at 192.0.2.2:7700\n"), "{text}");
+        let failure = Failure::from_status(&status);
+        assert_eq!(failure.json()["leader"], "node 2 at 192.0.2.2:7700");
+        let text = failure.text();
         assert!(text.contains("hint: try again") && !text.contains('\u{1b}'), "{text}");
     }
 

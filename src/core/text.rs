@@ -57,6 +57,11 @@ pub fn human_duration(span: Duration) -> String {
     }
 }
 
+/// When something can happen: `in 3 s at the earliest`, `at any moment`.
+pub fn earliest(left: Duration) -> String {
+    if left.is_zero() { "at any moment".to_owned() } else { format!("in {} at the earliest", human_duration(left)) }
+}
+
 /// A duration as service files write it: `1m 30s`, `500ms`.
 pub fn file_duration(span: Duration) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
@@ -115,6 +120,11 @@ mod tests {
         assert_eq!(changed_lines(old, "name = 'app'\n\n[policy]\n  rise = 2\nfall = 2\n"), "-fall = 3, +fall = 2");
         assert_eq!(changed_lines(old, old), "");
         assert_eq!(changed_lines("a\na", "a"), "-a");
+    }
+
+    #[test]
+    fn no_time_left_means_at_any_moment() {
+        assert_eq!([0, 3].map(Duration::from_secs).map(earliest), ["at any moment", "in 3 s at the earliest"]);
     }
 
     #[test]

@@ -31,7 +31,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -428,16 +428,16 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
         let cancel = CancellationToken::new();
         let (log, context) = (Arc::new(raft.clone()), context.clone());
         let leader = Leader::run(log, context, term, &mut tenure, local_leader.clone(), cancel.clone());
-        tokio::pin!(leader);
         let leadership_ends = async {
             let _ = leadership.wait_for(|current| !current.is_leader || current.term != term).await;
         };
+        tokio::pin!(leader, leadership_ends);
         tokio::select! {
-            () = &mut leader => {
+            // In a handover the work ends a moment before the leadership does.
+            () = &mut leader => if timeout(LEADER_RETRY, leadership_ends).await.is_err() {
                 warn!(term, "no quorum confirms this leader: trying again");
-                sleep(LEADER_RETRY).await;
-            }
-            () = leadership_ends => {
+            },
+            () = &mut leadership_ends => {
                 cancel.cancel();
                 leader.await;
             }

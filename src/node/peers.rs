@@ -38,9 +38,11 @@ impl Node {
 
     /// Why this node changes nothing. It names the leader, because a change is made where the person's certificate is checked.
     pub(super) fn no_leader(&self) -> ClusterError {
+        let is_alive = self.raft.live_leader().is_some();
         let why = match self.raft.leadership().borrow().leader {
             Some((id, _)) if id == self.raft.id() => "this node leads but no quorum has confirmed it yet".to_owned(),
-            Some((id, _)) => format!("node {id} leads, and only the leader does this"),
+            Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
+            Some((id, _)) => format!("the last leader, node {id}, is silent, and no new one is elected yet"),
             None => "no leader is known: an election is under way, or too few nodes can talk to each other".to_owned(),
         };
         self.unavailable(why, None)

@@ -94,8 +94,8 @@ pub fn start(
             "no controls are configured: this node cannot tell an outage of its own network from one of a region"
         );
     } else {
-        // Before the task of the controls first runs, the node is blind already.
-        shared.set_blind(Some("the controls have not answered yet".to_owned()), now());
+        // Every node begins blind. That is worth a warning only once controls fail.
+        shared.update(|tracker| tracker.set_blind(Some("the controls have not answered yet".to_owned()), now()));
         let watched = Arc::clone(&shared);
         let on_change = move |change| match change {
             ControlChange::Blind(reason, now) => watched.set_blind(reason, now),
@@ -161,7 +161,7 @@ impl Shared {
         if let Some(reason) = &reason {
             tracing::warn!(reason, "this node is blind: its probes do not count until the controls recover");
         } else {
-            tracing::info!("controls recovered: probes of this node count again");
+            tracing::info!("the controls pass: probes of this node count");
         }
         self.update(|tracker| tracker.set_blind(reason, now));
     }

@@ -119,8 +119,16 @@ struct HeardStatus {
 
 impl HeardStatus {
     fn nothing() -> Self {
-        let (applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms) = Default::default();
-        Self { at: Instant::now(), applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms }
+        Self {
+            at: Instant::now(),
+            applied: None,
+            store: None,
+            program: Program::default(),
+            hashes: BTreeMap::new(),
+            refuses_us: None,
+            slow_answers: 0,
+            round_trip_ms: 0,
+        }
     }
 }
 

@@ -79,8 +79,14 @@ struct Connection {
 
 impl Peers {
     pub(super) fn new(tls: watch::Receiver<PeerTls>, routes: BTreeMap<NodeId, String>, statuses: PeerStatuses) -> Self {
-        let (connections, heard_leader, acknowledgements) = Default::default();
-        Self(Arc::new(Inner { tls, routes, connections, heard_leader, acknowledgements, statuses }))
+        Self(Arc::new(Inner {
+            tls,
+            routes,
+            connections: Mutex::default(),
+            heard_leader: HeardLeader::default(),
+            acknowledgements: Acknowledgements::default(),
+            statuses,
+        }))
     }
 
     pub(super) fn acknowledgements(&self) -> &Acknowledgements {

@@ -139,7 +139,7 @@ async fn nodes_are_tried_in_turn_and_each_is_named() {
     world.run_at(&format!("{dead},{live}"), "admin-ada", &["freeze", "--reason", "x"]).await.ends(0);
     let nodes = format!("{dead},localhost:{}", dead.rsplit_once(':').unwrap().1);
     let said = world.run_at(&nodes, "admin-ada", &["freeze", "--reason", "x"]).await.ends(5);
-    said.complains("error: no node answered\n");
+    said.complains("error: no node answered; this change was not made\n");
     for node in nodes.split(',') {
         said.complains(&format!("  {node}: "));
     }
@@ -202,6 +202,21 @@ async fn a_change_waits_for_an_election() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn without_a_majority_the_error_says_what_can_still_be_done() {
+    let world = World::new().await;
+    let dead = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let leader = Some((2, dead.to_string()));
+    *world.fake.fails.lock().unwrap() = Some(ClusterError::Unavailable { why: "not here".into(), leader });
+    let change = world.run(&["freeze", "app", "--reason", "x"]).await.ends(5);
+    change.complains("this change was not made");
+    change.complains("a majority of the nodes must run");
+    assert!(!change.err.contains("leader: ") && !change.err.contains("stale"), "{}", change.err);
+    let read = world.run(&["verdict", "get", "app"]).await.ends(5);
+    read.complains("`--consistency stale` reads what one node knows");
+    assert!(!read.err.contains("change"), "{}", read.err);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_says_nothing_is_left_behind() {
     let world = World::new().await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -251,7 +266,7 @@ async fn each_error_has_its_exit_code() {
         (ClusterError::NotInitialised, 3, "hint: form the cluster once with `quoratectl member init"),
         (forbidden, 3, "the last voter must stay (LAST_VOTER)"),
         (ClusterError::NoMember(9), 4, "there is no member 9"),
-        (ClusterError::Unavailable { why: "cut off".into(), leader }, 5, "leader: node 2 at 192.0.2.2:7700"),
+        (ClusterError::Unavailable { why: "cut off".into(), leader }, 5, "  192.0.2.2:7700: "),
         (ClusterError::OutcomeUnknown, 6, "the outcome is unknown"),
         (ClusterError::Internal("disk".into()), 1, "disk"),
     ] {

@@ -4,7 +4,6 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
@@ -26,9 +25,6 @@ use crate::proto::{Messages, Reply};
 const REASON_LIMIT: usize = 500;
 /// The largest service file, in bytes.
 const FILE_LIMIT: usize = 1 << 20;
-/// How long to wait for a new leader after a transfer, and how often to look.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-const LEADER_POLL: Duration = Duration::from_millis(50);
 /// How many members a cluster may have.
 const MEMBERS_LIMIT: usize = 15;
 
@@ -313,19 +309,7 @@ impl AdminService for Admin {
             return Err(status(Code::FailedPrecondition, "CANNOT_WRITE", message, []));
         }
         self.run_audited(by, MembershipChange::Transfer { to, reason: String::new() }).await?;
-        // The old leader hears of the new one a moment later.
-        let new_leader = async {
-            loop {
-                match self.cluster.membership().leader {
-                    Some(leader) => return leader,
-                    None => sleep(LEADER_POLL).await,
-                }
-            }
-        };
-        match timeout(LEADER_TIMEOUT, new_leader).await {
-            Ok(leader) => Ok(Response::new(v1::TransferLeadershipResponse { leader })),
-            Err(_) => Err(ClusterError::Unavailable { why: "no leader is known yet".into(), leader: None }.into()),
-        }
+        Ok(Response::new(v1::TransferLeadershipResponse { leader: to }))
     }
 
     async fn list_audit_log(&self, request: Request<v1::ListAuditLogRequest>) -> Reply<v1::ListAuditLogResponse> {

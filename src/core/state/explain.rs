@@ -9,7 +9,7 @@ use crate::core::names::{LogTime, RegionName, ServiceName};
 use crate::core::rules::{Rule, RuleForecast, RuleResult};
 use crate::core::sentence::Sentence;
 use crate::core::switch::{Cause, Intent, Switch};
-use crate::core::text::human_duration;
+use crate::core::text::{earliest, human_duration};
 use crate::core::verdict::Verdict;
 
 /// The answer to "why does it not switch?".
@@ -140,7 +140,7 @@ impl State {
             let warning = if has_standby { "" } else { " No other region is up, so none could take over." };
             return format!("{health}. No switch is planned.{warning}");
         } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
-            format!("No switch yet: one to {to} could come in {} at the earliest", time_left(at))
+            format!("No switch yet: one to {to} could come {}", earliest(at.since(self.log_time)))
         } else if tally.verdict() == Verdict::Undecided && failing.iter().any(|run| !run.is_proven) {
             let command = self.switch_command(service, to).filter(|_| !service.service.observe_only);
             let advice =
