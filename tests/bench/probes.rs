@@ -21,6 +21,8 @@ const PROBES: u32 = 10;
 const VIEWERS: usize = 100;
 /// One measurement of processor time.
 const WINDOW: Duration = Duration::from_secs(6);
+/// A measurement that includes the rare work of a node: a read of every record, and a hash of the state.
+const LONG_WINDOW: Duration = Duration::from_secs(34);
 /// A loop has its full speed once it has started.
 const LOOP_START: Duration = Duration::from_secs(1);
 
@@ -73,11 +75,12 @@ impl Rows<'_> {
         let leader = cluster.leader();
         let roles = [("Quorate, leader", leader), ("Quorate, follower", leader % 3 + 1)];
         let roles = roles.map(|(role, id)| (role, cluster.node(id).pid().expect("it runs")));
+        // Nodes report the first three results of a new endpoint, and later only changes.
+        sleep(Duration::from_secs((2 * interval).into()));
         self.add_costs(&roles, 3);
         if self.is_busy() {
-            for start in [Peer::minimal_loop, Peer::grouped_loop] {
-                self.compare_with_loop(&roles, &start(self.endpoints.port, self.load));
-            }
+            self.compare_with_loop(&roles, &Peer::minimal_loop(self.endpoints.port, self.load), LONG_WINDOW);
+            self.compare_with_loop(&roles, &Peer::grouped_loop(self.endpoints.port, self.load), WINDOW);
         }
         if endpoints == 1_000 {
             self.measure_status_pages(cluster.node(leader));
@@ -106,7 +109,7 @@ impl Rows<'_> {
         self.warm_up();
         if self.is_busy() {
             let (before, began) = (self.endpoints.requests(), Instant::now());
-            let shares = busy(programs);
+            let shares = busy(programs, WINDOW);
             let rate = f64::from((self.endpoints.requests() - before) / probing) / began.elapsed().as_secs_f64();
             let row = format!("processor time for 10,000 HTTP probes ({}), s", self.size);
             for ((name, _), share) in programs.iter().zip(shares) {
@@ -119,9 +122,9 @@ impl Rows<'_> {
     }
 
     /// Measures the nodes and a loop during the same seconds, because the speed of a virtual machine drifts.
-    fn compare_with_loop(&mut self, nodes: &[Program], probe_loop: &Peer) {
+    fn compare_with_loop(&mut self, nodes: &[Program], probe_loop: &Peer, window: Duration) {
         sleep(LOOP_START);
-        let mut shares = busy(&[nodes, &[program(probe_loop)]].concat());
+        let mut shares = busy(&[nodes, &[program(probe_loop)]].concat(), window);
         let loop_share = shares.pop().expect("the loop's share");
         let row = format!("processor time as a multiple of {}, side by side ({})", probe_loop.name, self.size);
         for ((name, _), share) in nodes.iter().zip(shares) {
@@ -131,7 +134,7 @@ impl Rows<'_> {
 
     fn measure_status_pages(&mut self, node: &Node) {
         let leader = [(QUORATE, node.pid().expect("it runs"))];
-        let alone = busy(&leader)[0];
+        let alone = busy(&leader, WINDOW)[0];
         let viewers: Vec<_> = (0..VIEWERS).map(|_| node.get("/events", "")).collect();
         for viewer in &viewers {
             let mut events = viewer.try_clone().expect("a second handle");
@@ -139,7 +142,7 @@ impl Rows<'_> {
         }
         self.warm_up();
         let row = format!("100 open status pages ({}), percent of a core", self.size);
-        self.table.add(&row, QUORATE, (busy(&leader)[0] - alone) * 100.0);
+        self.table.add(&row, QUORATE, (busy(&leader, WINDOW)[0] - alone) * 100.0);
         for viewer in viewers {
             viewer.shutdown(Shutdown::Both).expect("an open connection");
         }
@@ -151,10 +154,10 @@ fn program(peer: &Peer) -> Program {
 }
 
 /// Each program's share of a core during one window.
-fn busy(programs: &[Program]) -> Vec<f64> {
+fn busy(programs: &[Program], window: Duration) -> Vec<f64> {
     let spent = || programs.iter().map(|(_, pid)| cpu_seconds(*pid)).collect::<Vec<_>>();
     let (before, began) = (spent(), Instant::now());
-    sleep(WINDOW);
+    sleep(window);
     let elapsed = began.elapsed().as_secs_f64();
     spent().into_iter().zip(before).map(|(after, before)| (after - before) / elapsed).collect()
 }
