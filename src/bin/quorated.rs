@@ -11,6 +11,10 @@ use quorate::runtime::telemetry;
 use quorate::{node, secret};
 use tokio::signal::unix::{SignalKind, signal};
 
+/// Each probe allocates and frees many small blocks. With the allocator of the C library, probing takes a tenth longer.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// DNS failover that takes a quorum: one node, at one site.
 #[derive(Debug, Parser)]
 #[command(name = "quorated", version, propagate_version = true, arg_required_else_help = true)]

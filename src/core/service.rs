@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -96,7 +97,8 @@ pub struct Probe {
     pub interval: Duration,
     /// How long an answer may take, in all; less than the interval.
     pub timeout: Duration,
-    pub check: Check,
+    /// Shared, because the service, its endpoint, the catalogue and the schedule each have the probe.
+    pub check: Arc<Check>,
 }
 
 /// The address of a probe.

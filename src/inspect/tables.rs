@@ -96,7 +96,7 @@ pub(super) fn policy(cluster: &ClusterId, services: &InspectedServices) -> Vec<G
             keys.entry(table).or_default().insert(HeartbeatKey::all(cluster));
         }
         for probe in &region.probes {
-            let Check::Dynamodb(check) = &probe.check else { continue };
+            let Check::Dynamodb(check) = &*probe.check else { continue };
             let texts = check.key.values().filter_map(|value| match value {
                 Scalar::Text(text) => Some(text.clone()),
                 Scalar::Integer(_) | Scalar::Bool(_) => None,

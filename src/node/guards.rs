@@ -60,7 +60,7 @@ fn outcome(is_good: Option<bool>) -> RuleOutcome {
 impl GuardReader {
     /// Asks the endpoint of the region's first HTTP probe.
     async fn read(&self, region: &Region, path: &str, pointer: &str, within: Duration) -> Result<f64, String> {
-        let probe = region.probes.iter().find_map(|probe| match &probe.check {
+        let probe = region.probes.iter().find_map(|probe| match &*probe.check {
             Check::Http(check) => Some(check),
             _ => None,
         });

@@ -24,7 +24,7 @@ pub async fn probe_once(client: &Client, probe: &Probe, region: Option<&RegionNa
     let deadline = Instant::now() + probe.timeout;
     let progress = Progress::default();
     let check = async {
-        match &probe.check {
+        match &*probe.check {
             Check::Http(check) => http::check(client, check, region, &progress).await,
             Check::Tcp(check) => tcp::check(client, check, &progress).await,
             Check::Dns(check) => dns::check(client, check, &progress).await,

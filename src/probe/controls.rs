@@ -22,7 +22,6 @@ const EXTERNAL_INTERVAL: Duration = Duration::from_millis(500);
 const NAMED: usize = 3;
 
 #[derive(Debug, Clone)]
-#[allow(clippy::large_enum_variant, reason = "a node has a handful of them")]
 pub enum Control {
     /// An endpoint that the node probes.
     Probe {

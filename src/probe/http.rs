@@ -277,7 +277,7 @@ mod tests {
             let record = "[[record]]\nprovider = 'main'\nzone = 'example.com'\nname = 'app'\ntype = 'A'\nttl = 60\n";
             let file = format!("name = 'app'\n{record}{}{}", region("eu", "192.0.2.1"), region("us", "192.0.2.2"));
             let (service, _) = service_file::parse(&file).unwrap();
-            let Check::Http(check) = &service.regions[0].probes[0].check else { panic!("{url} is not HTTP") };
+            let Check::Http(check) = &*service.regions[0].probes[0].check else { panic!("{url} is not HTTP") };
             assert_eq!(authority(check), expected);
         }
     }

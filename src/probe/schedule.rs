@@ -299,7 +299,7 @@ mod tests {
     fn endpoint(id: u32, interval: Duration) -> Endpoint {
         let target = Target { host: "127.0.0.1".into(), port: 1 };
         let check = Check::Tcp(TcpCheck { target, send: None, expect: None });
-        let probe = Probe { interval, timeout: interval / 2, check };
+        let probe = Probe { interval, timeout: interval / 2, check: check.into() };
         Endpoint {
             id: EndpointId(id),
             service: "app".parse().unwrap(),

@@ -72,7 +72,7 @@ fn region(region: &Region) -> Table {
 }
 
 fn probe(probe: &Probe) -> Table {
-    let check = match &probe.check {
+    let check = match &*probe.check {
         Check::Http(check) => http(check),
         Check::Tcp(check) => Table::new()
             .with("tcp", authority(&check.target))

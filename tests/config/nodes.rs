@@ -58,7 +58,7 @@ fn the_example_is_a_configuration() {
     assert_eq!(config.node.advertise.host, "203.0.113.5");
     assert_eq!(config.timing, config::Timing::default(), "the example shows the defaults");
     assert_eq!(config.controls.len(), 3);
-    assert!(matches!(&config.controls[0].check, Check::Tcp(check) if check.target.port == 53));
+    assert!(matches!(&*config.controls[0].check, Check::Tcp(check) if check.target.port == 53));
     assert_eq!(config.controls[2].interval, Duration::from_secs(10));
     let main = &config.providers["main"];
     let ProviderSettings::Rfc2136(access) = &main.access else { panic!("main is rfc2136: {main:?}") };

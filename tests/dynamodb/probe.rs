@@ -11,7 +11,7 @@ use crate::dynamodb::{PARIS, World, paris, proxy::Health};
 async fn asked(world: &World, table: Table, key: &str) -> Result<Observation, String> {
     let key = [(key.to_owned(), Scalar::Text("health".into()))].into();
     let check = Check::Dynamodb(DynamodbCheck { table, key });
-    let probe = Probe { interval: Duration::from_secs(20), timeout: Duration::from_secs(8), check };
+    let probe = Probe { interval: Duration::from_secs(20), timeout: Duration::from_secs(8), check: check.into() };
     let client = Client::new(Networks::default(), rustls::RootCertStore::empty(), world.dynamodb());
     probe_once(&client, &probe, None).await
 }

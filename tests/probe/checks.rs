@@ -156,7 +156,7 @@ async fn dns_servers_that_are_silent_or_gone() {
 #[tokio::test]
 async fn a_failure_after_a_pause_of_the_process_does_not_count() {
     let hung = http(Behaviour::Hang).await;
-    let probe = |timeout| Probe { interval: timeout * 2, timeout, check: Check::Http(get(hung.address)) };
+    let probe = |timeout| Probe { interval: timeout * 2, timeout, check: Check::Http(get(hung.address)).into() };
     let client = client(rustls::RootCertStore::empty());
     for (pause, counts) in [(Duration::ZERO, true), (Duration::from_secs(1), false)] {
         let probe = probe(Duration::from_millis(100));

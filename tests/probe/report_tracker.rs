@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 
 fn endpoint(id: u32) -> Endpoint {
     let check = TcpCheck { target: Target { host: "127.0.0.1".into(), port: 1 }, send: None, expect: None };
-    let probe = Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Tcp(check) };
+    let probe = Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Tcp(check).into() };
     let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
     let confirm_interval = probe.interval;
     Endpoint { id: EndpointId(id), service, region, probe, confirm_interval, report_threshold: 3 }

@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const PACE: Duration = Duration::from_millis(500);
 
 fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
-    let probe = Probe { interval: INTERVAL, timeout, check: Check::Http(get(server.address)) };
+    let probe = Probe { interval: INTERVAL, timeout, check: Check::Http(get(server.address)).into() };
     let (service, region) = ("app".parse().unwrap(), "eu-west-3".parse().unwrap());
     Endpoint { id: EndpointId(id), service, region, probe, confirm_interval: INTERVAL, report_threshold: 3 }
 }
@@ -182,7 +182,7 @@ async fn a_blind_node_counts_nothing_and_reports_why() {
 async fn a_node_probes_its_own_controls() {
     let control = |name: &str, server: &Server| Control::Probe {
         name: name.into(),
-        probe: Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Http(get(server.address)) },
+        probe: Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Http(get(server.address)).into() },
     };
     let (well, _) = counted().await;
     let ill = http(Behaviour::Reply(response("500 Oops", "text/plain", ""))).await;

@@ -127,7 +127,7 @@ fn config(id: NodeId, dir: &Path) -> Config {
     let control = |control| Probe {
         interval: Duration::from_millis(700),
         timeout: Duration::from_millis(400),
-        check: Check::Tcp(TcpCheck { target: target(control_ip(control), 53), send: None, expect: None }),
+        check: Check::Tcp(TcpCheck { target: target(control_ip(control), 53), send: None, expect: None }).into(),
     };
     Config {
         node: quorate::config::NodeSection {

@@ -59,7 +59,7 @@ pub(super) fn validate(
 pub(super) fn one(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Probe> {
     let (interval, timeout) = times(at, draft, findings);
     let check = check(at, draft, findings)?;
-    Some(Probe { interval, timeout, check })
+    Some(Probe { interval, timeout, check: check.into() })
 }
 
 fn times(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> (Duration, Duration) {

@@ -204,7 +204,7 @@ fn probes_of_another(this: (&Path, &Parts, usize), other: (&Path, &Parts, usize)
 fn probes_of_another_table(path: &Path, region: &Parts, findings: &mut Findings) {
     let Some(table) = &region.dynamodb else { return };
     for (i, probe) in region.probes.iter().flatten().enumerate() {
-        if let Check::Dynamodb(check) = &probe.check
+        if let Check::Dynamodb(check) = &*probe.check
             && check.table.table == table.table
             && check.table.region != table.region
         {

@@ -28,7 +28,7 @@ use super::switch::{Cause, Intent};
 pub fn probe() -> Probe {
     let target = Target { host: "192.0.2.1".into(), port: 80 };
     let check = Check::Tcp(TcpCheck { target, send: None, expect: None });
-    Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check }
+    Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check: check.into() }
 }
 
 pub fn service(name: &str, regions: &[&str]) -> Service {

@@ -20,7 +20,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
     let mut tracker = ReportTracker::new(3);
     let check =
         Check::Tcp(TcpCheck { target: Target { host: "192.0.2.1".into(), port: 80 }, send: None, expect: None });
-    let probe = Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check };
+    let probe = Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check: check.into() };
     let mut now = Instant::now();
     for id in 0..ENDPOINTS {
         let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
