@@ -136,6 +136,10 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
     forbidden.extend(["use time::", "OffsetDateTime", "HashMap", "HashSet", "async", "await"].map(str::to_owned));
     let mut wrong = Vec::new();
     for (i, line) in code(name, text) {
+        // Without locks and atomics, a shared value never changes.
+        if line == "use std::sync::Arc;" {
+            continue;
+        }
         for word in forbidden.iter().filter(|word| has_word(line, word)) {
             wrong.push(format!("{name}:{i}: the core is pure, without `{word}`"));
         }
