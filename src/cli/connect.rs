@@ -463,7 +463,7 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
         }
         (_, 0) => "is `quorated` running there, and may you reach its port?".to_owned(),
         (_, answers) if answers < attempts.len() => {
-            format!("a majority of the nodes must run and reach each other{stale}")
+            format!("a majority of the nodes must run and reach each other: see `quoratectl member list`{stale}")
         }
         _ => format!("try again; if it lasts, the logs of the nodes say why{stale}"),
     };

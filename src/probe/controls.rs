@@ -74,6 +74,12 @@ pub(super) async fn watch_controls(
     drop(sender);
     let (mut last_reason, mut last_results) = (status.blind_reason(), vec![]);
     while let Some((index, result)) = results.recv().await {
+        let control = &status.controls[index];
+        match (control.failure(), &result) {
+            (None, Err(why)) => tracing::warn!("the control `{}` fails: {why}", control.name),
+            (Some(_), Ok(())) => tracing::info!("the control `{}` passes again", control.name),
+            _ => {}
+        }
         status.record(index, result);
         let (reason, results) = (status.blind_reason(), status.results());
         // The results go first, so that the report of a blindness already contains them.

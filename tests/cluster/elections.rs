@@ -68,3 +68,20 @@ async fn a_wrong_round_trip_is_logged() {
     let log = cluster.node(1).log();
     assert_eq!(log.matches("set the same on all nodes").count(), 1, "{log}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn the_last_node_logs_that_it_has_no_leader() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let mut cluster = Cluster::on(&server);
+    let leader = cluster.leader();
+    let survivor = leader % 3 + 1;
+    cluster.node(survivor % 3 + 1).kill();
+    cluster.node(leader).kill();
+    until("it warns", SOON, || cluster.node(survivor).log().contains("this node has no leader").then_some(()));
+    let refused = cluster.at(survivor, &["freeze", "--reason", "x"]);
+    assert!(refused.exit == 5 && refused.stderr.contains("this change was not made"), "{refused:?}");
+    assert!(!refused.stderr.contains("leads, and only"), "{refused:?}");
+    cluster.node(leader).start();
+    until("it has one again", SOON, || cluster.node(survivor).log().contains("has a leader again").then_some(()));
+}

@@ -89,6 +89,8 @@ async fn one_site_that_cannot_reach_a_region_moves_nothing() {
     });
     let reason = opinion(&explained, 0, site)["reason"].as_str().unwrap();
     assert!(reason.contains("blind"), "{explained}");
+    let log = world.cluster.nodes[usize::from(lonely) - 1].log();
+    assert!(log.contains("the control `") && log.contains("this node is blind"), "{log}");
     assert_eq!(explained["verdict"]["regions"][0]["sites_down"], 0, "{explained}");
     stays(&world, Duration::from_secs(2));
 
