@@ -14,7 +14,7 @@ benchmarks instead, and compares Quorate with programs of Debian that do a part 
 
 Options:
   --slow        also the slow tests with servers and clusters, as the CI does: about 20 minutes
-  --long        everything at full length: 200 simulated clusters, 10 minutes of torture, 10 minutes of fuzzing
+  --long        everything at full length: 400 simulated clusters, 10 minutes of torture, 10 minutes of fuzzing
   --no-skip     a test that lacks a program fails instead of being skipped
   --no-install  installs nothing
   --verbose     prints the output of all tests, not only of those that fail
@@ -99,7 +99,8 @@ for part in ${chosen[@]+"${chosen[@]}"}; do
 done
 
 if [[ $long == yes ]]; then
-    export SIM_SEEDS="${SIM_SEEDS:-200}" TORTURE_SECONDS="${TORTURE_SECONDS:-600}" FUZZ_SECONDS="${FUZZ_SECONDS:-600}"
+    # With fewer seeds, a few outages decide the 99th percentile of the time on a dead region.
+    export SIM_SEEDS="${SIM_SEEDS:-400}" TORTURE_SECONDS="${TORTURE_SECONDS:-600}" FUZZ_SECONDS="${FUZZ_SECONDS:-600}"
 else
     [[ $slow == no ]] || export SIM_SEEDS="${SIM_SEEDS:-5}"
     export SIM_SEEDS="${SIM_SEEDS:-1}" TORTURE_SECONDS="${TORTURE_SECONDS:-40}" FUZZ_SECONDS="${FUZZ_SECONDS:-20}"
