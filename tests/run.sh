@@ -384,10 +384,10 @@ run_everything() {
     wait "$installation"
     ((status == 0)) || return 0
     [[ $long == no ]] || build cargo test --features testing --profile bench --test protocol || return 0
-    # Clusters must not wait for a processor, so what only computes has the lowest priority. The torture runs beside no other
+    # Clusters must not wait for a processor, so what has no deadline has the lowest priority. The torture runs beside no other
     # cluster: starved nodes would be one more fault, and one that no history shows.
-    lane 0 suite torture
-    lane 19 unit protocol fuzz doc
+    lane 0 unit suite torture
+    lane 19 protocol fuzz doc
     wait "${lanes[@]}" || true
     lanes=()
 }

@@ -246,6 +246,7 @@ mod tests {
         let error = send("GET /zones", http.get(&url)).await.unwrap_err();
         assert!(matches!(&error, CallError::Unanswered(why) if why == "GET /zones: no answer in time"), "{error:?}");
         drop(mute);
+        let http = client(Duration::from_mins(1)).unwrap();
         let error = send("GET /zones", http.get(&url)).await.unwrap_err();
         let CallError::NotSent(why) = &error else { panic!("{error:?}") };
         assert!(why.starts_with("GET /zones: ") && why.contains("refused") && !why.contains("http://"), "{why}");

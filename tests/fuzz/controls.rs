@@ -4,19 +4,32 @@ use std::hint::black_box;
 
 use quorate::fuzz::Target;
 
+/// The reason for a decoder that hangs.
+pub const HANGS: &str = "no end within";
+
 /// The name of each control, and a part of the expected reason.
-pub const EXPECTED: [(&str, &str); 4] = [
+pub const EXPECTED: [(&str, &str); 5] = [
     ("control-panic", "panicked: a decoder that panics"),
     ("control-stack", "the process died"),
     ("control-memory", "MiB of memory"),
-    ("control-hang", "no end within"),
+    ("control-loop", HANGS),
+    ("control-wait", HANGS),
 ];
 
-pub const TARGETS: [Target; 4] = [
-    Target { name: "control-panic", run: |input| assert!(input.len() % 7 != 3, "a decoder that panics"), seeds },
+pub const TARGETS: [Target; 5] = [
+    Target { name: "control-panic", run: |input| assert!(input.len() < 1000, "a decoder that panics"), seeds },
     Target { name: "control-stack", run: |input| _ = black_box(deeper(input, 0)), seeds },
-    Target { name: "control-memory", run: |input| drop(black_box(vec![0_u8; (input.len() % 5) << 27])), seeds },
-    Target { name: "control-hang", run: |input| while black_box(input.len()) % 5 == 3 {}, seeds },
+    Target { name: "control-memory", run: |input| drop(black_box(vec![0_u8; input.len() << 16])), seeds },
+    Target { name: "control-loop", run: |input| while black_box(input.len()) > 1000 {}, seeds },
+    Target {
+        name: "control-wait",
+        run: |input| {
+            while input.len() > 1000 {
+                std::thread::park();
+            }
+        },
+        seeds,
+    },
 ];
 
 fn seeds() -> Vec<Vec<u8>> {

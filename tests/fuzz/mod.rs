@@ -65,9 +65,9 @@ fn every_decoder_survives() {
 /// The driver must detect each kind of failure, or the test above would prove nothing.
 #[test]
 fn every_kind_of_failure_is_detected() {
-    let plan = Plan { each: Duration::from_secs(1), seed: 1, patience: Duration::from_secs(3) };
     for (name, expected) in controls::EXPECTED {
-        match parent::run(name, &plan) {
+        let patience = if expected == controls::HANGS { Duration::from_millis(300) } else { parent::PATIENCE };
+        match parent::run(name, &Plan { each: Duration::from_secs(1), seed: 1, patience }) {
             Outcome::Failed(why) => assert!(why.contains(expected), "{name} is reported with the wrong reason: {why}"),
             Outcome::Survived(details) => panic!("{name} was not detected: {details}"),
         }

@@ -2,9 +2,12 @@
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs};
+
+use nix::time::{clock_getcpuclockid, clock_gettime};
+use nix::unistd::Pid;
 
 /// The environment variables for the child process.
 pub const TARGET: &str = "QUORATE_FUZZ_TARGET";
@@ -13,7 +16,8 @@ pub const INPUT: &str = "QUORATE_FUZZ_INPUT";
 pub const MILLISECONDS: &str = "QUORATE_FUZZ_MILLISECONDS";
 pub const SEED: &str = "QUORATE_FUZZ_SEED";
 
-/// The longest time for one input. It is much longer than the allowed processor time, because the machine may be busy.
+/// A decoder hangs if it computes for this long on one input, or does not compute at all for this long. The time of day
+/// alone decides nothing: on a busy machine, a second of work at the lowest priority takes minutes.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The settings for one decoder.
@@ -44,31 +48,43 @@ pub fn run(name: &str, plan: &Plan) -> Outcome {
         .spawn()
         .unwrap();
     let current = directory.path().join("current");
-    let mut last = (Vec::new(), Instant::now());
-    let ended = loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            break Some(status);
-        }
-        // The first bytes count the inputs.
-        let counter = fs::read(&current).map(|bytes| bytes.into_iter().take(8).collect()).unwrap_or_default();
-        if counter != last.0 {
-            last = (counter, Instant::now());
-        } else if last.1.elapsed() > plan.patience {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            break None;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    };
+    let status = wait_unless_it_hangs(&mut child, &current, plan.patience);
     let said = |file: &str| fs::read_to_string(directory.path().join(file)).ok();
-    if let (Some(true), Some(details)) = (ended.map(|status| status.success()), said("details")) {
+    if let (Some(true), Some(details)) = (status.map(|status| status.success()), said("details")) {
         return Outcome::Survived(details);
     }
-    let why = said("failure").unwrap_or_else(|| match ended {
+    let why = said("failure").unwrap_or_else(|| match status {
         None => format!("no end within {:?}", plan.patience),
         Some(status) => format!("the process died: {status}"),
     });
     Outcome::Failed(format!("{why}{}", keep(name, &current)))
+}
+
+/// Waits for the end of a decoder. If it hangs, kills it and returns nothing.
+fn wait_unless_it_hangs(child: &mut Child, current: &Path, patience: Duration) -> Option<ExitStatus> {
+    let clock = clock_getcpuclockid(Pid::from_raw(child.id().cast_signed())).unwrap();
+    let (mut input, mut used_before_input) = (Vec::new(), Duration::ZERO);
+    let (mut used, mut computed_at) = (Duration::ZERO, Instant::now());
+    loop {
+        if let Some(status) = child.try_wait().unwrap() {
+            return Some(status);
+        }
+        let used_now = clock_gettime(clock).map_or(used, Duration::from);
+        if used_now > used {
+            (used, computed_at) = (used_now, Instant::now());
+        }
+        // The first bytes count the inputs.
+        let counter = fs::read(current).map(|bytes| bytes.into_iter().take(8).collect()).unwrap_or_default();
+        if counter != input {
+            (input, used_before_input) = (counter, used);
+        }
+        if used > used_before_input + patience || computed_at.elapsed() > patience {
+            child.kill().unwrap();
+            child.wait().unwrap();
+            return None;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 /// Saves the input, and returns its path and the command to run it again.
