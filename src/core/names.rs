@@ -1,10 +1,12 @@
 //! The names and numbers that everything else is keyed by.
 //!
 //! A name is parsed once (`FromStr`, also when it is deserialised). After that it is valid and never checked again.
+//! A short name needs no memory of its own, so that the leader can read all services quickly after each entry.
 
 use std::{borrow::Borrow, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use super::text::clip;
 
@@ -40,11 +42,11 @@ pub struct NameError {
     text: String,
 }
 
-fn parse_name(what: &'static str, text: &str) -> Result<String, NameError> {
+fn parse_name(what: &'static str, text: &str) -> Result<SmolStr, NameError> {
     let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let has_good_length = (1..=63).contains(&text.len());
     if has_good_length && text.bytes().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-') {
-        Ok(text.to_owned())
+        Ok(text.into())
     } else {
         Err(NameError { what, text: clip(text, 80) })
     }
@@ -54,8 +56,8 @@ macro_rules! name {
     ($(#[$doc:meta])* $type:ident, $what:literal) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(try_from = "String", into = "String")]
-        pub struct $type(String);
+        #[serde(try_from = "String")]
+        pub struct $type(SmolStr);
 
         impl $type {
             /// The name as text.

@@ -1,4 +1,4 @@
-//! Probes each endpoint at a fixed offset in its interval. One task schedules all of them.
+//! Probes each endpoint at a fixed offset in its interval. One task schedules and runs all of them.
 //!
 //! The offset is a hash of the endpoint plus the site's rank × interval / sites. The hash is the same at every site and
 //! spreads endpoints over the interval. The site's part interleaves the probes of one endpoint, so that a quorum notices an
@@ -20,10 +20,12 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{AbortHandle, Abortable, Aborted, BoxFuture, abortable};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use metrics::{Histogram, histogram};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Phase, Shared, check::probe_once, client::Client};
@@ -64,7 +66,13 @@ pub(super) async fn run(
                 let new = failing.borrow_and_update().clone();
                 schedule.set_failing(new);
             }
-            Some(result) = schedule.tasks.join_next() => schedule.finish(result),
+            Some(result) = schedule.probes.next() => {
+                schedule.finish(result);
+                // Probes that began together often end together.
+                while let Some(Some(result)) = schedule.probes.next().now_or_never() {
+                    schedule.finish(result);
+                }
+            }
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => schedule.start_due(),
         }
     }
@@ -80,7 +88,7 @@ struct Schedule {
     /// When each slot is due. An entry with another turn than its slot is outdated, and skipped.
     due: BinaryHeap<Reverse<(Instant, EndpointId, u64)>>,
     turn: u64,
-    tasks: JoinSet<FinishedProbe>,
+    probes: FuturesUnordered<Abortable<BoxFuture<'static, FinishedProbe>>>,
 }
 
 struct Slot {
@@ -106,7 +114,7 @@ struct FinishedProbe {
 impl Schedule {
     fn new(shared: Arc<Shared>, client: Arc<Client>, phase: Phase) -> Self {
         let (slots, failing, due) = (BTreeMap::new(), BTreeSet::new(), BinaryHeap::new());
-        Self { shared, client, phase, slots, failing, due, turn: 0, tasks: JoinSet::new() }
+        Self { shared, client, phase, slots, failing, due, turn: 0, probes: FuturesUnordered::new() }
     }
 
     /// Adds, removes and restarts endpoints as the catalogue changed. All others keep their schedule and their run.
@@ -219,10 +227,9 @@ impl Schedule {
             let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.turn == turn) else { continue };
             let endpoint = Arc::clone(&slot.endpoint);
             if slot.running.is_none() {
-                let client = Arc::clone(&self.client);
-                // Boxed, or the large future would be copied several times on its way into the task.
-                slot.running = Some(self.tasks.spawn(Box::pin(probe(client, Arc::clone(&endpoint)))));
-                slot.started = Some(now);
+                let (probe, handle) = abortable(probe(Arc::clone(&self.client), Arc::clone(&endpoint)).boxed());
+                self.probes.push(probe);
+                (slot.running, slot.started) = (Some(handle), Some(now));
             }
             // A regular probe that comes right after an extra one is skipped: together they would confirm too soon.
             let (regular, interval) = (slot.regular, interval(&endpoint));
@@ -236,7 +243,7 @@ impl Schedule {
     }
 
     /// Records the result of a probe. An aborted probe has none.
-    fn finish(&mut self, result: Result<FinishedProbe, JoinError>) {
+    fn finish(&mut self, result: Result<FinishedProbe, Aborted>) {
         let Ok(FinishedProbe { id, started, observation }) = result else { return };
         if let Some(slot) = self.slots.get_mut(&id) {
             slot.running = None;
