@@ -1,6 +1,6 @@
 //! The client side of the peer protocol, as openraft calls it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -39,12 +39,13 @@ const CHUNK: usize = 64 * 1024;
 /// Creates a client for each peer.
 pub(crate) struct Network {
     peers: Peers,
+    unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     candidacy: Arc<Mutex<Option<Candidacy>>>,
 }
 
 impl Network {
     pub(crate) fn new(peers: Peers) -> Self {
-        Self { peers, candidacy: Arc::default() }
+        Self { peers, unreachable: Arc::default(), candidacy: Arc::default() }
     }
 }
 
@@ -56,7 +57,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             peers: self.peers.clone(),
             target,
             member: node.clone(),
-            is_unreachable: false,
+            unreachable: self.unreachable.clone(),
             candidacy: self.candidacy.clone(),
             has_begun: false,
             stream_pause: Some(STREAM_PAUSE),
@@ -106,8 +107,8 @@ pub(crate) struct PeerClient {
     peers: Peers,
     target: NodeId,
     member: Member,
-    /// Whether the last stream of entries could not be opened.
-    is_unreachable: bool,
+    /// The peers to which the last stream could not be opened. Entries and heartbeats have a client each, and both know this.
+    unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     candidacy: Arc<Mutex<Option<Candidacy>>>,
     /// Whether entries were sent to the peer.
     has_begun: bool,
@@ -196,16 +197,16 @@ impl PeerClient {
     }
 
     /// Logs when the peer becomes unreachable and when it is reachable again, but not every attempt.
-    fn log_reachability(&mut self, failure: Option<&RPCError<TypeConfig>>) {
+    fn log_reachability(&self, failure: Option<&RPCError<TypeConfig>>) {
         let (peer, address) = (self.target, &self.member.address);
+        let mut unreachable = self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
         match failure {
-            Some(why) if !self.is_unreachable => {
+            Some(why) if unreachable.insert(peer) => {
                 warn!(peer, address, "node {peer} cannot be reached: {}", innermost(why));
             }
-            None if self.is_unreachable => info!(peer, address, "node {peer} can be reached again"),
+            None if unreachable.remove(&peer) => info!(peer, address, "node {peer} can be reached again"),
             _ => {}
         }
-        self.is_unreachable = failure.is_some();
     }
 }
 

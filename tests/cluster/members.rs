@@ -179,6 +179,8 @@ async fn an_absent_peer_is_logged_once_and_not_at_every_attempt() {
     let said = text.lines().count() - before;
     println!("MEASURED a peer away for 4 s: {said} lines in the leader's log");
     assert!(said < 10, "{said} lines about an absent peer:\n{text}");
+    let warning = format!("node {absent} cannot be reached");
+    assert_eq!(text.lines().skip(before).filter(|line| line.contains(&warning)).count(), 1, "{text}");
     cluster.node(absent).start();
     until("the leader says that it is back", SOON, || {
         log(&mut cluster).contains(&format!("node {absent} can be reached again")).then_some(())
