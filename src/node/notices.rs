@@ -28,7 +28,9 @@ const PAUSE: Duration = Duration::from_millis(300);
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The pauses before a channel that failed is tried again.
 const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_mins(1)];
-/// How long a node may be without a leader before it says so.
+/// How long a node may be without a leader before its log says so. An election takes less.
+const LONG_ELECTION: Duration = Duration::from_secs(4);
+/// How long it may be without one before it alerts people.
 const WITHOUT_LEADER: Duration = Duration::from_mins(1);
 /// How often a dead man's switch is called.
 const HEARTBEAT: Duration = Duration::from_mins(1);
@@ -48,13 +50,12 @@ impl Node {
     /// Tells people what happens, on all channels, until dropped.
     pub(super) async fn run_notifications(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
         describe_counter!("quorate_notifications_total", "Messages to people, by channel and result");
-        if channels.is_empty() {
-            // Nobody would read the notices.
-            return std::future::pending().await;
-        }
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.clone().log_notices());
         tasks.spawn(self.clone().report_isolation(site, channels.clone()));
+        // Without a channel, nobody would read the notices.
+        if !channels.is_empty() {
+            tasks.spawn(self.clone().log_notices());
+        }
         for channel in channels.iter().cloned() {
             if channel.is_heartbeat() {
                 tasks.spawn(self.clone().call_heartbeat(channel));
@@ -202,19 +203,26 @@ impl Node {
         sent
     }
 
-    /// Alerts people directly when this node has no leader, because nothing can be committed then. Retries a channel that fails.
+    /// Logs that this node has no leader. Later it alerts people directly, because nothing can be committed then. Retries a
+    /// channel that fails.
     async fn report_isolation(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
-        let mut since: Option<Instant> = None;
+        let (mut since, mut has_warned) = (None, false);
         let mut reported: BTreeMap<String, String> = BTreeMap::new();
         loop {
             sleep(INTERVAL).await;
             let (id, term) = (self.raft.id(), self.raft.status().term);
             let is_alone = self.raft.live_leader().is_none() && !self.raft.status().members.is_empty();
             since = if is_alone { since.or_else(|| Some(Instant::now())) } else { None };
-            let is_long = since.is_some_and(|since| since.elapsed() > WITHOUT_LEADER);
+            let alone_for = since.map_or(Duration::ZERO, |since| since.elapsed());
+            match (has_warned, alone_for >= LONG_ELECTION) {
+                (false, true) => warn!("this node has no leader, so nothing can switch: see `quoratectl member list`"),
+                (true, false) => info!("this node has a leader again"),
+                _ => {}
+            }
+            has_warned = alone_for >= LONG_ELECTION;
             for channel in channels.iter().filter(|channel| !channel.is_heartbeat()) {
                 let subject = match reported.get(&channel.name) {
-                    None if is_long => format!("{}-no-leader-{term}", self.raft.cluster()),
+                    None if alone_for > WITHOUT_LEADER => format!("{}-no-leader-{term}", self.raft.cluster()),
                     Some(subject) if !is_alone => subject.clone(),
                     _ => continue,
                 };

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tonic::Status;
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
 use super::Node;
 use crate::api::grpc::ClusterError;
@@ -19,8 +19,6 @@ use crate::raft::{ANSWER_TIMEOUT, Member, PeerHandler, Raft, ReportAnswer};
 
 /// The pause before peers are asked for their status again.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a node may be without a leader before its log says so. An election takes less.
-const LONG_ELECTION: Duration = Duration::from_secs(5);
 
 impl Node {
     /// The leader's work, if this node leads. A new leader has to be confirmed by a quorum first: this waits for it.
@@ -108,19 +106,8 @@ impl Node {
         control_works: watch::Sender<bool>,
         reached: watch::Sender<BTreeMap<NodeId, bool>>,
     ) {
-        let (mut led_at, mut has_warned) = (Instant::now(), false);
         loop {
             let results = raft.ask_peers(ANSWER_TIMEOUT).await;
-            // A node without peers may still wait for its cluster to be formed.
-            if raft.live_leader().is_some() || results.is_empty() {
-                led_at = Instant::now();
-                if std::mem::take(&mut has_warned) {
-                    info!("this node has a leader again");
-                }
-            } else if led_at.elapsed() > LONG_ELECTION && !has_warned {
-                has_warned = true;
-                warn!("this node has no leader, and without one nothing can switch: see `quoratectl member list`");
-            }
             let works = results.values().filter(|is_reached| **is_reached).count() * 2 >= results.len();
             if *control_works.borrow() != works {
                 control_works.send_replace(works);
