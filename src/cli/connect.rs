@@ -450,7 +450,7 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
         (_, true) => "the cluster cannot do it now",
         (_, false) => "no node answered",
     };
-    let outcome = if kind == Kind::Write { "; this change was not made" } else { "" };
+    let outcome = if kind == Kind::Write { "; the command was not carried out" } else { "" };
     let mut failure = Failure::new(exit, format!("{message}{outcome}"));
     if let Some(answered) = answered {
         failure.more = answered.more;

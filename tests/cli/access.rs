@@ -139,7 +139,7 @@ async fn nodes_are_tried_in_turn_and_each_is_named() {
     world.run_at(&format!("{dead},{live}"), "admin-ada", &["freeze", "--reason", "x"]).await.ends(0);
     let nodes = format!("{dead},localhost:{}", dead.rsplit_once(':').unwrap().1);
     let said = world.run_at(&nodes, "admin-ada", &["freeze", "--reason", "x"]).await.ends(5);
-    said.complains("error: no node answered; this change was not made\n");
+    said.complains("error: no node answered; the command was not carried out\n");
     for node in nodes.split(',') {
         said.complains(&format!("  {node}: "));
     }
@@ -208,8 +208,8 @@ async fn without_a_majority_the_error_says_what_can_still_be_done() {
     let leader = Some((2, dead.to_string()));
     *world.fake.fails.lock().unwrap() = Some(ClusterError::Unavailable { why: "not here".into(), leader });
     let change = world.run(&["freeze", "app", "--reason", "x"]).await.ends(5);
-    change.complains("this change was not made");
-    change.complains("a majority of the nodes must run");
+    change.complains("the command was not carried out");
+    change.complains("a majority of the nodes must run and reach each other: see `quoratectl member list`");
     assert!(!change.err.contains("leader: ") && !change.err.contains("stale"), "{}", change.err);
     let read = world.run(&["verdict", "get", "app"]).await.ends(5);
     read.complains("`--consistency stale` reads what one node knows");

@@ -80,7 +80,7 @@ async fn the_last_node_logs_that_it_has_no_leader() {
     cluster.node(leader).kill();
     until("it warns", SOON, || cluster.node(survivor).log().contains("this node has no leader").then_some(()));
     let refused = cluster.at(survivor, &["freeze", "--reason", "x"]);
-    assert!(refused.exit == 5 && refused.stderr.contains("this change was not made"), "{refused:?}");
+    assert!(refused.exit == 5 && refused.stderr.contains("the command was not carried out"), "{refused:?}");
     assert!(!refused.stderr.contains("leads, and only"), "{refused:?}");
     cluster.node(leader).start();
     until("it has one again", SOON, || cluster.node(survivor).log().contains("has a leader again").then_some(()));
