@@ -236,7 +236,7 @@ impl ServiceState {
 
     /// Since when the region is down, if a quorum reported it so last.
     pub fn down_since(&self, region: &RegionName) -> Option<LogTime> {
-        self.decided(region).filter(|decided| !decided.is_up).map(|decided| decided.since)
+        self.verdicts.get(region)?.down_since()
     }
 
     fn decided(&self, region: &RegionName) -> Option<Decided> {

@@ -56,6 +56,11 @@ impl CurrentVerdict {
         };
         Self { verdict, since, decided }
     }
+
+    /// Since when the region is down, if a quorum reported it so last.
+    pub fn down_since(&self) -> Option<LogTime> {
+        self.decided.filter(|decided| !decided.is_up).map(|decided| decided.since)
+    }
 }
 
 /// The count behind a verdict. Every site of a voting member is in the electorate, even if it does not report.

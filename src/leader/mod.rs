@@ -258,7 +258,7 @@ impl<L: Log> Leader<L> {
         let mut busy: BTreeSet<ServiceName> = BTreeSet::new();
         let (mut next_run, mut planned_at) = (self.log.with_state(|state| self.initial_schedule(state)), None);
         loop {
-            // Each service's timer wakes this loop. Reading all services each time would cost the square of their number.
+            // Timers and workers wake this loop too. Only a new entry can make a switch due.
             let position = *applied.borrow_and_update();
             if planned_at.replace(position) != Some(position) {
                 if self.propose_due().await.is_err() {

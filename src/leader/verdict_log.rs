@@ -43,7 +43,7 @@ impl VerdictLog {
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
         for (name, service) in &state.services {
             for (region, current) in &service.verdicts {
-                let is_down = current.decided.is_some_and(|decided| !decided.is_up);
+                let is_down = current.down_since().is_some();
                 let key = || (name.clone(), region.clone());
                 let is_change =
                     if is_down { self.down.insert(key()) } else { !self.down.is_empty() && self.down.remove(&key()) };

@@ -97,13 +97,12 @@ fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option
     let mut zones = BTreeMap::new();
     for service in state.services.values().filter(|service| !service.is_only_observed()) {
         for record in &service.service.records {
-            let chosen = zones.entry((&record.zone, &record.provider)).or_insert((service, record));
+            let chosen = zones.entry(record.zone_place()).or_insert((service, record));
             if rank(service) > rank(chosen.0) {
                 *chosen = (service, record);
             }
         }
     }
-    let zones: BTreeMap<_, _> = zones.into_values().map(|chosen| (chosen.1.zone_place(), chosen)).collect();
     checks.retain(|zone, _| zones.contains_key(zone));
     let stalled = |service: &ServiceState| service.stalled.as_ref().map(|_| service.epoch);
     let due = |(zone, (service, _)): &(String, (&ServiceState, &Record))| {

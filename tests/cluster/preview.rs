@@ -22,13 +22,14 @@ fn to_confirm(answer: &Answer, subject: &str) -> Vec<String> {
     of_subject.map(|change| format!("{}; {}", change["detail"], change["hint"])).collect()
 }
 
-/// The file is refused without `--yes`, for a reason on this subject with these words.
+/// The file is refused without `--yes`, for a reason on this subject with these words. Returns that reason.
 #[track_caller]
-pub fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) {
+pub fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) -> String {
     let answer = apply(cluster, toml, &[]);
     assert!(answer.exit == 3 && answer.stderr.contains("add --yes"), "{answer:?}");
     let reasons = to_confirm(&answer, subject);
     assert!(reasons.len() == 1 && words.iter().all(|word| reasons[0].contains(word)), "{words:?}: {answer:?}");
+    reasons[0].clone()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -61,8 +62,9 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
     // The region of a new service is not there yet.
     regions.east.set(Health::Closed);
     let new = good.replace("name = 'app'", "name = 'new'");
-    // The reset reaches a probe during its connect or just after, and the reason begins accordingly.
-    needs_yes(&cluster, &new, "probe", &["new probe 1 of east fails"]);
+    let reason = needs_yes(&cluster, &new, "probe", &["new probe 1 of east fails"]);
+    // The reset reaches a probe during its connect or just after.
+    assert!(reason.contains("cannot connect") || reason.contains("the connection broke"), "{reason}");
     regions.east.set(Health::Up);
     until("east is up again", SOON, || (cluster.app()?["regions"][1]["verdict"] == "up").then_some(()));
 
