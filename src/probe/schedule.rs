@@ -26,6 +26,7 @@ use futures::{FutureExt, StreamExt};
 use metrics::{Histogram, histogram};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Phase, Shared, check::probe_once, client::Client};
@@ -227,7 +228,10 @@ impl Schedule {
             let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.turn == turn) else { continue };
             let endpoint = Arc::clone(&slot.endpoint);
             if slot.running.is_none() {
-                let (probe, handle) = abortable(probe(Arc::clone(&self.client), Arc::clone(&endpoint)).boxed());
+                // With tokio's budget for one task, each of many waiting probes would be polled again and again in vain.
+                // The bytes that a probe reads are limited, so it cannot keep the thread.
+                let probe = unconstrained(probe(Arc::clone(&self.client), Arc::clone(&endpoint)));
+                let (probe, handle) = abortable(probe.boxed());
                 self.probes.push(probe);
                 (slot.running, slot.started) = (Some(handle), Some(now));
             }
