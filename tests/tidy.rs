@@ -116,7 +116,7 @@ fn only_the_store_names_its_engine(name: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// std without the world, serde, thiserror and itself; and what evidence is sealed with, there alone.
+/// std without the world, serde, `smol_str`, thiserror and itself; and what evidence is sealed with, there alone.
 fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
     // What breaks rules in test builds is the one thing in there that a process shares.
     if !name.starts_with("src/core/") || name == "src/core/sabotage.rs" {
@@ -127,7 +127,7 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
         manifest.split("\n[dependencies]\n").nth(1).and_then(|rest| rest.split("\n[").next()).unwrap_or_default();
     let crates = section.lines().filter_map(|line| line.split([' ', '=']).next());
     let sealing: &[&str] = if name == "src/core/seal.rs" { &["sha2", "hex", "serde_json"] } else { &[] };
-    let known = |name: &&str| ["serde", "thiserror", "time"].contains(name) || sealing.contains(name);
+    let known = |name: &&str| ["serde", "smol_str", "thiserror", "time"].contains(name) || sealing.contains(name);
     let crates = crates.filter(|name| !name.is_empty() && !known(name));
     let mut forbidden: Vec<String> = crates.map(|name| format!("{}::", name.replace('-', "_"))).collect();
     let world = ["fs", "env", "thread", "process", "sync", "io", "os", "time::Instant", "time::SystemTime"];

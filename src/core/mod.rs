@@ -19,7 +19,8 @@
 //! | `state` | the replicated state, and all decisions |
 //!
 //! What is absent on purpose: clocks (log time comes with the command), `HashMap` (hash order differs between nodes), and any
-//! crate but serde and thiserror. To seal evidence takes sha2, hex and `serde_json`, which are as pure. Clippy denies the first two.
+//! crate but serde, `smol_str` and thiserror. To seal evidence takes sha2, hex and `serde_json`, which are as pure.
+//! Clippy denies the first two.
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod audit;
