@@ -36,6 +36,8 @@ const NAMESERVERS_TIMEOUT: Duration = Duration::from_secs(4);
 const READ_TIMEOUT: Duration = Duration::from_secs(6);
 /// As [`INSPECTION_TIMEOUT`], for new records and probes: `quoratectl` waits 10 s.
 const PREVIEW_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long before the end of an inspection its probes give up, so that the other findings still arrive.
+const PROBE_MARGIN: Duration = Duration::from_secs(2);
 /// How many records of one provider are inspected, so that an inspection ends.
 const RECORDS_LIMIT: usize = 64;
 /// How long one node's inspection may take, with the call to it. What takes longer is reported as unknown.
@@ -397,7 +399,9 @@ impl InspectContext {
         let new = request.new_probes.iter().map(|(region, probe)| (region, probe));
         let probes = new.chain(candidate).enumerate().map(async |(i, (region, probe))| {
             let began = Instant::now();
-            let failure = match probe::probe_once(&self.prober, probe, Some(region)).await {
+            let timeout = probe.timeout.min(request.time_limit().saturating_sub(PROBE_MARGIN));
+            let probe = Probe { timeout, ..probe.clone() };
+            let failure = match probe::probe_once(&self.prober, &probe, Some(region)).await {
                 Ok(observation) if observation.outcome == Outcome::Pass => None,
                 Ok(observation) => Some(observation.reason),
                 Err(reason) => Some(reason),

@@ -13,7 +13,7 @@ use crate::aws::{Access, Settings};
 use crate::config::networks::Networks;
 use crate::core::Outcome::Fail;
 use crate::core::tests::{Cluster, service};
-use crate::core::{Action, Epoch, Fence, Freeze, RecordValue, RuleOutcome};
+use crate::core::{Action, Check, Epoch, Fence, Freeze, RecordValue, RuleOutcome, Target, TcpCheck};
 use crate::providers::inspect::read_only;
 use crate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt};
 
@@ -309,4 +309,20 @@ async fn each_thing_that_would_stop_a_switch_is_named_once() {
     assert_eq!(stopping(&checks), ["frozen", "nameservers"], "what is unknown stops nothing: {checks:#?}");
     let silent: Vec<_> = checks.iter().filter(|check| check.finding.subject == "node").collect();
     assert!(silent.len() == 1 && silent[0].finding.outcome == RuleOutcome::Unknown, "{silent:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_with_a_long_timeout_does_not_delay_a_preview() {
+    let mut world = World::new(Grade::A, 1);
+    let loopback = Networks::public_and(&["127.0.0.0/8".parse().unwrap()]);
+    world.context.prober = probe::Client::new(loopback, rustls::RootCertStore::empty(), world.context.tables.clone());
+    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let target = Target { host: "127.0.0.1".into(), port: mute.local_addr().unwrap().port() };
+    let check = Check::Tcp(TcpCheck { target, send: None, expect: Some("hello".into()) }).into();
+    let probe = Probe { interval: Duration::from_secs(30), timeout: Duration::from_secs(25), check };
+    let request = InspectionRequest { new_probes: vec![("east".parse().unwrap(), probe)], ..Default::default() };
+
+    let found = timeout(request.time_limit(), world.context.inspect(InspectedServices::default(), &request)).await;
+    let failure = found.expect("it ends in time").probes.remove(0).failure.expect("the probe fails");
+    assert!(failure.contains("within 6s"), "{failure}");
 }

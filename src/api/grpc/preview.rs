@@ -237,6 +237,10 @@ impl Plan {
             let can_write = problems.len() < readings().count();
             let failures = by_reason(problems.iter().map(|(site, why)| (*site, why)));
             match readings().find_map(|(_, reading)| reading.as_ref().ok()) {
+                None if failures.is_empty() => {
+                    let detail = format!("no node has tried to read {record}");
+                    changes.push(change("record", Some(record), detail, "see `quoratectl member list`", true));
+                }
                 None => {
                     let hint = "check provider, zone and name; if all are right, wait until the provider answers";
                     let detail = format!("no node can read {record}: {failures}");
@@ -317,7 +321,11 @@ impl Plan {
             }
             let Some(new) = self.service.service.region(region) else { continue };
             let number = new.probes.iter().take_while(|other| *other != probe).count() + 1;
-            let detail = format!("new probe {number} of {region} fails: {failures}");
+            let detail = if failures.is_empty() {
+                format!("too few nodes have tried new probe {number} of {region}")
+            } else {
+                format!("new probe {number} of {region} fails: {failures}")
+            };
             let consequence = if self.old_region(region).is_some_and(|old| old.values != new.values) {
                 "its `values` change too, so this probe can cause a failover"
             } else {
