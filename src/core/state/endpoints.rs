@@ -15,6 +15,8 @@ use crate::core::service::{Probe, Service};
 
 /// A node that has not reported for this long counts as silent.
 const SILENT: Duration = Duration::from_secs(10);
+/// How many reasons are named why a service is not protected.
+const NAMED_REASONS: usize = 3;
 
 impl EndpointState {
     /// Whether the probe has passed from a majority of the sites.
@@ -278,6 +280,10 @@ impl State {
                     "probe {number} of {region} has passed from {passed} of {sites} sites{failure}{old}"
                 ));
             }
+        }
+        if reasons.len() > NAMED_REASONS {
+            let others = reasons.drain(NAMED_REASONS..).len();
+            reasons.push(format!("and {others} more"));
         }
         (!reasons.is_empty()).then(|| reasons.join("; "))
     }

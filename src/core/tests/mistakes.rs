@@ -42,6 +42,17 @@ fn a_probe_that_never_passed_takes_no_region_down() {
 }
 
 #[test]
+fn only_the_first_probes_that_never_passed_are_named() {
+    let mut cluster = app();
+    let mut app = service("app", &["eu", "us"]);
+    let probe = app.regions[0].probes[0].clone();
+    app.regions[0].probes.extend((1..=5).map(|ms| Probe { timeout: Duration::from_millis(ms), ..probe.clone() }));
+    assert_eq!(cluster.apply_service(&app), Response::Done);
+    let why = cluster.state.not_protected(cluster.service("app")).unwrap();
+    assert!(why.matches("has passed from").count() == 3 && why.ends_with("; and 2 more"), "{why}");
+}
+
+#[test]
 fn a_proven_probe_decides_alone() {
     let mut cluster = app();
     let mut app = service("app", &["eu", "us"]);
