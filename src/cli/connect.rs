@@ -22,7 +22,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 use tonic_types::StatusExt;
 
-use super::failure::{Attempt, Exit, Failure, usage};
+use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::read_text;
 use crate::api::grpc::errors::{LEADER_ADDRESS, NOT_INITIALISED};
 use crate::config;
@@ -429,7 +429,7 @@ impl std::fmt::Display for NoAnswer {
 
 fn outcome_unknown(node: &str, error: &str) -> Failure {
     Failure::new(Exit::OutcomeUnknown, format!("the request was sent to {node}, then: {error}; the outcome is unknown"))
-        .hint("read the state before you try again")
+        .hint(UNKNOWN_OUTCOME_HINT)
 }
 
 fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {

@@ -13,6 +13,9 @@ use crate::api::grpc::Violation;
 use crate::api::grpc::errors::{self, LEADER, LEADER_ADDRESS, RULE};
 use crate::core::Rule;
 
+/// A change that a leader has logged without a quorum is made as soon as one answers, which may be much later.
+pub(super) const UNKNOWN_OUTCOME_HINT: &str = "it may still take effect, even when missing nodes return: once a quorum answers, read the state before you try again";
+
 /// The exit codes, as `quoratectl help options` lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Exit {
@@ -197,7 +200,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "CANNOT_WRITE") => "choose another node; or correct that, or add --force",
         (_, "NO_MEMBER") => "`quoratectl member list` names the members",
         (Code::Unavailable, _) => "try again in a few seconds; `--consistency stale` reads what one node knows",
-        (Code::DeadlineExceeded | Code::Cancelled, _) => "read the state before you try again",
+        (Code::DeadlineExceeded | Code::Cancelled, _) => UNKNOWN_OUTCOME_HINT,
         (Code::PermissionDenied, _) => "use a certificate with that role (`quoratectl pki issue --role …`)",
         (Code::Unauthenticated, _) => "give a client certificate of this cluster with --cert and --key",
         (Code::Unimplemented, _) => "the node runs another version than this quoratectl",

@@ -22,6 +22,7 @@ impl Log for Raft {
             Err(ProposeError::TooLong { length, max: limit }) => {
                 Ok((*self.applied().borrow(), Response::Refused(Refusal::TooLong { length, limit })))
             }
+            Err(ProposeError::NotLeader { .. }) => Err(LeadershipLost),
             Err(why) => {
                 tracing::warn!("a proposal was not confirmed: {why}");
                 Err(LeadershipLost)

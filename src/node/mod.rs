@@ -413,7 +413,7 @@ fn phase_of(state: &State, id: NodeId) -> Phase {
 /// Runs a [`Leader`] in each term in which Raft says that this node leads.
 async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>) {
     let mut leadership = raft.leadership();
-    let mut tenure = None;
+    let (mut tenure, mut warned_in) = (None, None);
     loop {
         let (term, is_leader) = {
             let current = leadership.borrow_and_update();
@@ -434,9 +434,12 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
         tokio::pin!(leader, leadership_ends);
         tokio::select! {
             // In a handover the work ends a moment before the leadership does.
-            () = &mut leader => if timeout(LEADER_RETRY, leadership_ends).await.is_err() {
-                warn!(term, "no quorum confirms this leader: trying again");
-            },
+            () = &mut leader => {
+                let is_still_leader = timeout(LEADER_RETRY, leadership_ends).await.is_err();
+                if is_still_leader && warned_in.replace(term) != Some(term) {
+                    warn!(term, "no quorum confirms this leader: it keeps trying");
+                }
+            }
             () = &mut leadership_ends => {
                 cancel.cancel();
                 leader.await;

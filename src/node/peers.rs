@@ -41,7 +41,7 @@ impl Node {
     pub(super) fn no_leader(&self) -> ClusterError {
         let is_alive = self.raft.live_leader().is_some();
         let why = match self.raft.leadership().borrow().leader {
-            Some((id, _)) if id == self.raft.id() => "this node leads but no quorum has confirmed it yet".to_owned(),
+            Some((id, _)) if id == self.raft.id() => "this node was elected last, but no quorum confirms it".to_owned(),
             Some((id, _)) if is_alive => format!("node {id} leads, and only the leader does this"),
             Some((id, _)) => format!("the last leader, node {id}, is silent, and no new one is elected yet"),
             None => "no leader is known: an election is under way, or too few nodes can talk to each other".to_owned(),

@@ -234,7 +234,7 @@ async fn a_change_that_may_have_arrived_is_not_sent_again() {
     let args = ["--timeout", "1s", "freeze", "app", "--reason", "x"];
     let said = world.run_at(&nodes, "admin-ada", &args).await.ends(6);
     said.complains("the outcome is unknown");
-    said.complains("hint: read the state before you try again");
+    said.complains("hint: it may still take effect");
 }
 
 #[tokio::test(flavor = "multi_thread")]

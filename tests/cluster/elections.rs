@@ -85,3 +85,19 @@ async fn the_last_node_logs_that_it_has_no_leader() {
     cluster.node(leader).start();
     until("it has one again", SOON, || cluster.node(survivor).log().contains("has a leader again").then_some(()));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_leader_without_followers_warns_once() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let mut cluster = Cluster::on(&server);
+    let leader = cluster.leader();
+    let logged = cluster.node(leader).log().len();
+    for follower in (1..=3).filter(|id| *id != leader) {
+        cluster.node(follower).kill();
+    }
+    // By then it has tried several times.
+    until("it warns", SOON, || cluster.node(leader).log()[logged..].contains("has no leader").then_some(()));
+    let log = cluster.node(leader).log();
+    assert!(log[logged..].matches("no quorum confirms this leader").count() <= 1, "{log}");
+}
