@@ -162,3 +162,4 @@ pub mod raft;
 pub mod runtime;
 pub mod secret;
 pub mod tls;
+pub mod upgrade;

@@ -21,4 +21,5 @@ mod probe;
 mod providers;
 mod raft;
 mod readme;
+mod released;
 mod tidy;

@@ -44,6 +44,8 @@ fn check(rule: Rule) {
     for directory in ["src", "tests", "proto", "deploy"] {
         collect(&root.join(directory), &mut files);
     }
+    // What a release wrote is never changed.
+    files.retain(|file| !file.starts_with(root.join("tests/fixtures/released")));
     assert!(files.len() > 20, "the sources were not found");
     let mut found = Vec::new();
     for file in files {
@@ -151,8 +153,8 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
 }
 
 /// The top-level modules: each uses only those before it.
-const LAYERS: &str =
-    "core secret proto runtime tls aws dns providers notify config history probe leader inspect raft api node demo cli";
+const LAYERS: &str = "core secret proto upgrade runtime tls aws dns providers notify config history probe leader inspect \
+                      raft api node demo cli";
 
 fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
     let module = name.trim_start_matches("src/").split(['/', '.']).next().unwrap_or_default();

@@ -1,0 +1,3 @@
+//! Everything that earlier releases wrote or named. No other module knows their formats or their words.
+
+pub mod names;

@@ -1,0 +1,1 @@
+//! Names that earlier releases had, and what they mean today. They keep working, and `--help` does not show them.

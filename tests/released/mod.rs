@@ -1,0 +1,13 @@
+//! The two promises to users: programs that were written against a release keep working, and what it stored opens whole.
+//!
+//! `tests/fixtures/released/COMMIT` has what the programs of each release wrote. These files are never written again.
+
+use std::path::{Path, PathBuf};
+
+/// The released commits, the oldest first.
+pub const RELEASES: [&str; 2] = ["3003dda", "7eae42b"];
+
+/// A file or directory that a release wrote.
+pub fn fixture(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/released").join(release).join(name)
+}
