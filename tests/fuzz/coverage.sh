@@ -14,7 +14,7 @@ done
 
 # RUSTFLAGS wins over .cargo/config.toml, so what stands there is said again.
 export RUSTFLAGS='--cfg tokio_unstable'
-nice -n 19 cargo +nightly fuzz build --fuzz-dir tests/fuzz/cargo-fuzz --sanitizer none --target-dir "$out" decoder
+nice -n 19 cargo +nightly fuzz build --fuzz-dir tests/fuzz/.cargo-fuzz --sanitizer none --target-dir "$out" decoder
 program=$(ls -t "$out"/*/release/decoder | head -n 1)
 
 # The valid inputs that the encoders make are the beginning of each corpus.
