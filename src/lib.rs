@@ -4,6 +4,9 @@
 //! down only when a quorum of *sites* reports it. Only the elected leader changes DNS, and every record carries the number
 //! of the switch that wrote it. README.md says what this is good for and how to run it. This page is the map of the code.
 //!
+//! **The Rust items of this crate are internal.** They are public only for its own programs and tests, and any release may change
+//! them. Other programs use gRPC: the package `quorate.v1`, in `proto/quorate/v1`.
+//!
 //! ```text
 //!    regions          controls, peers                                      DNS provider      nameservers
 //!       ▲                   ▲                                               ▲       ▲             ▲
