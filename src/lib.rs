@@ -39,6 +39,7 @@
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
 //! | How do nodes of two releases get the same state? | `core/version.rs`: changed rules; `core/sentence.rs`: changed words |
+//! | How does what an earlier release stored or named keep working? | [`upgrade`]; when a running cluster converts its state: `raft/upgrade.rs` |
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
@@ -68,6 +69,7 @@
 //! | [`node`] | starts all parts of a node and connects them |
 //! | [`demo`] | a whole cluster on one machine, and a judge |
 //! | [`config`] | node and service files; reports every mistake at once |
+//! | [`upgrade`] | the formats and names of earlier releases. No other module knows them |
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!

@@ -13,7 +13,7 @@ A PART is `unit`, `doc`, or a folder of tests, such as `dns`. Without any, all p
 benchmarks instead, and compares Quorate with programs of Debian that do a part of the same.
 
 Options:
-  --slow        also the slow tests with servers and clusters, as the CI does: about 20 minutes
+  --slow        also the slow tests with servers and clusters, as the CI does: about 30 minutes
   --long        everything at full length: 400 simulated clusters, 10 minutes of torture, 10 minutes of fuzzing
   --no-skip     a test that lacks a program fails instead of being skipped
   --no-install  installs nothing
@@ -327,9 +327,9 @@ run_part() {
     if [[ $long == yes && $part != doc ]]; then
         options+=(--include-ignored)
     elif [[ $slow == yes ]] && { [[ $part == suite ]] || contains "$part" $(folders_of suite); }; then
-        # The others measure how fast the machine is, boot one, or compile an earlier release.
+        # The others measure how fast the machine is, boot one, or compile the first release with all its dependencies.
         options+=(--include-ignored --skip mass_failover --skip ten_thousand --skip long_lists)
-        options+=(--skip systemd_runs --skip earlier_commit)
+        options+=(--skip systemd_runs --skip a_cluster_of_the_first_release)
     fi
     logged "$log" cargo test --features testing $(select_part "$part") "${options[@]}" || status=$?
     passed=$(sum "$log" passed) failed=$(sum "$log" failed)
@@ -352,11 +352,11 @@ run_part() {
     )"
 }
 
-# Builds what a command of cargo would run, so that no part waits for the compiler.
+# Runs a command that builds, so that no part waits for the compiler.
 build() {
     local start=$SECONDS
-    echo '== build'
-    if logged "$logs/build.log" "$@" --no-run; then
+    echo "== build: $*"
+    if logged "$logs/build.log" "$@"; then
         echo "   $((SECONDS - start)) s"
     else
         [[ $verbose == yes ]] || show_failure "$logs/build.log"
@@ -380,10 +380,12 @@ run_everything() {
     local installation status=0
     prepare "${test_needs[@]}" &
     installation=$!
-    build cargo test --features testing || status=1
+    build cargo test --features testing --no-run || status=1
     wait "$installation"
     ((status == 0)) || return 0
-    [[ $long == no ]] || build cargo test --features testing --profile bench --test protocol || return 0
+    [[ $long == no ]] || build cargo test --features testing --profile bench --test protocol --no-run || return 0
+    [[ $slow$long == nono ]] || build tests/released/build-programs 7eae42b || return 0
+    [[ $long == no ]] || build tests/released/build-programs 3003dda || return 0
     # Clusters must not wait for a processor, so what has no deadline has the lowest priority. The torture runs beside no other
     # cluster: starved nodes would be one more fault, and one that no history shows.
     lane 0 unit suite torture
@@ -403,7 +405,7 @@ if [[ $mode == bench ]]; then
     ((${#chosen[@]})) || chosen=("${known[@]}")
     prepare "${build_needs[@]}" "${bench_needs[@]}"
     verbose=yes QUORATE_PART_TIMEOUT=${QUORATE_PART_TIMEOUT:-3h}
-    if build cargo bench --bench bench; then
+    if build cargo bench --bench bench --no-run; then
         for name in "${chosen[@]}"; do run_bench "$name"; done
         echo
         # Each part prints the same heading, and the table needs it once.

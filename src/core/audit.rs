@@ -16,7 +16,6 @@ use super::names::{Epoch, NodeId, RegionName, ServiceName, Site};
 use super::refusal::Refusal;
 use super::revocation::Holder;
 use super::rollout::{RolloutChange, RolloutPlan};
-use super::rules::Rule;
 use super::switch::Stamp;
 
 /// How many entries are kept; the oldest go first.
@@ -75,7 +74,14 @@ pub enum AuditAction {
     /// Remove a service.
     RemoveService { service: ServiceName },
     /// Switch by hand.
-    Switch { service: ServiceName, to: RegionName, epoch: Epoch, overrides: Vec<Rule>, reason: String },
+    Switch {
+        service: ServiceName,
+        to: RegionName,
+        epoch: Epoch,
+        /// The names that the rules had then.
+        overrides: Vec<String>,
+        reason: String,
+    },
     /// Abort the open switch.
     Abort {
         service: ServiceName,

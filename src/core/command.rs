@@ -188,7 +188,7 @@ impl Action {
                 let (service, to, epoch) = (service.clone(), to.clone(), *epoch);
                 match cause {
                     Cause::Manual { reason, overrides, .. } => {
-                        let overrides = overrides.iter().copied().collect();
+                        let overrides = overrides.iter().map(ToString::to_string).collect();
                         AuditAction::Switch { service, to, epoch, overrides, reason: reason.clone() }
                     }
                     Cause::Abort { reason, .. } => AuditAction::Abort { service, to, epoch, reason: reason.clone() },

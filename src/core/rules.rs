@@ -96,8 +96,8 @@ pub enum RuleOutcome {
 
 /// A rule's answer for one switch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RuleResult {
-    pub rule: Rule,
+pub struct RuleResult<R = Rule> {
+    pub rule: R,
     pub outcome: RuleOutcome,
     /// The measured value: `4 m 12 s left`.
     pub detail: Sentence,

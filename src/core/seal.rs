@@ -1,7 +1,8 @@
 //! Sealed evidence: each ended switch, bound to the one before it by a hash.
 //!
 //! A switch ends when it is observed or superseded, and never changes after that. Its bundle is the switch as JSON, with the
-//! service's name and the hash of the bundle before it (`previous`; `null` for the first).
+//! service's name and the hash of the bundle before it (`previous`; `null` for the first). From format 2 on it also names the
+//! rules that decided it (`rules_version`).
 //!
 //! ```text
 //! sum(leaf)  = SHA-256(the leaf as JSON, without blanks, keys sorted)     a leaf: a value three levels deep, or that ends above
@@ -49,6 +50,11 @@ pub fn seal(service: &ServiceName, previous: Option<&Hash>, switch: &impl Serial
     let sums = sums(&bundle);
     let hash = hash(&sums);
     Sealed { bundle, sums, hash }
+}
+
+/// Seals a switch that is JSON already.
+pub fn seal_json(service: &ServiceName, previous: Option<&Hash>, switch: &str) -> Sealed {
+    seal(service, previous, &serde_json::from_str::<Value>(switch).unwrap_or_default())
 }
 
 /// The SHA-256 of a text.

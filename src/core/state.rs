@@ -103,6 +103,9 @@ pub struct State {
     /// What the cluster tells people, and which channels have taken it.
     #[serde(default, skip_serializing_if = "Notices::is_empty")]
     pub notices: Notices,
+    /// Whether this only shows the state of a cluster that still has an earlier format. Its rules are not those of `apply`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_provisional: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -19,7 +19,7 @@ use super::opinion::Opinion;
 use super::report::Outcome;
 use super::rollout::Share;
 use super::rules::{Rule, RuleResult};
-use super::seal::Hash;
+use super::seal::{Hash, Sealed, seal, seal_json};
 use super::sentence::Sentence;
 use super::verdict::Tally;
 
@@ -170,6 +170,29 @@ pub struct Switch {
     pub simulated: bool,
     /// Why it was authorised, and what provider and nameservers answered.
     pub evidence: Evidence,
+    /// If an earlier release decided it, by its own rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<Inherited>,
+}
+
+/// What a switch of an earlier release has that today's types cannot hold.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inherited {
+    /// The switch as that release sealed it, where today's JSON would give another hash.
+    pub sealed_json: Option<String>,
+    /// The answers of rules that no longer exist.
+    pub retired_rules: Vec<RuleResult<String>>,
+}
+
+/// The rules that decide switches today. A sealed switch names them, so that no release judges it by others.
+pub const RULES_VERSION: u64 = 2;
+
+/// A switch of this release as it is sealed.
+#[derive(Serialize)]
+struct Decided<'s> {
+    rules_version: u64,
+    #[serde(flatten)]
+    switch: &'s Switch,
 }
 
 /// How far a switch has come.
@@ -188,6 +211,15 @@ pub enum SwitchStatus {
 }
 
 impl Switch {
+    /// Seals it after the switch with the hash `previous`. An inherited switch keeps the hash that it had.
+    pub fn seal(&self, service: &ServiceName, previous: Option<&Hash>) -> Sealed {
+        match &self.inherited {
+            None => seal(service, previous, &Decided { rules_version: RULES_VERSION, switch: self }),
+            Some(Inherited { sealed_json: Some(json), .. }) => seal_json(service, previous, json),
+            Some(_) => seal(service, previous, &Self { inherited: None, ..self.clone() }),
+        }
+    }
+
     /// How far it has come.
     pub fn status(&self) -> SwitchStatus {
         if self.simulated {

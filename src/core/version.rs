@@ -7,8 +7,8 @@
 //!    says so.
 //! 2. The next one raises `PROPOSED` to the same number. Its leader commits this version once every member knows it.
 //!
-//! So a cluster can always go back by one release. New commands, and new fields in commands and in the state, take the same way:
-//! before the version has them, nobody writes them.
+//! So a cluster can go back by one release. New commands, and new fields in commands and in the state, take the same way:
+//! before the version has them, nobody writes them. A change that is too deep for this needs a new format (module `upgrade`).
 
 use serde::{Deserialize, Serialize};
 

@@ -176,7 +176,8 @@ impl<L: Log> Leader<L> {
             first = applied.wait_for(|at| at.term >= term), if is_new_term => first.is_ok_and(|at| at.term == term),
             () = cancel.cancelled() => return,
         };
-        if !confirmed {
+        // A provisional state belongs to an earlier release, and only that release may act on it.
+        if !confirmed || log.with_state(|state| state.is_provisional) {
             return;
         }
         tenure.take_if(|earlier| earlier.term != term);

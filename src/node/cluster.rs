@@ -273,6 +273,8 @@ fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
         let silent = human_duration(silent);
         let why = format!("node {id} has not answered for {silent}: start it, or repair the network between the nodes");
         (v1::MemberHealth::Silent, why)
+    } else if let Some(advice) = &member.needs_upgrade {
+        (v1::MemberHealth::Behind, advice.clone())
     } else if missing > BEHIND {
         let why = format!("node {id} lacks {missing} log entries: it should catch up soon, else look at its log");
         (v1::MemberHealth::Behind, why)

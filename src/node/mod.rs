@@ -43,7 +43,7 @@ use crate::api::{activity, grpc, http, page};
 use crate::aws;
 use crate::aws::dynamodb::DynamoDb;
 use crate::config::Config;
-use crate::core::{Catalogue, Check, EndpointId, NameserverLine, NodeId, Record, RrSet, State};
+use crate::core::{Catalogue, Check, EndpointId, NameserverLine, NodeId, Record, RrSet, State, millis};
 use crate::dns::nameservers::{Answer, NameserverAnswer, NameserverClient};
 use crate::history::recording::Recorder;
 use crate::inspect;
@@ -53,7 +53,7 @@ use crate::providers::Providers;
 use crate::providers::config::{BuildError, build};
 use crate::providers::inspect::read_only;
 use crate::providers::replaceable::Replacer;
-use crate::raft::{Options, Raft, StartError};
+use crate::raft::{Options, Raft, StartError, Upgrade};
 use crate::runtime::{self, Listener, WallClock};
 use crate::tls::{Identity, PeerTls, TlsError};
 
@@ -414,6 +414,7 @@ fn phase_of(state: &State, id: NodeId) -> Phase {
 async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>) {
     let mut leadership = raft.leadership();
     let (mut tenure, mut warned_in) = (None, None);
+    let mut upgrade = Upgrade::default();
     loop {
         let (term, is_leader) = {
             let current = leadership.borrow_and_update();
@@ -423,6 +424,10 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
             if leadership.changed().await.is_err() {
                 return;
             }
+            continue;
+        }
+        if raft.with_state(|state| state.is_provisional) {
+            upgrade.lead(&raft, term, millis(context.wall.now())).await;
             continue;
         }
         let cancel = CancellationToken::new();
@@ -436,7 +441,8 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
             // In a handover the work ends a moment before the leadership does.
             () = &mut leader => {
                 let is_still_leader = timeout(LEADER_RETRY, leadership_ends).await.is_err();
-                if is_still_leader && warned_in.replace(term) != Some(term) {
+                let is_upgrading = raft.with_state(|state| state.is_provisional);
+                if is_still_leader && !is_upgrading && warned_in.replace(term) != Some(term) {
                     warn!(term, "no quorum confirms this leader: it keeps trying");
                 }
             }

@@ -16,11 +16,11 @@ use bytes::Bytes;
 use openraft::{EntryPayload, RaftLogReader, storage::RaftLogStorage};
 use prost::Message;
 
-use super::Member;
-use super::state_machine::{self, AppliedState, StateMachine};
-use super::store::format::{self, FormatError, Kind};
-use super::store::{LogStore, OpenError, StoreDir, files};
+use super::applied::AppliedState;
+use super::store::format::{self, FormatError, Kind, Unreadable};
+use super::store::{LogStore, OpenError, PendingUpgrade, files};
 use super::types::{Entry, Membership, Vote, log_id, position};
+use super::{Member, OpenedStore, state_machine};
 use crate::core::{Actor, AuditAction, ClusterId, NodeId, Position, Stamp, State};
 use crate::proto::raft as pb;
 
@@ -57,10 +57,12 @@ impl Backup {
             written_at: *written_at,
             snapshot: applied.encode(),
         };
-        format::write_frame(Kind::Backup, &file.encode_to_vec()).into()
+        // Until the conversion, a backup is one that the earlier release can restore.
+        let version = format::frame_version(&file.snapshot);
+        format::write_frame_of_version(Kind::Backup, version, &file.encode_to_vec()).into()
     }
 
-    /// Reads a file and checks all of it.
+    /// Reads a file of any released format, and checks all of it.
     pub fn decode(file: &[u8]) -> Result<Self, BackupError> {
         if !file.starts_with(&Kind::Backup.magic()) {
             return Err(BackupError::OtherFile);
@@ -69,14 +71,15 @@ impl Backup {
             FormatError::Length { .. } => BackupError::Unusable(format!("it is incomplete: {error}")),
             error => BackupError::Unusable(error.to_string()),
         })?;
-        let read = || -> Result<Self, String> {
-            let file = pb::BackupFile::decode(payload).map_err(|error| error.to_string())?;
-            let cluster = file.cluster.parse().map_err(|error| format!("{error}"))?;
-            let applied = state_machine::decode(&file.snapshot)?;
-            applied.state.version.check().map_err(|error| error.to_string())?;
+        let read = || -> Result<Self, Unreadable> {
+            let file = pb::BackupFile::decode(payload).map_err(Unreadable::damaged)?;
+            let cluster = file.cluster.parse().map_err(Unreadable::damaged)?;
+            let mut applied = AppliedState::decode(&file.snapshot)?;
+            applied.convert()?;
+            applied.state.version.check().map_err(Unreadable::unknown)?;
             Ok(Self::new(cluster, file.node, file.written_at, applied))
         };
-        read().map_err(BackupError::Unusable)
+        read().map_err(|why| BackupError::Unusable(why.to_string()))
     }
 
     /// What the cluster had agreed on.
@@ -107,6 +110,7 @@ pub struct StoppedNode {
     dir: PathBuf,
     log: LogStore,
     applied: AppliedState,
+    upgrade: Option<PendingUpgrade>,
 }
 
 /// Who restores a cluster, and from where.
@@ -126,11 +130,8 @@ pub struct Restoration {
 impl StoppedNode {
     /// Opens and checks the store. No other process may use it until this value is dropped.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
-        let opened = StoreDir::open(dir)?;
-        let (cluster, id) = (opened.cluster.clone(), opened.node);
-        let log = LogStore::open(opened)?;
-        let applied = StateMachine::open(dir, log.purged())?.applied();
-        Ok(Self { cluster, id, dir: dir.to_owned(), log, applied })
+        let OpenedStore { cluster, node, log, state_machine, upgrade } = OpenedStore::open(dir)?;
+        Ok(Self { cluster, id: node, dir: dir.to_owned(), log, applied: state_machine.applied(), upgrade })
     }
 
     /// What this node knows of its cluster; `None` if it was never in one. `now` is the wall time in ms since 1970.
@@ -140,8 +141,9 @@ impl StoppedNode {
         let mut applied = self.applied.clone();
         let next = applied.last.map_or(0, |last| last.index() + 1);
         for entry in self.log.try_get_log_entries(next..).await? {
-            applied.apply(entry, None);
+            applied.apply(entry, None).map_err(io::Error::other)?;
         }
+        applied.convert().map_err(io::Error::other)?;
         Ok(applied.last.is_some().then(|| Backup::new(self.cluster.clone(), self.id, now, applied)))
     }
 
@@ -156,9 +158,14 @@ impl StoppedNode {
         let stamp = Stamp { at: applied.state.log_time, wall: now, term, index: at.index() };
         applied.state.restore(incarnation, stamp, &by, AuditAction::RestoreCluster { node: id, source, reason });
         let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)])).expect("the voter is a member");
-        applied.apply(Entry { log_id: at, payload: EntryPayload::Membership(alone) }, None);
+        applied
+            .apply(Entry { log_id: at, payload: EntryPayload::Membership(alone) }, None)
+            .map_err(io::Error::other)?;
         // The node may have a new store now. The old marks would make the new members refuse it.
         applied.stores.clear();
+        if let Some(upgrade) = self.upgrade {
+            upgrade.finish().map_err(io::Error::other)?;
+        }
         // The vote alone changes no state. So the restore takes effect atomically, when the snapshot is renamed into place.
         self.log.save_vote(&Vote::new(term, id)).await?;
         files::replace(&self.dir.join(state_machine::FILE), &applied.encode())
@@ -172,6 +179,7 @@ mod tests {
     use super::*;
     use crate::core::{Action, Command, Freeze, Incarnation, LogTime};
     use crate::raft::create_store;
+    use crate::raft::store::StoreDir;
     use crate::raft::types::LoggedCommand;
 
     fn restoration(now: u64) -> Restoration {
@@ -191,7 +199,7 @@ mod tests {
         let members = Membership::new(vec![[1, 2, 3].into()], BTreeMap::from([1, 2, 3].map(member))).unwrap();
         let freeze = Freeze { by: "bob".to_owned(), reason: "tests".into() };
         let action = Action::Freeze { service: None, freeze };
-        let command = LoggedCommand(Command { at: LogTime(1), wall: 1, action });
+        let command = LoggedCommand::Current(Command { at: LogTime(1), wall: 1, action });
         let payloads = [EntryPayload::Membership(members), EntryPayload::Normal(command)];
         let entries = (0..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(7, index), payload });
         log.blocking_append(entries.collect::<Vec<_>>()).await.unwrap();

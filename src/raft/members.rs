@@ -101,6 +101,9 @@ impl Raft {
         if !self.voters()?.contains(&to) {
             return Err(MemberError::Refused(format!("node {to} is not a voter")));
         }
+        if let Some(advice) = self.peers().statuses().needs_upgrade(to) {
+            return Err(MemberError::Refused(advice));
+        }
         if to == self.id() {
             // openraft would step down, and another node would be elected.
             return Ok(());
@@ -120,7 +123,8 @@ impl Raft {
     /// others need not notice its silence then.
     pub async fn hand_over(&self) {
         let can_lead = |member: &MemberStatus| {
-            member.id != self.id() && member.voter && member.refused.is_none() && member.silent < ANSWER_TIMEOUT
+            let takes_part = member.refused.is_none() && member.needs_upgrade.is_none();
+            member.id != self.id() && member.voter && takes_part && member.silent < ANSWER_TIMEOUT
         };
         let successor = self.status().members.into_iter().filter(can_lead).max_by_key(|member| member.applied);
         let Some(to) = successor.filter(|_| self.leadership().borrow().is_leader).map(|member| member.id) else {

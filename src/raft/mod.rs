@@ -3,6 +3,7 @@
 //! The rest of the crate uses only [`Raft`]. It hides openraft's types, decides nothing by metrics, and lets a leader
 //! propose only in the term that it leads. `store` documents the files on disk and their guarantees.
 
+mod applied;
 mod backup;
 mod election;
 mod error;
@@ -23,9 +24,13 @@ mod state_machine;
 mod status;
 pub(crate) mod store;
 mod types;
+mod upgrade;
 mod wire;
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, RaftError};
@@ -49,9 +54,10 @@ use self::state_machine::StateMachine;
 pub use self::status::{MemberStatus, Status};
 use self::store::writer::DurableWrites;
 pub use self::store::{CreateError, OpenError, create_store};
-use self::store::{LogStore, MAX_ENTRY, StoreDir};
+use self::store::{LogStore, MAX_ENTRY, PendingUpgrade, StoreDir};
 pub use self::types::Member;
 use self::types::{CommittedLeaderId, LogId, LoggedCommand, TypeConfig, position};
+pub use self::upgrade::Upgrade;
 use crate::core::{ClusterId, Command, NodeId, Position, Response, State, millis};
 use crate::history::recording::Recorder;
 use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
@@ -113,6 +119,28 @@ struct Node {
     released: CancellationToken,
 }
 
+/// A store that was read and checked as a whole.
+struct OpenedStore {
+    cluster: ClusterId,
+    node: NodeId,
+    log: LogStore,
+    state_machine: StateMachine,
+    /// If an earlier release wrote it.
+    upgrade: Option<PendingUpgrade>,
+}
+
+impl OpenedStore {
+    fn open(path: &Path) -> Result<Self, OpenError> {
+        let dir = StoreDir::open(path)?;
+        let cluster = dir.cluster.clone();
+        let node = dir.node;
+        let upgrade = dir.begin_upgrade()?;
+        let log = LogStore::open(dir)?;
+        let state_machine = StateMachine::open(path, log.purged())?;
+        Ok(Self { cluster, node, log, state_machine, upgrade })
+    }
+}
+
 impl Raft {
     /// Opens and checks the store, and joins the cluster.
     pub async fn start(options: Options) -> Result<Self, StartError> {
@@ -122,21 +150,27 @@ impl Raft {
             let released = CancellationToken::new();
             return Self::join(options, cluster, node, disk.log(), disk.writes(), disk.state_machine(), released).await;
         }
-        let (data, history) = (options.data.clone(), options.history.clone());
+        let data = options.data.clone();
+        let configured = options.node;
         let opened = tokio::task::spawn_blocking(move || -> Result<_, OpenError> {
-            let dir = StoreDir::open(&data)?;
-            let (cluster, node) = (dir.cluster.clone(), dir.node);
-            let log = LogStore::open(dir)?;
-            let state_machine = StateMachine::open(&data, log.purged())?;
-            if let Some(history) = history {
-                state_machine.set_recorder(history);
+            let mut store = OpenedStore::open(&data)?;
+            // The store of another node is refused below, and must stay as it is.
+            if let Some(upgrade) = store.upgrade.take()
+                && store.node == configured
+            {
+                upgrade.finish()?;
             }
-            Ok((cluster, node, log, state_machine))
+            Ok(store)
         });
         let opened = opened.await.map_err(|e| StartError::Consensus(e.to_string()))?;
-        let (cluster, node, log, state_machine) = opened?;
+        let OpenedStore { cluster, node, log, state_machine, .. } = opened?;
+        if let Some(history) = &options.history {
+            state_machine.set_recorder(history.clone());
+        }
         let (released, writes) = (log.released(), log.writes());
-        Self::join(options, cluster, node, log, writes, state_machine, released).await
+        let raft = Self::join(options, cluster, node, log, writes, state_machine, released).await?;
+        tokio::spawn(raft.clone().store_conversion());
+        Ok(raft)
     }
 
     /// Joins the cluster with an open log and state.
@@ -201,6 +235,14 @@ impl Raft {
     ///
     /// If that takes longer than [`OUTCOME_TIMEOUT`], the outcome is unknown.
     pub async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), ProposeError> {
+        // The first command of this release converts the state, and only `upgrade` knows when that is due.
+        if self.with_state(|state| state.is_provisional) {
+            return Err(ProposeError::NotLeader { leader: None });
+        }
+        self.append(term, command).await
+    }
+
+    async fn append(&self, term: u64, command: Command) -> Result<(Position, Response), ProposeError> {
         let length = wire::to_cbor(&command).len();
         if length > MAX_ENTRY {
             return Err(ProposeError::TooLong { length, max: MAX_ENTRY });
@@ -208,7 +250,11 @@ impl Raft {
         let give_up_at = Instant::now() + lease(self.0.round_trip);
         loop {
             let (responder, answer) = ProgressResponder::complete_only();
-            let write = self.0.openraft.write(LoggedCommand(command.clone())).with_leader(CommittedLeaderId::new(term));
+            let write = self
+                .0
+                .openraft
+                .write(LoggedCommand::Current(command.clone()))
+                .with_leader(CommittedLeaderId::new(term));
             write.responder(responder).await.map_err(|e| ProposeError::Fatal(e.to_string()))?;
             let refusal = match tokio::time::timeout(OUTCOME_TIMEOUT, answer).await {
                 Ok(Ok(Ok(written))) => return Ok((position(written.log_id), written.data)),

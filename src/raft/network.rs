@@ -128,6 +128,9 @@ impl PeerClient {
         if let Some(reason) = self.peers.statuses().refusal(self.target) {
             return Err(refused(explain(self.target, reason)));
         }
+        if let Some(advice) = self.peers.statuses().needs_upgrade(self.target) {
+            return Err(refused(advice));
+        }
         self.peers.client(self.target, &self.member).map_err(from_status)
     }
 

@@ -32,8 +32,9 @@ use super::store::StoreKey;
 use super::store::writer::DurableWrites;
 use super::types::Member;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use crate::core::{ClusterVersion, NodeId, StoreMark, millis};
+use crate::core::{ClusterVersion, NodeId, StoreMark, clean, millis};
 use crate::proto::raft as pb;
+use crate::upgrade::FORMAT;
 
 /// The release of this program.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -96,6 +97,15 @@ pub struct Program {
     pub release: String,
     /// The newest cluster version that it can apply.
     pub known_version: u32,
+    /// The newest format that it can read. 0 if it does not say.
+    pub format: u32,
+}
+
+impl Program {
+    /// Whether the node was heard from, and cannot read the format of this release.
+    pub fn is_earlier(&self) -> bool {
+        !self.release.is_empty() && self.format < FORMAT
+    }
 }
 
 /// What a peer answered last.
@@ -149,9 +159,18 @@ impl PeerStatuses {
     /// A node's program.
     pub(super) fn program(&self, id: NodeId) -> Program {
         if id == self.node {
-            return Program { release: RELEASE.to_owned(), known_version: ClusterVersion::known() };
+            return Program { release: RELEASE.to_owned(), known_version: ClusterVersion::known(), format: FORMAT };
         }
         self.heard().get(&id).map(|last| last.program.clone()).unwrap_or_default()
+    }
+
+    /// What to do about a node whose release cannot read the log, if it is one.
+    pub(super) fn needs_upgrade(&self, id: NodeId) -> Option<String> {
+        let program = self.program(id);
+        (program.is_earlier() && self.state_machine.is_current()).then(|| {
+            let release = clean(&program.release);
+            format!("node {id} runs Quorate {release}, which cannot read this cluster's log: install {RELEASE} there")
+        })
     }
 
     /// Why a node is refused, if it is.
@@ -206,6 +225,7 @@ impl PeerStatuses {
             state_hashes: hashes.into_iter().map(|(index, hash)| pb::StateHash { index, hash }).collect(),
             known_version: ClusterVersion::known(),
             round_trip_ms: millis(round_trip),
+            format: FORMAT,
         }
     }
 
@@ -315,7 +335,7 @@ impl Raft {
         let newest = answer.stores.as_ref().and_then(|marks| marks.own.as_ref()).filter(|_| refusal.is_none());
         let store = newest.map(wire::store_mark_from_proto).or(known);
         let hashes = answer.state_hashes.into_iter().map(|state| (state.index, state.hash)).collect();
-        let program = Program { release: answer.release, known_version: answer.known_version };
+        let program = Program { release: answer.release, known_version: answer.known_version, format: answer.format };
         let lacks = refusal.filter(|(refused, _)| *refused != id).map(|(_, reason)| reason);
         let refuses_us = if answer.caller_removed { Some(RefusalReason::Removed) } else { lacks };
         let (at, applied, round_trip_ms) = (Instant::now(), answer.applied, answer.round_trip_ms);

@@ -3,7 +3,7 @@
 //! The state lives in memory. After a restart it is rebuilt from the last snapshot and the log. A snapshot is one file with
 //! a checksum, synced before it is renamed into place. Damaged snapshots are never installed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::{fs, io};
@@ -11,17 +11,17 @@ use std::{fs, io};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use prost::Message;
-use tokio::sync::watch;
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use tokio::sync::{Notify, watch};
+use tracing::info;
 
-use super::store::format::{self, Kind};
+use super::applied::AppliedState;
+use super::store::format::Unreadable;
 use super::store::{self, OpenError, files};
-use super::types::{Entry, LogId, Membership, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position};
-use super::wire::{self, WireError};
-use crate::core::{Action, NodeId, Position, Response, Site, State, StoreMark};
-use crate::history::recording::{Record, Recorder};
-use crate::proto::raft as pb;
+use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position};
+use crate::core::{NodeId, Position, State, StoreMark};
+use crate::history::recording::Recorder;
+use crate::upgrade::FORMAT;
 
 /// The longest snapshot that a peer may send, in bytes.
 pub(crate) const MAX_SNAPSHOT: u64 = 256 * 1024 * 1024;
@@ -44,18 +44,8 @@ struct Shared {
     /// The last hashes that peers compare, by index.
     compared_hashes: Mutex<BTreeMap<u64, String>>,
     recorder: OnceLock<Arc<Recorder>>,
-}
-
-/// The state after an entry, with what openraft needs to know about it.
-#[derive(Clone, Default)]
-pub(super) struct AppliedState {
-    pub(super) state: State,
-    pub(super) last: Option<LogId>,
-    pub(super) membership: StoredMembership,
-    /// The nodes that were members once. Their ids are never used again.
-    pub(super) removed: BTreeSet<NodeId>,
-    /// The last mark of each member's store that was logged.
-    pub(super) stores: BTreeMap<NodeId, StoreMark>,
+    /// Notified when an entry converts the state of an earlier release.
+    conversion: Notify,
 }
 
 impl StateMachine {
@@ -64,7 +54,7 @@ impl StateMachine {
         let path = dir.join(FILE);
         let applied = match fs::read(&path) {
             Ok(bytes) => {
-                let applied = decode(&bytes).map_err(|why| store::corrupt(&path, None, why))?;
+                let applied = AppliedState::decode(&bytes).map_err(|why| store::unreadable(&path, None, why))?;
                 applied.state.version.check()?;
                 applied
             }
@@ -85,7 +75,7 @@ impl StateMachine {
     #[cfg(feature = "testing")]
     pub(super) fn simulated(snapshot: super::simulated::SimulatedSnapshot) -> Self {
         let applied = match snapshot.read() {
-            Some(bytes) => decode(&bytes).expect("a simulated disk does not damage files"),
+            Some(bytes) => AppliedState::decode(&bytes).expect("a simulated disk does not damage files"),
             None => AppliedState::default(),
         };
         Self::new(applied, SnapshotStorage::Simulated(snapshot))
@@ -100,6 +90,7 @@ impl StateMachine {
             hash: Mutex::new(None),
             compared_hashes: Mutex::default(),
             recorder: OnceLock::new(),
+            conversion: Notify::new(),
         }))
     }
 
@@ -110,7 +101,24 @@ impl StateMachine {
 
     /// Reads the applied state. No entry is applied while `read` runs.
     pub(crate) fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
-        read(&self.read().state)
+        loop {
+            let applied = self.read();
+            if !applied.is_view_stale() {
+                return read(&applied.state);
+            }
+            drop(applied);
+            self.write().refresh_view();
+        }
+    }
+
+    /// Whether the log has a command that no earlier release can read.
+    pub(super) fn is_current(&self) -> bool {
+        self.read().is_current()
+    }
+
+    /// Waits until an entry has converted the state of an earlier release. Only one caller may wait.
+    pub(super) async fn converted(&self) {
+        self.0.conversion.notified().await;
     }
 
     /// A copy of the applied state.
@@ -143,7 +151,7 @@ impl StateMachine {
             {
                 return (*at, hash.clone());
             }
-            (applied.last, wire::cbor_hash(&applied.state))
+            (applied.last, applied.hash())
         };
         *self.0.hash.lock().unwrap_or_else(PoisonError::into_inner) = Some((last, hash.clone()));
         (last, hash)
@@ -201,8 +209,8 @@ impl SnapshotStorage {
         };
         let write = move || {
             let _writing = writing.lock().unwrap_or_else(PoisonError::into_inner);
-            let stored = fs::read(&path).ok().and_then(|bytes| decode(&bytes).ok()?.last);
-            let last = decode(&bytes).map_err(invalid_data)?.last;
+            let stored = fs::read(&path).ok().and_then(|bytes| AppliedState::decode(&bytes).ok()?.last);
+            let last = AppliedState::decode(&bytes).map_err(invalid_data)?.last;
             if stored > last {
                 return Ok(());
             }
@@ -225,97 +233,13 @@ impl SnapshotStorage {
     }
 }
 
-impl AppliedState {
-    pub(super) fn apply(&mut self, entry: Entry, recorder: Option<&Recorder>) -> Response {
-        let at = position(entry.log_id);
-        self.last = Some(entry.log_id);
-        // The recorder may have to copy the state before the entry changes it.
-        let is_recorded = match recorder {
-            Some(recorder) => recorder.prepare(at, &self.state),
-            None => false,
-        };
-        let (response, record) = match entry.payload {
-            EntryPayload::Normal(command) => {
-                if let Action::Reports(reports) = &command.0.action {
-                    self.stores.extend(reports.iter().filter_map(|report| Some((report.node, report.store?))));
-                }
-                let response = self.state.apply(at, &command.0);
-                (response, Record::Entry { position: at, command: command.0 })
-            }
-            EntryPayload::Blank => {
-                self.state.enter_term(at);
-                (Response::Done, Record::Term { position: at })
-            }
-            EntryPayload::Membership(membership) => {
-                let voters = voters(&membership);
-                self.state.set_voters(at, voters.clone());
-                self.removed.extend(self.membership.nodes().map(|(id, _)| *id));
-                self.removed.retain(|id| membership.get_node(id).is_none());
-                self.stores.retain(|id, _| membership.get_node(id).is_some());
-                self.membership = StoredMembership::new(Some(entry.log_id), membership);
-                (Response::Done, Record::Voters { position: at, voters })
-            }
-        };
-        if let Some(recorder) = recorder
-            && is_recorded
-        {
-            recorder.record(record);
-        }
-        response
-    }
-
-    fn meta(&self) -> SnapshotMeta {
-        SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() }
-    }
-
-    pub(super) fn encode(&self) -> Bytes {
-        let node_store = |(node, mark): (&NodeId, &StoreMark)| pb::NodeStore {
-            node: *node,
-            mark: Some(wire::store_mark_to_proto(*mark)),
-        };
-        let message = pb::SnapshotFile {
-            last: self.last.map(wire::log_id_to_proto),
-            membership_at: self.membership.log_id().map(wire::log_id_to_proto),
-            membership: Some(wire::membership_to_proto(self.membership.membership())),
-            state: wire::to_cbor(&self.state).into(),
-            removed: self.removed.iter().copied().collect(),
-            stores: self.stores.iter().map(node_store).collect(),
-        };
-        format::write_frame(Kind::Snapshot, &message.encode_to_vec()).into()
-    }
-}
-
-pub(super) fn decode(bytes: &[u8]) -> Result<AppliedState, String> {
-    let payload = format::read_frame(Kind::Snapshot, bytes).map_err(|e| e.to_string())?;
-    let message = pb::SnapshotFile::decode(payload).map_err(|e| e.to_string())?;
-    let logged_mark = |store: &pb::NodeStore| Some((store.node, wire::store_mark_from_proto(store.mark.as_ref()?)));
-    let read = || -> Result<AppliedState, WireError> {
-        let state: State = wire::from_cbor("state", &message.state)?;
-        state.check().map_err(|why| WireError::Invalid { field: "state", why })?;
-        Ok(AppliedState {
-            state,
-            last: message.last.map(wire::log_id_from_proto),
-            membership: wire::stored_membership_from_proto(message.membership_at, message.membership.clone())?,
-            removed: message.removed.iter().copied().collect(),
-            stores: message.stores.iter().filter_map(logged_mark).collect(),
-        })
-    };
-    read().map_err(|e| e.to_string())
-}
-
 /// Checks a snapshot as its installation would, and returns its metadata.
-pub(crate) fn check_snapshot(bytes: &[u8]) -> Result<SnapshotMeta, String> {
-    decode(bytes).map(|applied| applied.meta())
+pub(crate) fn check_snapshot(bytes: &[u8]) -> Result<SnapshotMeta, Unreadable> {
+    AppliedState::decode(bytes).map(|applied| applied.meta())
 }
 
-fn invalid_data(why: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
-}
-
-/// The voters and their sites. A joint membership has the voters of both sets.
-fn voters(membership: &Membership) -> BTreeMap<NodeId, Site> {
-    let with_site = |id: NodeId| Some((id, membership.get_node(&id)?.site.clone()));
-    membership.voter_ids().filter_map(with_site).collect()
+fn invalid_data(why: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
@@ -352,7 +276,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let index = entry.log_id.index();
-            let response = self.write().apply(entry, self.0.recorder.get().map(Arc::as_ref));
+            let was_earlier = self.read().is_earlier();
+            let response = self.write().apply(entry, self.0.recorder.get().map(Arc::as_ref)).map_err(invalid_data)?;
+            if was_earlier && self.is_current() {
+                info!(index, "the cluster's state is converted to format {FORMAT}: the rules of this release apply");
+                self.0.conversion.notify_one();
+            }
             // This node must stop before it applies entries by rules that it does not know.
             self.read().state.version.check().map_err(io::Error::other)?;
             if index.is_multiple_of(HASH_INTERVAL) {
@@ -371,9 +300,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> Result<(), io::Error> {
-        let applied = decode(&snapshot).map_err(invalid_data)?;
+        let applied = AppliedState::decode(&snapshot).map_err(invalid_data)?;
         if applied.meta() != *meta {
-            return Err(invalid_data("the content of the snapshot does not match its metadata".to_owned()));
+            return Err(invalid_data("the content of the snapshot does not match its metadata"));
         }
         applied.state.version.check().map_err(io::Error::other)?;
         self.0.snapshots.write(snapshot).await?;

@@ -23,6 +23,8 @@ pub struct MemberStatus {
     pub program: Program,
     /// Why it takes no part and must be replaced, and the command for that.
     pub refused: Option<String>,
+    /// What to install there, if its release cannot read the log.
+    pub needs_upgrade: Option<String>,
 }
 
 /// The cluster as this node knows it.
@@ -61,6 +63,7 @@ impl Raft {
                 silent,
                 program: statuses.program(*id),
                 refused: statuses.refusal(*id).map(|reason| peer_status::explain(*id, reason)),
+                needs_upgrade: statuses.needs_upgrade(*id),
             }
         });
         Status {

@@ -2,14 +2,17 @@
 //!
 //! | file | content | how it is written |
 //! |---|---|---|
-//! | `identity` | cluster, node and a random key | once, by [`create_store`] |
+//! | `identity` | the format, cluster, node and a random key | by [`create_store`], and again by an upgrade |
 //! | `lock` | nothing; locked while a process uses the store | |
 //! | `vote` | vote, committed, purged, last entry and its hash ([`meta`]) | two copies, synced one after the other |
 //! | `log/` | the entries ([`engine`], the only file that names sled) | synced before `vote` names them |
 //! | `snapshot` | the state after an entry ([`super::state_machine`]) | written as a whole, synced, renamed |
+//! | `format-1/` | a copy of the store of an earlier release | once, before this release writes anything |
 //!
 //! Everything is checked when the store is opened. A damaged store is refused, with the file and the entry. It is never read
-//! in part and never repaired by guessing. A missing store is never created on start: a node that lost its disk could vote
+//! in part and never repaired by guessing. A format that this release does not know is newer, not damaged.
+//!
+//! A missing store is never created on start: a node that lost its disk could vote
 //! twice in one election.
 
 mod dir;
@@ -39,9 +42,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub use self::dir::{CreateError, OpenError, create_store};
 use self::dir::{LOG, META};
-pub(crate) use self::dir::{StoreDir, StoreKey, corrupt};
+pub(crate) use self::dir::{PendingUpgrade, StoreDir, StoreKey, corrupt, unreadable};
 use self::engine::Engine;
-use self::format::{Hash, NO_HASH};
+use self::format::{Hash, NO_HASH, Unreadable};
 use self::meta::{Meta, MetaError, MetaFile};
 use self::writer::{Change, DurableWrites, Job, Writer};
 use super::types::{Entry, LogId, TypeConfig, Vote};
@@ -80,6 +83,7 @@ impl LogStore {
         let (mut file, meta) = MetaFile::open(&meta_path).map_err(|e| match e {
             MetaError::Io(e) if e.kind() == io::ErrorKind::NotFound => corrupt(&meta_path, None, "it is missing"),
             MetaError::Io(e) => io(e),
+            MetaError::Newer(newer) => unreadable(&meta_path, None, Unreadable::Newer(newer)),
             bad @ MetaError::BothBad(..) => corrupt(&meta_path, None, bad),
         })?;
         let log_path = dir.path.join(LOG);
@@ -117,14 +121,7 @@ impl LogStore {
     }
 
     fn decode(index: u64, record: &[u8]) -> io::Result<(Entry, Hash)> {
-        let bad = |why: String| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {why}"));
-        let (before, body) = format::read_record(index, record).map_err(|e| bad(e.to_string()))?;
-        let entry = pb::Entry::decode(body).map_err(|e| bad(e.to_string()))?;
-        let entry = wire::entry_from_proto(entry).map_err(|e| bad(e.to_string()))?;
-        if entry.log_id.index() != index {
-            return Err(bad(format!("its id is {}", entry.log_id)));
-        }
-        Ok((entry, format::chain(&before, body)))
+        parse(index, record).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {why}")))
     }
 
     /// The entries from `from` up to, but not including, `until`: at most `bytes`, unless the first entry alone is longer.
@@ -177,7 +174,7 @@ fn verify(engine: &Engine, meta: &Meta, log: &Path) -> Result<(), OpenError> {
             return false;
         }
         let checked = if index == expected {
-            check(index, &record, &hash).map_err(|why| corrupt(log, Some(index), why))
+            check(index, &record, &hash).map_err(|why| unreadable(log, Some(index), why))
         } else {
             Err(corrupt(log, Some(expected), "it is missing"))
         };
@@ -204,12 +201,22 @@ fn verify(engine: &Engine, meta: &Meta, log: &Path) -> Result<(), OpenError> {
     removed.map_err(|source| OpenError::Io { dir: log.to_owned(), source })
 }
 
-fn check(index: u64, record: &[u8], before: &Hash) -> Result<(LogId, Hash), String> {
-    let (previous, _) = format::read_record(index, record).map_err(|e| e.to_string())?;
+fn check(index: u64, record: &[u8], before: &Hash) -> Result<(LogId, Hash), Unreadable> {
+    let (previous, _) = format::read_record(index, record)?;
     if previous != *before {
-        return Err("it does not follow the entry before it".to_owned());
+        return Err(Unreadable::damaged("it does not follow the entry before it"));
     }
-    LogStore::decode(index, record).map(|(entry, hash)| (entry.log_id, hash)).map_err(|e| e.to_string())
+    parse(index, record).map(|(entry, hash)| (entry.log_id, hash))
+}
+
+/// The entry in a record, and its hash.
+fn parse(index: u64, record: &[u8]) -> Result<(Entry, Hash), Unreadable> {
+    let (before, body) = format::read_record(index, record)?;
+    let entry = wire::entry_from_proto(pb::Entry::decode(body).map_err(Unreadable::damaged)?)?;
+    if entry.log_id.index() != index {
+        return Err(Unreadable::Damaged(format!("its id is {}", entry.log_id)));
+    }
+    Ok((entry, format::chain(&before, body)))
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {

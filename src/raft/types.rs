@@ -17,11 +17,18 @@ pub struct Member {
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct LoggedCommand(pub Command);
+pub(crate) enum LoggedCommand {
+    Current(Command),
+    /// The CBOR of a command that an earlier release wrote. Only the module `upgrade` can read it.
+    Earlier(Vec<u8>),
+}
 
 impl fmt::Display for LoggedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "command at log time {}", self.0.at)
+        match self {
+            Self::Current(command) => write!(f, "command at log time {}", command.at),
+            Self::Earlier(_) => f.write_str("command of an earlier release"),
+        }
     }
 }
 

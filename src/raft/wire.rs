@@ -11,7 +11,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
 use super::types::{Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig, Vote, log_id};
-use crate::{core::StoreMark, proto::raft as pb};
+use crate::core::{Command, StoreMark};
+use crate::proto::raft as pb;
+use crate::upgrade::{NewerFormat, is_earlier_command};
 
 /// openraft's answer to one `AppendEntries` request of a stream.
 pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
@@ -25,6 +27,8 @@ pub enum WireError {
     Missing(&'static str),
     #[error("the field `{field}` is invalid: {why}")]
     Invalid { field: &'static str, why: String },
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
 }
 
 fn invalid(field: &'static str, why: impl std::fmt::Display) -> WireError {
@@ -61,10 +65,15 @@ fn write_cbor(value: &impl Serialize, memory: impl io::Write) {
 }
 
 /// Decodes a command. All nodes must apply the whole of it, so it fails if a later release added something to it.
-fn command_from_cbor(bytes: &[u8]) -> Result<LoggedCommand, WireError> {
-    let command = from_cbor("command", bytes)?;
-    let why = "a later release of Quorate wrote it: install the release of the other nodes here too";
-    if to_cbor(&command) == bytes { Ok(LoggedCommand(command)) } else { Err(invalid("command", why)) }
+fn command_from_cbor(bytes: &[u8]) -> Result<Command, WireError> {
+    match from_cbor("command", bytes) {
+        Ok(command) if to_cbor(&command) == bytes => Ok(command),
+        _ => Err(unknown_entry()),
+    }
+}
+
+fn unknown_entry() -> WireError {
+    NewerFormat("an unknown kind of entry".to_owned()).into()
 }
 
 /// Decodes a value from CBOR. An error names `field`.
@@ -140,7 +149,8 @@ pub(crate) fn stored_membership_from_proto(
 pub(crate) fn entry_to_proto(entry: &Entry) -> pb::Entry {
     let payload = match &entry.payload {
         EntryPayload::Blank => pb::entry::Payload::Blank(pb::Blank {}),
-        EntryPayload::Normal(command) => pb::entry::Payload::Command(to_cbor(&command.0).into()),
+        EntryPayload::Normal(LoggedCommand::Current(command)) => pb::entry::Payload::CommandV2(to_cbor(command).into()),
+        EntryPayload::Normal(LoggedCommand::Earlier(bytes)) => pb::entry::Payload::Command(bytes.clone().into()),
         EntryPayload::Membership(m) => pb::entry::Payload::Membership(membership_to_proto(m)),
     };
     pb::Entry { log_id: Some(log_id_to_proto(entry.log_id)), payload: Some(payload) }
@@ -148,9 +158,15 @@ pub(crate) fn entry_to_proto(entry: &Entry) -> pb::Entry {
 
 pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, WireError> {
     let log_id = entry.log_id.map(log_id_from_proto).ok_or(WireError::Missing("log_id"))?;
-    let payload = match entry.payload.ok_or(WireError::Missing("payload"))? {
+    let payload = match entry.payload.ok_or_else(unknown_entry)? {
         pb::entry::Payload::Blank(_) => EntryPayload::Blank,
-        pb::entry::Payload::Command(bytes) => EntryPayload::Normal(command_from_cbor(&bytes)?),
+        pb::entry::Payload::CommandV2(bytes) => {
+            EntryPayload::Normal(LoggedCommand::Current(command_from_cbor(&bytes)?))
+        }
+        pb::entry::Payload::Command(bytes) if is_earlier_command(&bytes) => {
+            EntryPayload::Normal(LoggedCommand::Earlier(bytes.into()))
+        }
+        pb::entry::Payload::Command(_) => return Err(unknown_entry()),
         pb::entry::Payload::Membership(m) => EntryPayload::Membership(membership_from_proto(m)?),
     };
     Ok(Entry { log_id, payload })

@@ -33,7 +33,7 @@ async fn the_evidence_of_real_switches_verifies_without_a_cluster() {
     cluster.serves("west", 3);
     let (file, exported) = export(&cluster, "app.json");
     if std::env::var("QUORATE_WRITE_FIXTURES").as_deref() == Ok("1") {
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/evidence/v1.json");
+        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/evidence/v2.json");
         fs::copy(&file, fixture).expect("the fixture");
     }
 

@@ -205,7 +205,7 @@ async fn on_the_leaders_machine_one_can_act_in_any_name() {
     let entries = (last + 1..).zip(actions).map(|(index, action)| {
         let action = Action::Audited { by: by.clone(), action: Box::new(action) };
         let command = cbor(&Command { at: LogTime(0), wall: 0, action });
-        let payload = Some(pb::entry::Payload::Command(command));
+        let payload = Some(pb::entry::Payload::CommandV2(command));
         pb::Entry { log_id: Some(pb::LogId { term, index }), payload }
     });
     let forged = pb::AppendEntriesRequest {

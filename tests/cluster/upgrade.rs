@@ -2,9 +2,8 @@
 //!
 //! One program plays three releases in a row. The next one raises the cluster version, and with it a changed rule: automatic switches
 //! no longer count as recent. It also words a sentence differently. This release knows the rule, and the one before does not.
+//! `tests/released/upgrade` has the upgrades from the programs that were released.
 #![cfg(feature = "testing")]
-
-use std::{path::Path, process::Command};
 
 use serde_json::Value;
 
@@ -12,38 +11,18 @@ use crate::cluster::stage::{Health, POLICY, Regions, Watch};
 use crate::common::cluster::{Cluster, EAST, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
 
-/// A program, and the release that it plays.
+/// The release that the program plays.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Release {
-    program: &'static str,
-    plays: Option<&'static str>,
-}
+struct Release(Option<&'static str>);
 
-const THIS: Release = Release { program: env!("CARGO_BIN_EXE_quorated"), plays: None };
-const LAST: Release = Release { plays: Some("last-release"), ..THIS };
-const NEXT: Release = Release { plays: Some("next-release"), ..THIS };
-/// A commit whose nodes work together with those of all later ones.
-const FIRST_COMPATIBLE: &str = "8fd0bd4a008797af36accbe905e8686bbedde474";
-
-/// Builds the program of an earlier commit, unless that was done before.
-fn build(commit: &str) -> Release {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
-    let script = r#"mkdir -p "$1" && git archive "$0" | tar x -C "$1" && cd "$1" && cargo build --quiet --bin quorated --target-dir target"#;
-    let program = dir.join("target/debug/quorated");
-    let is_built = program.exists() || {
-        let mut shell = Command::new("bash");
-        shell.args(["-o", "pipefail", "-c", script, commit]).arg(&dir).current_dir(env!("CARGO_MANIFEST_DIR"));
-        shell.status().is_ok_and(|status| status.success())
-    };
-    assert!(is_built, "commit {commit} cannot be built: is this a clone with its history?");
-    Release { program: program.to_str().expect("a UTF-8 path").to_owned().leak(), plays: None }
-}
+const THIS: Release = Release(None);
+const LAST: Release = Release(Some("last-release"));
+const NEXT: Release = Release(Some("next-release"));
 
 fn start(cluster: &mut Cluster, id: u64, release: Release) {
     let node = cluster.node(id);
     node.kill();
-    node.program = release.program;
-    let environment: Vec<_> = release.plays.map(|plays| ("QUORATE_SABOTAGE", plays)).into_iter().collect();
+    let environment: Vec<_> = release.0.map(|plays| ("QUORATE_SABOTAGE", plays)).into_iter().collect();
     node.start_with(&environment);
 }
 
@@ -121,14 +100,4 @@ async fn a_region_dies_at_every_step_of_a_downgrade() {
     assert!(log.contains(advice), "{log}");
     install(&mut cluster, 3, THIS);
     cluster.check_hashes();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_region_dies_at_every_mixture_with_an_earlier_commit() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
-    let earlier = build(FIRST_COMPATIBLE);
-    drop(replace_programs(&server, earlier, THIS).await);
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
-    drop(replace_programs(&server, THIS, earlier).await);
 }

@@ -196,8 +196,13 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
 
 /// Runs `quoratectl` to its end.
 pub fn quoratectl(args: &[&str]) -> Answer {
+    run_quoratectl(Path::new(env!("CARGO_BIN_EXE_quoratectl")), args)
+}
+
+/// The same with the program of any release.
+pub fn run_quoratectl(program: &Path, args: &[&str]) -> Answer {
     let began = Instant::now();
-    let output = Command::new(env!("CARGO_BIN_EXE_quoratectl"))
+    let output = Command::new(program)
         .args(["--output", "json"])
         .args(args)
         // Nobody's own context may have a say in a test.
@@ -307,8 +312,13 @@ impl Cluster {
 
     /// Asks whichever node answers, as the admin.
     pub fn ctl(&self, args: &[&str]) -> Answer {
+        self.ctl_of(Path::new(env!("CARGO_BIN_EXE_quoratectl")), args)
+    }
+
+    /// The same with the `quoratectl` of any release.
+    pub fn ctl_of(&self, program: &Path, args: &[&str]) -> Answer {
         let nodes: Vec<String> = self.nodes.iter().filter(|n| n.child.is_some()).map(|n| n.grpc.to_string()).collect();
-        self.admin.ctl(&nodes.join(","), args)
+        run_quoratectl(program, &[&self.admin.connection(&nodes.join(",")), args].concat())
     }
 
     /// Asks this node only, as the admin.
@@ -463,9 +473,11 @@ impl Drop for Cluster {
 impl Person {
     /// Runs `quoratectl` against these nodes as this person.
     pub fn ctl(&self, nodes: &str, args: &[&str]) -> Answer {
-        let (ca, certificate, key) = (path(&self.ca), path(&self.certificate), path(&self.key));
-        let connection = ["--node", nodes, "--ca", ca, "--cert", certificate, "--key", key];
-        quoratectl(&[&connection, args].concat())
+        quoratectl(&[&self.connection(nodes), args].concat())
+    }
+
+    fn connection<'a>(&'a self, nodes: &'a str) -> [&'a str; 8] {
+        ["--node", nodes, "--ca", path(&self.ca), "--cert", path(&self.certificate), "--key", path(&self.key)]
     }
 }
 

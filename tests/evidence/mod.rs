@@ -1,6 +1,6 @@
 //! Evidence that real nodes exported: it verifies, and every change to it is found.
 //!
-//! `tests/cluster/evidence.rs` writes the fixture. What this version wrote must verify for ever.
+//! `tests/cluster/evidence.rs` writes the fixture of the present format. `tests/released` has the exports of the releases.
 
 mod forged;
 
@@ -10,19 +10,43 @@ use quorate::history::evidence::{Fault, Summary, canonical_text, check_continuat
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 
-const REAL: &str = include_str!("../fixtures/evidence/v1.json");
+const REAL: &str = include_str!("../fixtures/evidence/v2.json");
+const EARLIER: &str = include_str!("../fixtures/evidence/v1.json");
 
 fn real() -> Value {
     serde_json::from_str(REAL).unwrap()
 }
 
 #[test]
-fn what_version_1_wrote_verifies() {
+fn what_this_version_wrote_verifies_and_is_judged() {
     let summary = verify(REAL.as_bytes()).unwrap();
     assert_eq!(summary.cluster, "e2e");
     let app = &summary.services["app"];
     assert_eq!((&app.epochs, &app.anchor, app.open), (&vec![1, 2, 3], &None, None));
     assert_eq!(app.head, app.hashes.last().cloned());
+    assert!(app.not_judged.is_empty(), "{app:?}");
+}
+
+#[test]
+fn what_version_1_wrote_verifies_and_is_not_judged() {
+    let summary = verify(EARLIER.as_bytes()).unwrap();
+    let app = &summary.services["app"];
+    assert_eq!((&app.epochs, &app.not_judged), (&vec![1, 2, 3], &vec![1, 2, 3]));
+}
+
+#[test]
+fn a_later_version_is_newer_and_has_no_other_fault() {
+    let faults = verify(br#"{"format": "quorate evidence", "version": 3, "chains": []}"#).unwrap_err();
+    assert!(matches!(&faults[..], [fault] if fault.what.contains("newer")), "{faults:?}");
+}
+
+#[test]
+fn a_switch_cannot_escape_the_judge_by_calling_itself_old() {
+    let mut document = real();
+    document["services"]["app"]["bundles"][1].as_object_mut().unwrap().remove("rules_version").unwrap();
+    forged::seal(&mut document);
+    let faults = verify(canonical_text(&document).as_bytes()).unwrap_err();
+    assert!(faults.iter().any(|fault| fault.at == "app, epoch 2, /rules_version"), "{faults:?}");
 }
 
 /// An export of the failover alone.

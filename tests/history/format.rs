@@ -31,6 +31,7 @@ fn records(items: Vec<Item>) -> (Vec<Record>, Vec<Damage>) {
         match item {
             Item::Record(record) => records.push(*record),
             Item::Damage(damage) => damages.push(damage),
+            Item::Newer(format) => panic!("{format}"),
         }
     }
     (records, damages)
@@ -118,12 +119,13 @@ proptest! {
 }
 
 #[test]
-fn a_later_version_is_refused() {
-    let begin =
-        quorate::history::recording::SegmentHeader { version: 2, cluster: "c".parse().unwrap(), node: 1, wall: 0 };
-    let (read, damages) = records(decode(&encode(&Record::Header(begin)), 100));
-    assert_eq!(read, []);
-    assert!(damages[0].why.contains("version 2"), "{}", damages[0]);
+fn a_later_version_is_newer_and_not_damaged() {
+    let header =
+        quorate::history::recording::SegmentHeader { version: 3, cluster: "c".parse().unwrap(), node: 1, wall: 0 };
+    let term = Record::Term { position: quorate::core::Position::default() };
+    let items = decode(&[encode(&Record::Header(header)), encode(&term)].concat(), 100);
+    let [Item::Newer(format)] = &items[..] else { panic!("{items:?}") };
+    assert!(format.to_string().contains("newer") && format.to_string().contains("version 3"), "{format}");
 }
 
 /// A stretch begins with the right state, at whichever record.

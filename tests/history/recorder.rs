@@ -37,6 +37,7 @@ fn recorded(dir: &Path) -> (Vec<u64>, Vec<u64>) {
                     _ => {}
                 },
                 Item::Damage(damage) => panic!("{damage}"),
+                Item::Newer(format) => panic!("{format}"),
             }
         }
     }

@@ -22,10 +22,11 @@ use openraft::{AsyncRuntime, EntryPayload, LogState, OptionalSend, RaftLogReader
 use openraft_rng::{SeedableRng, rngs::StdRng};
 use openraft_rt_tokio::TokioRuntime;
 
-use super::state_machine::{AppliedState, StateMachine};
+use super::applied::AppliedState;
+use super::state_machine::StateMachine;
 use super::store::writer::DurableWrites;
 use super::store::{self, StoreKey};
-use super::types::{Entry, LogId, TypeConfig, Vote, position};
+use super::types::{Entry, LogId, LoggedCommand, TypeConfig, Vote, position};
 use super::wire;
 use crate::core::{Action, ClusterId, NodeId, Position, Response, Site, State};
 
@@ -275,11 +276,11 @@ impl Replica {
         self.next += 1;
         self.seen.insert(entry.log_id.index(), entry.log_id);
         let action = match &entry.payload {
-            EntryPayload::Normal(command) => Some(command.0.action.clone()),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+            EntryPayload::Normal(LoggedCommand::Current(command)) => Some(command.action.clone()),
+            _ => None,
         };
         let position = position(entry.log_id);
-        let response = self.applied.apply(entry, None);
+        let response = self.applied.apply(entry, None).expect("simulated clusters have one release");
         Some(AppliedEntry { position, action, response })
     }
 

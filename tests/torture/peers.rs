@@ -199,7 +199,7 @@ impl Sender {
         let entries = (0..self.random.random_range(0..4)).map(|i| {
             let payload = match self.random.random_range(0..3) {
                 0 => pb::entry::Payload::Blank(pb::Blank {}),
-                1 => pb::entry::Payload::Command(self.noise().into()),
+                1 => pb::entry::Payload::CommandV2(self.noise().into()),
                 _ => pb::entry::Payload::Membership(pb::Membership {
                     configs: vec![pb::VoterSet { ids: vec![self.stolen] }],
                     members: vec![pb::Member { id: self.stolen, site: "x".into(), address: "127.0.0.1:1".into() }],

@@ -145,6 +145,6 @@ fn entry(entry: &AuditEntry) -> v1::AuditEntry {
         why: convert::text(&entry.outcome.why()),
         epoch: epoch.map(|epoch| epoch.0),
         to,
-        overrides: overrides.iter().map(ToString::to_string).collect(),
+        overrides,
     }
 }

@@ -154,20 +154,20 @@ pub fn rule_outcome(outcome: RuleOutcome) -> v1::RuleOutcome {
 }
 
 /// A rule's result, with times relative to `now`.
-pub fn rule(now: LogTime, result: RuleResult) -> v1::RuleResult {
-    explained(now, RuleForecast { result, forecast: None })
-}
-
-fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
-    let RuleForecast { result, forecast } = explained;
+pub fn rule(now: LogTime, result: RuleResult<impl ToString>) -> v1::RuleResult {
     v1::RuleResult {
-        rule: result.rule.as_str().to_owned(),
+        rule: result.rule.to_string(),
         outcome: rule_outcome(result.outcome).into(),
         detail: result.detail.to_string(),
         clears_in_ms: result.clears_at.map(|at| ms(at.since(now))),
         overridden: result.overridden,
-        earliest_in_ms: forecast.map(|at| ms(at.since(now))),
+        earliest_in_ms: None,
     }
+}
+
+fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
+    let RuleForecast { result, forecast } = explained;
+    v1::RuleResult { earliest_in_ms: forecast.map(|at| ms(at.since(now))), ..rule(now, result) }
 }
 
 /// Why a switch is or is not due. The caller sets `read`.
@@ -250,12 +250,14 @@ pub fn evidence(switch: &Switch) -> v1::Evidence {
     let evidence = &switch.evidence;
     let lost_writes = evidence.lost_writes.as_ref();
     let answers = evidence.answers.iter();
+    let rules = evidence.rules.iter().map(|result| rule(authorised, result.clone()));
+    let retired_rules = switch.inherited.iter().flat_map(|inherited| &inherited.retired_rules);
     v1::Evidence {
         revision: evidence.revision,
         reason: text(switch.cause.reason()),
         electorate: evidence.electorate.iter().map(|(node, site)| (*node, site.to_string())).collect(),
         regions: evidence.regions.iter().map(|(name, region)| region_evidence(name, region)).collect(),
-        rules: evidence.rules.iter().map(|result| rule(authorised, result.clone())).collect(),
+        rules: rules.chain(retired_rules.map(|result| rule(authorised, result.clone()))).collect(),
         receipts: evidence.receipts.clone(),
         answers: answers
             .map(|line| v1::NameserverAnswer {

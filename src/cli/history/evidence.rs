@@ -142,6 +142,20 @@ pub fn describe(file: &str, summary: &Summary) -> String {
         ]
     });
     text += &table(["SERVICE", "SWITCHES", "EPOCHS", "OPEN", "HEAD"], rows);
+    for (name, service) in &summary.services {
+        if !service.not_judged.is_empty() {
+            let _ = write!(
+                text,
+                "\n{}: {} of {} switches rest on the rules or files of another release. Their hashes are right; they were not judged",
+                printable(name),
+                service.not_judged.len(),
+                service.epochs.len()
+            );
+        }
+    }
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
     let _ = writeln!(text, "\nhash of the file's content: {}", summary.hash);
     text
 }

@@ -93,6 +93,9 @@ async fn fetch(
         while let Some(item) = decoder.next_item() {
             match item {
                 Item::Damage(damage) => exported.damage.push(damage.to_string()),
+                Item::Newer(format) => {
+                    return Err(Failure::new(Exit::Invalid, format!("cannot read the recording: {format}")));
+                }
                 Item::Record(record) => {
                     for record in trimmer.push(*record) {
                         count(exported, &record);
@@ -120,8 +123,8 @@ async fn fetch(
 }
 
 fn count(exported: &mut Exported, record: &Record) {
-    if let (Some(position), Record::Entry { .. } | Record::Term { .. } | Record::Voters { .. }) =
-        (record.position(), record)
+    if let Some(position) = record.position()
+        && !matches!(record, Record::State { .. })
     {
         exported.entries += 1;
         exported.first_index.get_or_insert(position.index);

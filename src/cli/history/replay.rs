@@ -80,7 +80,7 @@ pub async fn run(arguments: Arguments, connection: connect::Options, screen: &mu
 fn failure(error: ReplayError) -> Failure {
     let exit = match &error {
         ReplayError::Io(_) => Exit::Usage,
-        ReplayError::Empty(_) => Exit::Invalid,
+        ReplayError::Empty(_) | ReplayError::Newer(_) => Exit::Invalid,
         ReplayError::Candidate(CandidateError::NoService { .. }) => Exit::NotFound,
         ReplayError::Candidate(_) => Exit::Invalid,
     };
@@ -172,7 +172,11 @@ fn describe(report: &Report) -> String {
     for damage in &r.damage {
         let _ = writeln!(text, "damaged: {}", printable(damage));
     }
-    if !report.reproduces_recording {
+    if r.has_earlier_rules {
+        text.push_str(
+            "note: an earlier release made the actual switches; both policies are replayed by today's rules\n",
+        );
+    } else if !report.reproduces_recording {
         text.push_str(
             "note: replaying the recorded policy gives other switches than recorded: see gaps and manual changes\n",
         );

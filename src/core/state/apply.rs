@@ -213,6 +213,7 @@ impl State {
             observed: None,
             superseded: None,
             simulated: false,
+            inherited: None,
             evidence: Evidence { lost_writes: self.lost_writes(state, intent), ..self.evidence(state, rules) },
         };
         let freeze = freeze_with(state, intent);

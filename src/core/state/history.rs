@@ -1,7 +1,7 @@
 //! The switches of a service that have ended, and the chain of hashes over them.
 
 use super::{HISTORY, ServiceState};
-use crate::core::seal::{Hash, Sealed, seal};
+use crate::core::seal::{Hash, Sealed};
 use crate::core::switch::{Stamp, Switch};
 
 impl ServiceState {
@@ -32,7 +32,7 @@ impl ServiceState {
         if self.history.len() == HISTORY
             && let Some(oldest) = self.history.pop_front()
         {
-            self.anchor = Some(seal(&self.service.name, self.anchor.as_ref(), &oldest).hash);
+            self.anchor = Some(oldest.seal(&self.service.name, self.anchor.as_ref()).hash);
         }
         self.history.push_back(switch);
     }
@@ -48,7 +48,7 @@ impl ServiceState {
     /// The known ended switches, sealed, the oldest first. Each is sealed when the iterator reaches it: together they are large.
     pub fn chain(&self) -> impl Iterator<Item = Sealed> {
         self.history.iter().scan(self.anchor.clone(), |previous, switch| {
-            let sealed = seal(&self.service.name, previous.as_ref(), switch);
+            let sealed = switch.seal(&self.service.name, previous.as_ref());
             *previous = Some(sealed.hash.clone());
             Some(sealed)
         })

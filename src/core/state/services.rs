@@ -205,6 +205,7 @@ fn revise(
             observed: None,
             superseded: None,
             simulated: false,
+            inherited: None,
             evidence: Evidence::default(),
         });
     }

@@ -86,7 +86,7 @@ fn every_field_of_a_switch_is_in_its_hash() {
     let app = cluster.service("app");
     let last = app.history.back().unwrap().clone();
     let name = &app.service.name;
-    let hash = |switch: &Switch| seal::seal(name, None, switch).hash;
+    let hash = |switch: &Switch| switch.seal(name, None).hash;
     let stamp = Stamp { at: LogTime(7), wall: 7, term: 7, index: 7 };
     let eu = || "eu".parse::<RegionName>().unwrap();
     let changes: [fn(&mut Switch, Stamp, RegionName); 17] = [
@@ -117,8 +117,8 @@ fn every_field_of_a_switch_is_in_its_hash() {
         assert_ne!(altered, last, "change {i} changes something");
         assert_ne!(hash(&altered), hash(&last), "change {i}");
     }
-    let other = seal::seal(&"shop".parse().unwrap(), None, &last).hash;
-    let after = seal::seal(name, Some(&digest(b"x")), &last).hash;
+    let other = last.seal(&"shop".parse().unwrap(), None).hash;
+    let after = last.seal(name, Some(&digest(b"x"))).hash;
     assert!(![other, after].contains(&hash(&last)), "the hash covers the service and the previous bundle too");
 }
 

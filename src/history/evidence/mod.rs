@@ -1,7 +1,7 @@
 //! Evidence as a file: everything that a service's switches were based on, exported from a node and verified without one.
 //!
 //! ```text
-//! { "format": "quorate evidence", "version": 1,
+//! { "format": "quorate evidence", "version": 2,
 //!   "exported": { cluster, node, applied_index, term, wall_ms, program },
 //!   "files":    { SHA-256: the service file that switches are based on },
 //!   "services": { NAME: { "bundles": [ the sealed switch, with "sums" and "hash" ], "head": HASH, "open": EPOCH or null } },
@@ -14,6 +14,8 @@
 //! A file that verifies was not changed since its head hash was noted elsewhere, and the protocol decides like that on such votes.
 //! But the hashes follow from the content. So anyone who can rewrite the state of a majority of nodes, or this file before its head
 //! was noted, can make another chain that verifies. Compare the head with another node's, or with an earlier export.
+//!
+//! A switch is judged only by the rules that decided it. Of an earlier release's switch, the hashes and the chain are checked.
 
 mod document;
 mod judge;
@@ -29,8 +31,8 @@ pub use verify::{ServiceSummary, Summary, check_continuation, check_head, verify
 
 /// The name of the format, which every file contains.
 const FORMAT: &str = "quorate evidence";
-/// The version that is written, and the only one that is read.
-const VERSION: u64 = 1;
+/// The version that is written. Earlier ones have the same form, and no bundle of theirs names a `rules_version`.
+const VERSION: u32 = crate::upgrade::FORMAT;
 
 /// Something that is wrong with a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

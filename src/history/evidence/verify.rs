@@ -7,7 +7,8 @@ use serde_json::{Map, Value};
 
 use super::{FORMAT, Fault, VERSION, document::canonical_text, judge::judge, sums};
 use crate::config::service_file;
-use crate::core::{Hash, Service, Switch, digest};
+use crate::core::{Hash, RULES_VERSION, Service, Switch, digest};
+use crate::upgrade::NewerFormat;
 
 /// The content of a file that verifies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -23,7 +24,7 @@ pub struct Summary {
 }
 
 /// The evidence of one service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct ServiceSummary {
     /// The epochs of its bundles, the oldest first.
     pub epochs: Vec<u64>,
@@ -35,7 +36,12 @@ pub struct ServiceSummary {
     pub hashes: Vec<Hash>,
     /// The epoch that was still open, and so is not in the file.
     pub open: Option<u64>,
+    /// The epochs that an earlier release decided, or whose service file only it accepts. Their hashes are checked, their rules not.
+    pub not_judged: Vec<u64>,
 }
+
+/// The service files by their hash; `None` for one that this release does not accept.
+type Files = BTreeMap<Hash, Option<Service>>;
 
 #[derive(Deserialize)]
 struct Header {
@@ -56,6 +62,7 @@ struct Link {
     epoch: u64,
     previous: Option<Hash>,
     hash: Hash,
+    rules_version: Option<u64>,
 }
 
 /// Verifies a file.
@@ -71,6 +78,10 @@ pub fn verify(bytes: &[u8]) -> Result<Summary, Vec<Fault>> {
         let at = format!("line {}, column {}", error.line(), error.column());
         vec![Fault::new(at, format!("not JSON: {error}"))]
     })?;
+    // Nothing else is known about a later version, so nothing else can be a fault.
+    if let Some(version) = document["version"].as_u64().filter(|version| *version > u64::from(VERSION)) {
+        return Err(vec![Fault::new("/version", NewerFormat::version(version).to_string())]);
+    }
     let mut faults = vec![];
     let summary = check_document(&document, &mut faults);
     let canonical = canonical_text(&document);
@@ -95,13 +106,11 @@ fn end_of(text: &[u8]) -> String {
 
 fn check_document(document: &Value, faults: &mut Vec<Fault>) -> Option<Summary> {
     let Value::Object(fields) = document else { return None };
-    for (at, found, wanted) in [
-        ("/format", fields.get("format"), Value::from(FORMAT)),
-        ("/version", fields.get("version"), Value::from(VERSION)),
-    ] {
-        if found != Some(&wanted) {
-            faults.push(Fault::new(at, format!("this program reads `{FORMAT}`, version {VERSION}")));
-        }
+    if document["format"] != FORMAT {
+        faults.push(Fault::new("/format", format!("this program reads `{FORMAT}`")));
+    }
+    if document["version"].as_u64().is_none_or(|version| version == 0) {
+        faults.push(Fault::new("/version", format!("this program reads versions 1 to {VERSION}")));
     }
     let files = fields.get("files").map(|files| check_files(files, faults)).unwrap_or_default();
     let mut services = BTreeMap::new();
@@ -129,7 +138,7 @@ fn check_document(document: &Value, faults: &mut Vec<Fault>) -> Option<Summary> 
 }
 
 /// The service files by their hash.
-fn check_files(files: &Value, faults: &mut Vec<Fault>) -> BTreeMap<Hash, Service> {
+fn check_files(files: &Value, faults: &mut Vec<Fault>) -> Files {
     let mut services = BTreeMap::new();
     for (hash, text) in files.as_object().into_iter().flatten() {
         let at = format!("/files/{hash}");
@@ -140,17 +149,15 @@ fn check_files(files: &Value, faults: &mut Vec<Fault>) -> BTreeMap<Hash, Service
         if digest(text.as_bytes()) != *hash {
             faults.push(Fault::new(&at, "the service file does not have this hash"));
         }
-        match service_file::parse(text) {
-            Ok((service, _)) => drop(services.insert(hash.clone(), service)),
-            Err(problems) => faults.push(Fault::new(at, format!("not a valid service file: {problems}"))),
-        }
+        services.insert(hash.clone(), service_file::parse(text).ok().map(|(service, _)| service));
     }
     services
 }
 
-fn check_chain(name: &str, chain: &Chain, files: &BTreeMap<Hash, Service>, faults: &mut Vec<Fault>) -> ServiceSummary {
-    let mut summary = ServiceSummary { epochs: vec![], head: None, anchor: None, hashes: vec![], open: chain.open };
+fn check_chain(name: &str, chain: &Chain, files: &Files, faults: &mut Vec<Fault>) -> ServiceSummary {
+    let mut summary = ServiceSummary { open: chain.open, ..ServiceSummary::default() };
     let mut before: Option<Switch> = None;
+    let mut last_rules_version = None;
     for (i, bundle) in chain.bundles.iter().enumerate() {
         let epoch = bundle.get("epoch").map_or_else(|| "without a number".into(), ToString::to_string);
         let locate = |fault: Fault| Fault::new(format!("{name}, epoch {epoch}, {}", fault.at), fault.what);
@@ -175,6 +182,20 @@ fn check_chain(name: &str, chain: &Chain, files: &BTreeMap<Hash, Service>, fault
         }
         summary.epochs.push(link.epoch);
         summary.hashes.push(link.hash);
+
+        // Rules never go back. Otherwise a forged switch could escape the judge by calling itself old.
+        if link.rules_version < last_rules_version {
+            faults.push(locate(Fault::new("/rules_version", "earlier than that of the bundle before it")));
+        }
+        last_rules_version = link.rules_version;
+        let file = bundle.get("evidence").and_then(|evidence| evidence["file"].as_str());
+        let has_earlier_file = file.and_then(|file| files.get(file)).is_some_and(Option::is_none);
+        if link.rules_version != Some(RULES_VERSION) || has_earlier_file {
+            summary.not_judged.push(link.epoch);
+            before = None;
+            continue;
+        }
+
         let mut switch_faults = vec![];
         before = check_switch(bundle, files, before.as_ref(), &mut switch_faults);
         if i == 0
@@ -201,7 +222,7 @@ fn check_chain_head(name: &str, chain: &Chain, head: Option<&Hash>, faults: &mut
 /// Judges a switch with the cluster's own core.
 fn check_switch(
     bundle: &Map<String, Value>,
-    files: &BTreeMap<Hash, Service>,
+    files: &Files,
     before: Option<&Switch>,
     faults: &mut Vec<Fault>,
 ) -> Option<Switch> {
@@ -212,7 +233,7 @@ fn check_switch(
             return None;
         }
     };
-    match files.get(&switch.evidence.file) {
+    match files.get(&switch.evidence.file).and_then(Option::as_ref) {
         Some(service) => faults.extend(judge(service, before, &switch)),
         None => faults.push(Fault::new("/evidence/file", "the export has no service file with this hash")),
     }

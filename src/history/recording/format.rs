@@ -3,10 +3,16 @@
 //! A frame is a mark (2 bytes), the length of the body (u32), CRC-32 (u32) over length and body, and the body, CBOR (RFC 8949);
 //! numbers are little-endian. A file is any number of segments, each of which begins with [`Record::Header`]. After an invalid
 //! frame the decoder looks for the next valid one, byte by byte.
+//!
+//! The header names the format of its segment. The decoder returns the records of earlier formats as today's.
 
 use std::io::{self, Read};
 
-use super::record::{Record, VERSION};
+use serde::Deserialize;
+
+use super::record::{Record, SegmentHeader};
+use crate::core::Position;
+use crate::upgrade::{EARLIER_FORMAT, EarlierSegment, FORMAT, NewerFormat};
 
 /// No CBOR item begins with these two bytes, and no text contains the first.
 const MARK: [u8; 2] = [0xff, 0x51];
@@ -54,6 +60,8 @@ pub enum Item {
     Record(Box<Record>),
     /// Bytes that were skipped.
     Damage(Damage),
+    /// A segment that was skipped, because a later release recorded it.
+    Newer(NewerFormat),
 }
 
 /// Bytes in, records out. It accepts any bytes: it never panics and never gives up.
@@ -67,6 +75,32 @@ pub struct Decoder {
     /// Where the present damage began, and what is wrong there.
     damaged_since: Option<(u64, &'static str)>,
     has_ended: bool,
+    segment: SegmentFormat,
+}
+
+/// How the records of the present segment are read.
+#[derive(Debug, Default)]
+enum SegmentFormat {
+    #[default]
+    Current,
+    Earlier(Box<EarlierSegment>),
+    Newer,
+}
+
+/// What all formats share: the version in a header, and the place of every other record.
+#[derive(Deserialize)]
+enum Outline {
+    #[serde(rename = "B")]
+    Header { version: u32 },
+    #[serde(rename = "S")]
+    State { s: StateOutline },
+    #[serde(rename = "E", alias = "T", alias = "V", alias = "D")]
+    Entry { p: Position },
+}
+
+#[derive(Deserialize)]
+struct StateOutline {
+    position: Position,
 }
 
 enum Frame<'a> {
@@ -108,16 +142,17 @@ impl Decoder {
                 Frame::Invalid(why) => why,
                 Frame::Body(body) => {
                     let length = HEADER + body.len();
-                    let record = parse_record(body);
-                    if let Some(damage) = self.end_damage(here) {
+                    if self.damaged_since.is_some() {
                         // The record comes next.
-                        return Some(damage);
+                        return self.end_damage(here);
                     }
+                    let item = self.segment.read(body);
                     self.done += length;
-                    return Some(match record {
-                        Ok(record) => Item::Record(Box::new(record)),
-                        Err(why) => Item::Damage(Damage { offset: here, length: length as u64, why }),
-                    });
+                    match item {
+                        Ok(Some(item)) => return Some(item),
+                        Ok(None) => continue,
+                        Err(why) => return Some(Item::Damage(Damage { offset: here, length: length as u64, why })),
+                    }
                 }
             };
             self.damaged_since.get_or_insert((here, why));
@@ -150,28 +185,68 @@ fn parse_frame(bytes: &[u8]) -> Frame<'_> {
     }
 }
 
-fn parse_record(body: &[u8]) -> Result<Record, String> {
-    let record =
-        ciborium::from_reader(body).map_err(|error| format!("the checksum is right, but not the record: {error}"))?;
-    match &record {
-        Record::Header(header) if header.version != VERSION => {
-            Err(format!("this release cannot read recordings of version {}", header.version))
+impl SegmentFormat {
+    /// Reads the body of a frame. `None` for a record that is skipped; an error says what is wrong with it.
+    fn read(&mut self, body: &[u8]) -> Result<Option<Item>, String> {
+        let record = match (header_version(body), &mut *self) {
+            (Some(version), _) => return self.begin(version, body).map(Some),
+            (None, Self::Newer) => None,
+            (None, Self::Current) => Some(parse_record(body)?),
+            (None, Self::Earlier(segment)) => segment.convert(body).map_err(|why| why.to_string())?.map(Record::from),
+        };
+        Ok(record.map(|record| Item::Record(Box::new(record))))
+    }
+
+    fn begin(&mut self, version: u32, header: &[u8]) -> Result<Item, String> {
+        *self = match version {
+            FORMAT => Self::Current,
+            EARLIER_FORMAT => Self::Earlier(Box::default()),
+            _ => Self::Newer,
+        };
+        if let Self::Newer = self {
+            return Ok(Item::Newer(NewerFormat::version(version)));
         }
-        // Readers rely on what a node's own state guarantees.
-        Record::State { state, .. } => match state.check() {
-            Ok(()) => Ok(record),
-            Err(why) => Err(format!("the checksum is right, but not the state: {why}")),
-        },
-        _ => Ok(record),
+        // What follows it is converted, and an export writes it so.
+        let record = match parse_record(header)? {
+            Record::Header(header) => Record::Header(SegmentHeader { version: FORMAT, ..header }),
+            other => other,
+        };
+        Ok(Item::Record(Box::new(record)))
     }
 }
 
-/// What `read` finds in the last whole record that has it. Earlier ones are not decoded, so this is quick.
-pub(super) fn find_last<T>(bytes: &[u8], read: impl Fn(&Record) -> Option<T>) -> Option<T> {
+/// The version, if the body is that of a header.
+fn header_version(body: &[u8]) -> Option<u32> {
+    /// A map with the one key `B`. Looking at it first saves decoding every other record twice.
+    const HEADER_START: [u8; 3] = [0xa1, 0x61, b'B'];
+    if !body.starts_with(&HEADER_START) {
+        return None;
+    }
+    match ciborium::from_reader(body) {
+        Ok(Outline::Header { version }) => Some(version),
+        _ => None,
+    }
+}
+
+fn parse_record(body: &[u8]) -> Result<Record, String> {
+    let record =
+        ciborium::from_reader(body).map_err(|error| format!("the checksum is right, but not the record: {error}"))?;
+    // Readers rely on what a node's own state guarantees.
+    if let Record::State { state, .. } | Record::Decided { state, .. } = &record {
+        state.check().map_err(|why| format!("the checksum is right, but not the state: {why}"))?;
+    }
+    Ok(record)
+}
+
+/// The place in the log of the last whole record, in any format. Earlier ones are not decoded, so this is quick.
+pub(super) fn last_position(bytes: &[u8]) -> Option<Position> {
     let begins = |at: &usize| bytes[*at..].starts_with(&MARK);
-    (0..bytes.len()).rev().filter(begins).find_map(|at| match parse_frame(&bytes[at..]) {
-        Frame::Body(body) => read(&parse_record(body).ok()?),
-        Frame::Incomplete | Frame::Invalid(_) => None,
+    (0..bytes.len()).rev().filter(begins).find_map(|at| {
+        let Frame::Body(body) = parse_frame(&bytes[at..]) else { return None };
+        match ciborium::from_reader(body).ok()? {
+            Outline::Header { .. } => None,
+            Outline::State { s: StateOutline { position } } | Outline::Entry { p: position } => Some(position),
+        }
     })
 }
 

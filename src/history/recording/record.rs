@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::core::{ClusterId, Command, NodeId, Position, Site, State};
-
-/// The version of the format; a reader refuses all others.
-pub(super) const VERSION: u32 = 1;
+use crate::upgrade::{Converted, FORMAT, Followed};
 
 /// The first record of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +22,7 @@ impl SegmentHeader {
     /// A header in the present format.
     #[must_use]
     pub fn new(cluster: ClusterId, node: NodeId, wall: u64) -> Self {
-        Self { version: VERSION, cluster, node, wall }
+        Self { version: FORMAT, cluster, node, wall }
     }
 }
 
@@ -70,15 +68,50 @@ pub enum Record {
         #[serde(rename = "v")]
         voters: BTreeMap<NodeId, Site>,
     },
+    /// A committed command that an earlier release decided otherwise than today's rules would.
+    #[serde(rename = "D")]
+    Decided {
+        /// Its place in the log.
+        #[serde(rename = "p")]
+        position: Position,
+        #[serde(rename = "c")]
+        command: Command,
+        /// The state that it led to.
+        #[serde(rename = "s")]
+        state: Box<State>,
+    },
+}
+
+impl From<Converted<'_>> for Record {
+    fn from(converted: Converted<'_>) -> Self {
+        match converted {
+            Converted::State { wall, state } => Self::State { wall, state: Box::new(state.clone()) },
+            Converted::Entry { position, entry, state } => Self::followed(position, entry, state),
+            Converted::Term(position) => Self::Term { position },
+            Converted::Voters(position, voters) => Self::Voters { position, voters },
+        }
+    }
 }
 
 impl Record {
+    /// The record of an earlier release's entry, which led to `state`.
+    pub fn followed(position: Position, entry: Followed, state: &State) -> Self {
+        if entry.is_decided_otherwise {
+            Self::Decided { position, command: entry.command, state: Box::new(state.clone()) }
+        } else {
+            Self::Entry { position, command: entry.command }
+        }
+    }
+
     /// The place in the log; of a state, that of its last entry.
     pub fn position(&self) -> Option<Position> {
         match self {
             Self::Header(_) => None,
             Self::State { state, .. } => Some(state.position),
-            Self::Entry { position, .. } | Self::Term { position } | Self::Voters { position, .. } => Some(*position),
+            Self::Entry { position, .. }
+            | Self::Decided { position, .. }
+            | Self::Term { position }
+            | Self::Voters { position, .. } => Some(*position),
         }
     }
 
@@ -87,7 +120,7 @@ impl Record {
         match self {
             Self::Header(header) => Some(header.wall),
             Self::State { wall, .. } => Some(*wall),
-            Self::Entry { command, .. } => Some(command.wall),
+            Self::Entry { command, .. } | Self::Decided { command, .. } => Some(command.wall),
             Self::Term { .. } | Self::Voters { .. } => None,
         }
     }

@@ -124,6 +124,11 @@ impl Recorder {
         }
     }
 
+    /// The state of an earlier release was converted: the next record needs the new state before it.
+    pub fn state_converted(&self) {
+        self.shared.needs_state.store(true, Ordering::Relaxed);
+    }
+
     /// Waits until everything recorded so far was written, or could not be. Blocks.
     pub fn flush(&self) {
         let (done, flushed) = sync_channel(1);

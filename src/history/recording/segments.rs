@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use super::format::{Item, Items, find_last};
+use super::format::{Item, Items, last_position};
 use super::record::{Record, SegmentHeader};
 
 const PREFIX: &str = "segment-";
@@ -58,7 +58,7 @@ pub fn read_header(path: &Path) -> Option<SegmentHeader> {
             Record::Header(header) => Some(header),
             _ => None,
         },
-        Item::Damage(_) => None,
+        Item::Damage(_) | Item::Newer(_) => None,
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) fn last_index(path: &Path, own: &SegmentHeader) -> Option<u64> {
     if (&header.cluster, header.node) != (&own.cluster, own.node) {
         return None;
     }
-    find_last(&fs::read(path).ok()?, |record| record.position().map(|position| position.index))
+    last_position(&fs::read(path).ok()?).map(|position| position.index)
 }
 
 /// The segments that may hold something recorded between two wall times (ms since 1970).

@@ -62,6 +62,7 @@ impl Trimmer {
             (Record::Header(header), _) => self.header = Some(header),
             (Record::State { state, .. }, _) if self.header.is_some() => self.state = Some(state),
             (Record::Entry { position, command }, Some(state)) => drop(state.apply(position, &command)),
+            (Record::Decided { state, .. }, Some(before)) => *before = state,
             (Record::Term { position }, Some(state)) => state.enter_term(position),
             (Record::Voters { position, voters }, Some(state)) => state.set_voters(position, voters),
             _ => {}

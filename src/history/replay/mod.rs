@@ -19,6 +19,7 @@
 //! * Above it, nodes reported only how a run ended. `run_interpolator` fills in the counts, one an interval and never more than
 //!   the run reached. Such an opinion may come late by an interval and a report.
 //! * Probes cannot be repeated: a candidate with another interval, timeout, check or region is refused.
+//! * In a recording of an earlier release, the actual switches are those that it made. Both policies run by today's rules.
 //! * Operators' switches stay in, even if they reacted to a switch that the candidate policy does not make.
 
 mod candidate_policies;
@@ -35,6 +36,7 @@ use std::{io, path::PathBuf, time::Duration};
 
 use crate::core::{Stamp, State};
 use crate::history::recording::Damage;
+use crate::upgrade::NewerFormat;
 
 pub use candidate_policies::{CandidateError, CandidatePolicies};
 pub use judge::Outage;
@@ -77,6 +79,8 @@ pub struct Options {
 pub enum ReplayError {
     #[error("cannot read the recording: {0}")]
     Io(#[from] io::Error),
+    #[error("cannot read the recording: {0}")]
+    Newer(#[from] NewerFormat),
     /// A replay begins with a state, and there is none.
     #[error("the recording has no state to begin with{}", .0.as_ref().map(|d| format!("; it is damaged: {d}")).unwrap_or_default())]
     Empty(Option<Damage>),

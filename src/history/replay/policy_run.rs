@@ -80,7 +80,7 @@ impl PolicyRun {
     pub(super) fn take(&mut self, step: &Step, history: &RecordedHistory) {
         match step {
             Step::State { wall, state } => self.restart(state, *wall),
-            Step::Entry { position, command } => self.apply_entry(*position, command, history),
+            Step::Entry { position, command, .. } => self.apply_entry(*position, command, history),
             Step::Term(position) => self.state.enter_term(*position),
             Step::Voters { position, voters } => self.state.set_voters(*position, voters.clone()),
             Step::Checkpoint(_) | Step::Gap { .. } | Step::Damage(_) => return,

@@ -95,6 +95,8 @@ pub(super) struct RecordedHistory {
     pub damage: Vec<Damage>,
     /// Indices at which a recorded state is not the one that the entries lead to.
     pub diverged: Vec<u64>,
+    /// Whether an earlier release decided some of it.
+    pub has_earlier_rules: bool,
     pub switches: Vec<RecordedSwitch>,
     pub targets: Targets,
     services: BTreeMap<ServiceName, Service>,
@@ -126,13 +128,22 @@ impl RecordedHistory {
             (Step::State { wall, state }, _) => self.restart(wall, *state),
             (_, None) => {}
             (Step::Checkpoint(recorded), Some(state)) => {
-                if *recorded != *state {
+                // Today's rules need not lead to every detail of an earlier release's state.
+                let is_comparable = !state.is_provisional && !recorded.is_provisional;
+                if is_comparable && *recorded != *state {
                     self.diverged.push(recorded.position.index);
-                    *state = *recorded;
                 }
+                self.has_earlier_rules |= recorded.is_provisional;
+                *state = *recorded;
             }
-            (Step::Entry { position, command }, Some(state)) => {
-                let response = state.apply(position, &command);
+            (Step::Entry { position, command, outcome }, Some(state)) => {
+                let response = match outcome {
+                    None => state.apply(position, &command),
+                    Some(outcome) => {
+                        *state = *outcome;
+                        accepted(&command.action)
+                    }
+                };
                 let stamp = stamp(state, command.wall);
                 self.last = Some(stamp);
                 self.count_entry(position);
@@ -159,6 +170,7 @@ impl RecordedHistory {
         if let Some(gap) = self.gaps.last_mut().filter(|gap| gap.until_index.is_none()) {
             (gap.until_index, gap.until_wall_ms) = (Some(stamp.index), Some(wall));
         }
+        self.has_earlier_rules |= state.is_provisional;
         self.first.get_or_insert(stamp);
         self.last = Some(stamp);
         self.terms.extend(Some(stamp.term).filter(|term| *term > 0));
@@ -267,6 +279,14 @@ impl RecordedHistory {
                 Pace { write: both / 2, observe: both.saturating_sub(both / 2) }
             }
         }
+    }
+}
+
+/// The response to an action that was accepted.
+fn accepted(action: &Action) -> Response {
+    match action.inner() {
+        Action::Authorise(intent) => Response::Authorised(intent.epoch),
+        _ => Response::Done,
     }
 }
 

@@ -64,6 +64,8 @@ pub struct Recording {
     pub damage: Vec<String>,
     /// Indices at which a recorded state is not the one that the entries lead to: a fault of Quorate.
     pub diverged: Vec<u64>,
+    /// Whether an earlier release decided some of it. The replay has today's rules, and may differ for that reason.
+    pub has_earlier_rules: bool,
 }
 
 /// Entries that are missing.
@@ -216,6 +218,7 @@ fn recording(history: &RecordedHistory) -> Recording {
         gaps: history.gaps.clone(),
         damage: history.damage.iter().map(ToString::to_string).collect(),
         diverged: history.diverged.clone(),
+        has_earlier_rules: history.has_earlier_rules,
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read;
 
-use super::{Options, Source};
+use super::{Options, ReplayError, Source};
 use crate::core::{Command, NodeId, Position, Site, State};
 use crate::history::recording::{Damage, Decoder, Item, Record, Trimmer};
 
@@ -23,6 +23,8 @@ pub(super) enum Step {
     Entry {
         position: Position,
         command: Command,
+        /// The state that it led to, if an earlier release decided it otherwise than today's rules would.
+        outcome: Option<Box<State>>,
     },
     Term(Position),
     Voters {
@@ -37,7 +39,7 @@ pub(super) enum Step {
 }
 
 /// Reads a recording from its beginning to the end of what `options` ask for.
-pub(super) fn read(source: &Source, options: &Options, take: &mut dyn FnMut(Step)) -> io::Result<()> {
+pub(super) fn read(source: &Source, options: &Options, take: &mut dyn FnMut(Step)) -> Result<(), ReplayError> {
     let mut input: Box<dyn Read + '_> = match source {
         Source::Bytes(bytes) => Box::new(bytes.as_slice()),
         Source::File(path) => Box::new(File::open(path)?),
@@ -54,6 +56,7 @@ pub(super) fn read(source: &Source, options: &Options, take: &mut dyn FnMut(Step
         while let Some(item) = decoder.next_item() {
             match item {
                 Item::Damage(damage) => take(Step::Damage(damage)),
+                Item::Newer(format) => return Err(format.into()),
                 Item::Record(record) => {
                     for record in trimmer.push(*record) {
                         sequencer.push(record, take);
@@ -79,7 +82,10 @@ impl Sequencer {
         let (position, step) = match record {
             Record::Header(_) => return,
             Record::State { wall, state } => return self.push_state(wall, state, take),
-            Record::Entry { position, command } => (position, Step::Entry { position, command }),
+            Record::Entry { position, command } => (position, Step::Entry { position, command, outcome: None }),
+            Record::Decided { position, command, state } => {
+                (position, Step::Entry { position, command, outcome: Some(state) })
+            }
             Record::Term { position } => (position, Step::Term(position)),
             Record::Voters { position, voters } => (position, Step::Voters { position, voters }),
         };

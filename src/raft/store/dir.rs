@@ -7,13 +7,15 @@ use std::{fmt, io};
 use nix::fcntl::{Flock, FlockArg};
 use prost::Message;
 use sha2::{Digest, Sha256};
+use tracing::info;
 
 use super::engine::Engine;
 use super::files;
-use super::format::{self, Kind};
+use super::format::{self, Kind, Unreadable};
 use super::meta::MetaFile;
 use crate::core::{ClusterId, NodeId, UnknownVersion};
 use crate::proto::raft as pb;
+use crate::upgrade::{self, FORMAT, NewerFormat};
 
 /// The random key of a store. A certificate and its private key are often copied, with a configuration or a backup of it. So a node
 /// also proves to its peers that it has this key, whose hash they know.
@@ -70,6 +72,10 @@ pub enum OpenError {
         why: String,
         hint: &'static str,
     },
+    #[error("{file} is whole, but {format}. Keep this directory as it is")]
+    Newer { file: PathBuf, format: NewerFormat },
+    #[error("an earlier release wrote the store in {dir}, and its upgrade cannot begin. The store is unchanged")]
+    Upgrade { dir: PathBuf, source: io::Error },
     /// The cluster version is newer than this program knows.
     #[error(transparent)]
     UnknownVersion(#[from] UnknownVersion),
@@ -82,6 +88,13 @@ const HINT: &str = "This node must not vote with it. Move the directory away, an
 
 pub(crate) fn corrupt(file: &Path, entry: Option<u64>, why: impl fmt::Display) -> OpenError {
     OpenError::Corrupt { file: file.to_owned(), entry, why: why.to_string(), hint: HINT }
+}
+
+pub(crate) fn unreadable(file: &Path, entry: Option<u64>, why: Unreadable) -> OpenError {
+    match why {
+        Unreadable::Newer(format) => OpenError::Newer { file: file.to_owned(), format },
+        Unreadable::Damaged(why) => corrupt(file, entry, why),
+    }
 }
 
 /// Creates the store of a new node, durable when it returns. The directory may exist, but must not contain a store.
@@ -107,6 +120,26 @@ pub(crate) struct StoreDir {
     pub key: StoreKey,
     /// Held while the store is open.
     pub lock: Flock<File>,
+    /// Whether an earlier release wrote it last.
+    is_earlier: bool,
+}
+
+/// The last step of a store's upgrade, after which no earlier release opens it.
+#[must_use]
+pub(crate) struct PendingUpgrade {
+    dir: PathBuf,
+    copy: PathBuf,
+    identity: Vec<u8>,
+}
+
+impl PendingUpgrade {
+    /// To be called when the whole store was read, and before a vote, an entry or a snapshot is written.
+    pub(crate) fn finish(self) -> Result<(), OpenError> {
+        let replaced = files::replace(&self.dir.join(IDENTITY), &self.identity);
+        replaced.map_err(|source| OpenError::Upgrade { dir: self.dir, source })?;
+        info!("the store has format {FORMAT} now, and a copy of the earlier one is in {}", self.copy.display());
+        Ok(())
+    }
 }
 
 impl StoreDir {
@@ -129,12 +162,26 @@ impl StoreDir {
             nix::errno::Errno::EWOULDBLOCK => OpenError::Locked(path.to_owned()),
             other => io(other.into()),
         })?;
-        let (cluster, node, mut key) = read_identity(&bytes).map_err(|why| corrupt(&identity_file, None, why))?;
-        if key == StoreKey::default() {
+        let (cluster, node, mut key) = read_identity(&bytes).map_err(|why| unreadable(&identity_file, None, why))?;
+        // A store of format 1a gets its key with the upgrade.
+        let lacks_key = key == StoreKey::default();
+        if lacks_key {
             key = StoreKey(rand::random());
-            files::replace(&identity_file, &write_identity(&cluster, node, key)).map_err(io)?;
         }
-        Ok(Self { path: path.to_owned(), cluster, node, key, lock })
+        let is_earlier = lacks_key || format::frame_version(&bytes) < FORMAT;
+        Ok(Self { path: path.to_owned(), cluster, node, key, lock, is_earlier })
+    }
+
+    /// Keeps a copy if an earlier release wrote the store. To be called before the log is opened.
+    ///
+    /// Until the upgrade is finished the store stays that release's own, so a killed upgrade simply begins again.
+    pub(crate) fn begin_upgrade(&self) -> Result<Option<PendingUpgrade>, OpenError> {
+        if !self.is_earlier {
+            return Ok(None);
+        }
+        let dir = self.path.clone();
+        let copy = upgrade::keep_copy(&dir).map_err(|source| OpenError::Upgrade { dir: dir.clone(), source })?;
+        Ok(Some(PendingUpgrade { dir, copy, identity: write_identity(&self.cluster, self.node, self.key) }))
     }
 }
 
@@ -143,12 +190,14 @@ pub(super) fn write_identity(cluster: &ClusterId, node: NodeId, key: StoreKey) -
     format::write_frame(Kind::Identity, &identity.encode_to_vec())
 }
 
-pub(super) fn read_identity(bytes: &[u8]) -> Result<(ClusterId, NodeId, StoreKey), String> {
-    let payload = format::read_frame(Kind::Identity, bytes).map_err(|e| e.to_string())?;
-    let identity = pb::StoreIdentity::decode(payload).map_err(|e| e.to_string())?;
-    let cluster = identity.cluster.parse().map_err(|e| format!("{e}"))?;
-    // The first stores had no key.
-    let key =
-        if identity.key.is_empty() { [0; 16] } else { identity.key.as_ref().try_into().map_err(|_| "a wrong key")? };
+pub(super) fn read_identity(bytes: &[u8]) -> Result<(ClusterId, NodeId, StoreKey), Unreadable> {
+    let payload = format::read_frame(Kind::Identity, bytes)?;
+    let identity = pb::StoreIdentity::decode(payload).map_err(Unreadable::damaged)?;
+    let cluster = identity.cluster.parse().map_err(Unreadable::damaged)?;
+    let key = if identity.key.is_empty() {
+        [0; 16]
+    } else {
+        identity.key.as_ref().try_into().map_err(|_| Unreadable::damaged("a wrong key"))?
+    };
     Ok((cluster, identity.node, StoreKey(key)))
 }

@@ -8,7 +8,12 @@
 //! An entry's hash is SHA-256 over the previous hash and the body. This detects an entry of another history, even if its CRC
 //! is right.
 
+use std::fmt;
+
 use sha2::{Digest, Sha256};
+
+use crate::raft::wire::WireError;
+use crate::upgrade::{FORMAT, NewerFormat, UpgradeError};
 
 /// An entry's hash.
 pub(crate) type Hash = [u8; 32];
@@ -42,9 +47,11 @@ impl Kind {
     }
 
     /// The version to write. Every released version must stay readable.
-    const fn version(self) -> u32 {
+    pub(crate) const fn version(self) -> u32 {
         match self {
-            Self::Identity | Self::Meta | Self::Snapshot | Self::Backup => 1,
+            Self::Meta => 1,
+            // The identity has the version of the whole store, so that no release opens a store that it cannot read.
+            Self::Identity | Self::Snapshot | Self::Backup => FORMAT,
         }
     }
 }
@@ -54,19 +61,71 @@ impl Kind {
 pub(crate) enum FormatError {
     #[error("it is a file of another kind")]
     Magic,
-    #[error("it has version {0}, which this release does not know")]
-    Version(u32),
+    #[error(transparent)]
+    Newer(NewerFormat),
     #[error("it is {have} bytes long, {want} expected")]
     Length { have: u64, want: u64 },
     #[error("its checksum does not match")]
     Checksum,
 }
 
+/// Why a file or an entry cannot be used. The two cases need opposite advice.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unreadable {
+    #[error(transparent)]
+    Newer(NewerFormat),
+    #[error("{0}")]
+    Damaged(String),
+}
+
+impl Unreadable {
+    pub(crate) fn damaged(why: impl fmt::Display) -> Self {
+        Self::Damaged(why.to_string())
+    }
+
+    /// Its checksum is right, so it is as its program wrote it. But this program cannot decode it.
+    pub(crate) fn unknown(why: impl fmt::Display) -> Self {
+        Self::Newer(NewerFormat(why.to_string()))
+    }
+}
+
+impl From<FormatError> for Unreadable {
+    fn from(error: FormatError) -> Self {
+        match error {
+            FormatError::Newer(newer) => Self::Newer(newer),
+            FormatError::Magic | FormatError::Length { .. } | FormatError::Checksum => Self::damaged(error),
+        }
+    }
+}
+
+impl From<WireError> for Unreadable {
+    fn from(error: WireError) -> Self {
+        match error {
+            WireError::Newer(newer) => Self::Newer(newer),
+            WireError::Missing(_) | WireError::Invalid { .. } => Self::damaged(error),
+        }
+    }
+}
+
+impl From<UpgradeError> for Unreadable {
+    fn from(error: UpgradeError) -> Self {
+        match error {
+            UpgradeError::Unknown { .. } => Self::unknown(error),
+            UpgradeError::Inconsistent(_) => Self::damaged(error),
+        }
+    }
+}
+
 /// Puts `payload` into a frame.
 pub(crate) fn write_frame(kind: Kind, payload: &[u8]) -> Vec<u8> {
+    write_frame_of_version(kind, kind.version(), payload)
+}
+
+/// The same for a payload of an earlier format.
+pub(crate) fn write_frame_of_version(kind: Kind, version: u32, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(FRAME_HEADER + payload.len());
     out.extend_from_slice(&kind.magic());
-    out.extend_from_slice(&kind.version().to_le_bytes());
+    out.extend_from_slice(&version.to_le_bytes());
     out.extend_from_slice(&(payload.len() as u64).to_le_bytes());
     let crc = checksum(&[&out, payload]);
     out.extend_from_slice(&crc.to_le_bytes());
@@ -89,10 +148,15 @@ pub(crate) fn read_frame_prefix(kind: Kind, bytes: &[u8]) -> Result<&[u8], Forma
         return Err(FormatError::Checksum);
     }
     // The checksum comes first, because the version of a damaged frame means nothing.
-    match u32_at(covered, 8) {
-        version if version == kind.version() => Ok(payload),
-        version => Err(FormatError::Version(version)),
+    match frame_version(covered) {
+        version if (1..=kind.version()).contains(&version) => Ok(payload),
+        version => Err(FormatError::Newer(NewerFormat::version(version))),
     }
+}
+
+/// The version of a frame that was read without an error.
+pub(crate) fn frame_version(frame: &[u8]) -> u32 {
+    u32_at(frame, 8)
 }
 
 /// The payload of a frame, which must fill `bytes`.
@@ -122,7 +186,7 @@ pub(crate) fn read_record(index: u64, bytes: &[u8]) -> Result<(Hash, &[u8]), For
         return Err(FormatError::Checksum);
     }
     if head[0] != RECORD_VERSION {
-        return Err(FormatError::Version(u32::from(head[0])));
+        return Err(FormatError::Newer(NewerFormat::version(head[0])));
     }
     Ok((before, body))
 }

@@ -12,10 +12,11 @@ use std::path::Path;
 
 use prost::Message;
 
-use super::format::{FormatError, Hash, Kind, NO_HASH, read_frame_prefix, write_frame};
+use super::format::{FormatError, Hash, Kind, NO_HASH, Unreadable, read_frame_prefix, write_frame};
 use crate::proto::raft as pb;
 use crate::raft::types::{LogId, Vote};
 use crate::raft::wire;
+use crate::upgrade::NewerFormat;
 
 /// The size of each copy. Its payload has a few hundred bytes at most.
 pub(super) const SLOT: usize = 4096;
@@ -46,7 +47,9 @@ pub(crate) enum MetaError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("first copy: {0}; second copy: {1}")]
-    BothBad(String, String),
+    BothBad(Unreadable, Unreadable),
+    #[error(transparent)]
+    Newer(NewerFormat),
 }
 
 impl MetaFile {
@@ -73,6 +76,10 @@ impl MetaFile {
             skip_sync: false,
         };
         let meta = match (opened.read(0)?, opened.read(1)?) {
+            // The other copy may be older, and must not replace this one.
+            (Err(Unreadable::Newer(newer)), _) | (_, Err(Unreadable::Newer(newer))) => {
+                return Err(MetaError::Newer(newer));
+            }
             (Ok(a), Ok(b)) if b.seq > a.seq => b,
             (Ok(a), _) => a,
             (Err(why), Ok(b)) => {
@@ -86,7 +93,7 @@ impl MetaFile {
         Ok((opened, meta))
     }
 
-    fn read(&self, slot: u64) -> io::Result<Result<Meta, String>> {
+    fn read(&self, slot: u64) -> io::Result<Result<Meta, Unreadable>> {
         let mut bytes = vec![0; SLOT];
         let mut have = 0;
         while have < SLOT {
@@ -134,13 +141,13 @@ pub(super) fn encode(meta: &Meta) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Result<Meta, String> {
+pub(super) fn decode(bytes: &[u8]) -> Result<Meta, Unreadable> {
     if bytes.len() != SLOT {
-        return Err(FormatError::Length { have: bytes.len() as u64, want: SLOT as u64 }.to_string());
+        return Err(FormatError::Length { have: bytes.len() as u64, want: SLOT as u64 }.into());
     }
-    let payload = read_frame_prefix(Kind::Meta, bytes).map_err(|e| e.to_string())?;
-    let message = pb::StoreMeta::decode(payload).map_err(|e| e.to_string())?;
-    let hash = |bytes: &[u8]| Hash::try_from(bytes).map_err(|_| "a hash of the wrong length".to_owned());
+    let payload = read_frame_prefix(Kind::Meta, bytes)?;
+    let message = pb::StoreMeta::decode(payload).map_err(Unreadable::damaged)?;
+    let hash = |bytes: &[u8]| Hash::try_from(bytes).map_err(|_| Unreadable::damaged("a hash of the wrong length"));
     Ok(Meta {
         seq: message.seq,
         vote: message.vote.map(wire::vote_from_proto),

@@ -3,6 +3,7 @@
 mod cost;
 mod damage;
 mod fixtures;
+mod formats;
 mod power;
 mod suite;
 
@@ -54,7 +55,7 @@ fn entry(term: u64, index: u64, size: usize) -> Entry {
     let mut wall = 1_000_000 + index;
     wall += size as u64 % 7;
     let command = Command { at: LogTime(index), wall, action: Action::Reports(reports(size)) };
-    Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(LoggedCommand(command)) }
+    Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(LoggedCommand::Current(command)) }
 }
 
 fn reports(size: usize) -> Vec<crate::core::Report> {

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use prost::Message;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{state_machine, store, types::log_id, wire};
+use super::{applied::AppliedState, store, types::log_id, wire};
 use crate::core::{Action, MembershipChange, Refusal, Report, Response};
 use crate::fuzz::{Target, split_kind, with_kind};
 use crate::proto::raft as pb;
@@ -122,9 +122,9 @@ fn some_cbor() -> Vec<Vec<u8>> {
 fn snapshot(input: &[u8]) {
     let Some((kind, bytes)) = split_kind(input) else { return };
     let sealed = store::format::write_frame(store::format::Kind::Snapshot, bytes);
-    let Ok(mut applied) = state_machine::decode(if kind == 0 { bytes } else { &sealed }) else { return };
+    let Ok(mut applied) = AppliedState::decode(if kind == 0 { bytes } else { &sealed }) else { return };
     let encoded = applied.encode();
-    let again = state_machine::decode(&encoded).expect("an encoded message is valid");
+    let again = AppliedState::decode(&encoded).expect("an encoded message is valid");
     assert_eq!(again.encode(), encoded);
     crate::fuzz::query_everything(&applied.state);
     for entry in store::fuzz::log() {
@@ -134,7 +134,7 @@ fn snapshot(input: &[u8]) {
 }
 
 fn snapshots() -> Vec<Vec<u8>> {
-    let mut applied = state_machine::AppliedState::default();
+    let mut applied = AppliedState::default();
     let mut files = Vec::new();
     for entry in store::fuzz::log() {
         let _ = applied.apply(entry, None);

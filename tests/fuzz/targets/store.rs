@@ -37,7 +37,8 @@ pub(crate) fn log() -> Vec<Entry> {
     ];
     for (index, action) in (2..).zip(crate::fuzz::sample_actions()) {
         let command = Command { at: LogTime(index * 60_000), wall: index, action };
-        entries.push(Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(LoggedCommand(command)) });
+        entries
+            .push(Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(LoggedCommand::Current(command)) });
     }
     entries
 }

@@ -44,7 +44,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
         let index = 3_000_000_000 + report.seq;
         let year = 365 * 24 * 3_600_000;
         let command = Command { at: LogTime(3 * year), wall: 60 * year, action: Action::Reports(vec![report]) };
-        let entry = Entry::new_normal(log_id(40_000, index), LoggedCommand(command));
+        let entry = Entry::new_normal(log_id(40_000, index), LoggedCommand::Current(command));
         last = format::write_record(index, &NO_HASH, &wire::entry_to_proto(&entry).encode_to_vec()).len();
     }
     println!("{last} bytes");

@@ -1,9 +1,6 @@
-//! Every release must read stores of version 1. `QUORATE_WRITE_FIXTURES=1` writes the files, once per version.
+//! A small store of format 1b reads back entry by entry. `tests/released` opens those that real clusters wrote.
 
-use std::env;
-
-use openraft::RaftSnapshotBuilder;
-use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use openraft::storage::RaftLogStorage;
 
 use super::{damage::copy, *};
 use crate::core::Site;
@@ -25,39 +22,30 @@ fn entries() -> Vec<Entry> {
         Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership.unwrap()) },
         Entry { log_id: log_id(1, 1), payload: EntryPayload::Blank },
     ];
-    entries.extend((2..12).map(|index| entry(1, index, 200)));
+    entries.extend((2..12).map(earlier_entry));
     entries
 }
 
-async fn write() {
-    let dir = fixture();
-    if dir.exists() {
-        fs::remove_dir_all(&dir).unwrap();
+fn earlier_entry(index: u64) -> Entry {
+    let mut entry = entry(1, index, 200);
+    if let EntryPayload::Normal(LoggedCommand::Current(command)) = &entry.payload {
+        entry.payload = EntryPayload::Normal(LoggedCommand::Earlier(wire::to_cbor(command)));
     }
-    create_store(&dir, &cluster(), 1).unwrap();
-    let mut store = open(&dir).unwrap();
-    append(&mut store, entries()).await;
-    store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
-    store.save_committed(Some(log_id(1, 9))).await.unwrap();
-    let mut state_machine = StateMachine::open(&dir, None).unwrap();
-    let applied: Vec<io::Result<_>> = entries().into_iter().take(8).map(|e| Ok((e, None))).collect();
-    state_machine.apply(futures::stream::iter(applied)).await.unwrap();
-    state_machine.build_snapshot().await.unwrap();
-    store.purge(log_id(1, 3)).await.unwrap();
-    drop(store);
-    fs::write(dir.join("state-hash"), state_machine.hash().1).unwrap();
-    fs::remove_file(dir.join("lock")).unwrap();
+    entry
 }
 
-#[tokio::test]
-async fn a_store_of_version_1_reads_back() {
-    if env::var("QUORATE_WRITE_FIXTURES").as_deref() == Ok("1") {
-        write().await;
-    }
+/// A copy of the fixture, which a test may change.
+pub(super) fn earlier_store() -> tempfile::TempDir {
     let scratch = tempfile::tempdir().unwrap();
     copy(&fixture(), scratch.path());
     // git keeps no empty directory.
     fs::create_dir_all(scratch.path().join("log/blobs")).unwrap();
+    scratch
+}
+
+#[tokio::test]
+async fn a_store_of_version_1_reads_back() {
+    let scratch = earlier_store();
     let dir = StoreDir::open(scratch.path()).unwrap();
     assert_eq!((dir.cluster.as_str(), dir.node), ("test", 1));
     let mut store = LogStore::open(dir).unwrap();

@@ -1,0 +1,223 @@
+//! The state after an entry, with what consensus needs to know about it, and its form as a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use openraft::EntryPayload;
+use prost::Message;
+use tracing::error;
+
+use super::store::format::{self, Kind, Unreadable};
+use super::types::{Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position};
+use super::wire;
+use crate::core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
+use crate::history::recording::{Record, Recorder};
+use crate::proto::raft as pb;
+use crate::upgrade::{EARLIER_FORMAT, EarlierState, UpgradeError};
+
+/// The state after an entry, with what openraft needs to know about it.
+#[derive(Clone, Default)]
+pub(super) struct AppliedState {
+    pub(super) state: State,
+    era: Era,
+    pub(super) last: Option<LogId>,
+    pub(super) membership: StoredMembership,
+    /// The nodes that were members once. Their ids are never used again.
+    pub(super) removed: BTreeSet<NodeId>,
+    /// The last mark of each member's store that was logged.
+    pub(super) stores: BTreeMap<NodeId, StoreMark>,
+}
+
+/// Whose rules apply the log.
+#[derive(Clone, Default)]
+enum Era {
+    /// No command was applied. A new node may join a cluster of any release.
+    #[default]
+    Unknown,
+    /// An earlier release's. Its state is the true one, and `AppliedState::state` only shows it.
+    Earlier {
+        state: EarlierState,
+        /// Whether the view may differ from a conversion in more than observations.
+        is_view_stale: bool,
+    },
+    Current,
+}
+
+/// Why an entry cannot be applied. The node must stop.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ApplyError {
+    #[error(transparent)]
+    Upgrade(#[from] UpgradeError),
+    #[error("entry {0} has an earlier format than the entries before it")]
+    EarlierAfterCurrent(u64),
+}
+
+impl AppliedState {
+    pub(super) fn apply(&mut self, entry: Entry, recorder: Option<&Recorder>) -> Result<Response, ApplyError> {
+        let at = position(entry.log_id);
+        if let EntryPayload::Normal(LoggedCommand::Current(_)) = entry.payload {
+            if let (true, Some(recorder)) = (self.is_earlier(), recorder) {
+                recorder.state_converted();
+            }
+            self.convert()?;
+        }
+        self.last = Some(entry.log_id);
+
+        // The recorder may have to copy the state before the entry changes it.
+        let recorder = recorder.filter(|recorder| recorder.prepare(at, &self.state));
+        let (response, record) = match entry.payload {
+            EntryPayload::Normal(LoggedCommand::Current(command)) => {
+                self.note_stores(&command);
+                (self.state.apply(at, &command), Record::Entry { position: at, command })
+            }
+            // Only the leader that proposed a command waits for its response, and that is a node of the earlier release.
+            EntryPayload::Normal(LoggedCommand::Earlier(command)) => (Response::Done, self.follow(at, &command)?),
+            EntryPayload::Blank => {
+                self.state.enter_term(at);
+                if let Era::Earlier { state, .. } = &mut self.era {
+                    state.enter_term(at);
+                }
+                (Response::Done, Record::Term { position: at })
+            }
+            EntryPayload::Membership(membership) => (Response::Done, self.change_members(entry.log_id, membership)),
+        };
+        if let Some(recorder) = recorder {
+            recorder.record(record);
+        }
+        Ok(response)
+    }
+
+    fn note_stores(&mut self, command: &Command) {
+        if let Action::Reports(reports) = &command.action {
+            self.stores.extend(reports.iter().filter_map(|report| Some((report.node, report.store?))));
+        }
+    }
+
+    fn change_members(&mut self, id: LogId, membership: Membership) -> Record {
+        let voters = voters(&membership);
+        self.state.set_voters(position(id), voters.clone());
+        if let Era::Earlier { state, .. } = &mut self.era {
+            state.set_voters(position(id), voters.clone());
+        }
+        self.removed.extend(self.membership.nodes().map(|(id, _)| *id));
+        self.removed.retain(|id| membership.get_node(id).is_none());
+        self.stores.retain(|id, _| membership.get_node(id).is_some());
+        self.membership = StoredMembership::new(Some(id), membership);
+        Record::Voters { position: position(id), voters }
+    }
+
+    /// Applies a command of an earlier release.
+    fn follow(&mut self, at: Position, command: &[u8]) -> Result<Record, ApplyError> {
+        if let Era::Unknown = self.era {
+            let state = EarlierState::begin(self.state.position, self.state.voters.clone());
+            self.state = state.view()?;
+            self.era = Era::Earlier { state, is_view_stale: false };
+        }
+        let Era::Earlier { state, is_view_stale } = &mut self.era else {
+            return Err(ApplyError::EarlierAfterCurrent(at.index));
+        };
+        let entry = state.follow(&mut self.state, at, command)?;
+        *is_view_stale |= entry.is_decisive;
+        self.note_stores(&entry.command);
+        Ok(Record::followed(at, entry, &self.state))
+    }
+
+    /// Makes today's rules apply from here on.
+    pub(super) fn convert(&mut self) -> Result<(), UpgradeError> {
+        if let Era::Earlier { state, .. } = &self.era {
+            self.state = state.convert()?;
+        }
+        self.era = Era::Current;
+        Ok(())
+    }
+
+    /// Whether the rules of an earlier release apply.
+    pub(super) fn is_earlier(&self) -> bool {
+        matches!(self.era, Era::Earlier { .. })
+    }
+
+    /// Whether the log has a command that no earlier release can read.
+    pub(super) fn is_current(&self) -> bool {
+        matches!(self.era, Era::Current)
+    }
+
+    /// Whether `state` needs [`Self::refresh_view`] before it is shown.
+    pub(super) fn is_view_stale(&self) -> bool {
+        matches!(self.era, Era::Earlier { is_view_stale: true, .. })
+    }
+
+    /// Makes `state` show exactly what the earlier release decided.
+    pub(super) fn refresh_view(&mut self) {
+        if let Era::Earlier { state, is_view_stale } = &mut self.era
+            && std::mem::take(is_view_stale)
+        {
+            match state.view() {
+                Ok(view) => self.state = view,
+                Err(why) => error!("the state of the earlier release cannot be converted: {why}"),
+            }
+        }
+    }
+
+    /// SHA-256 over the state's CBOR, in hex. Nodes of an earlier release compute the same until the conversion.
+    pub(super) fn hash(&self) -> String {
+        match &self.era {
+            Era::Earlier { state, .. } => wire::cbor_hash(state),
+            Era::Unknown | Era::Current => wire::cbor_hash(&self.state),
+        }
+    }
+
+    pub(super) fn meta(&self) -> SnapshotMeta {
+        SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() }
+    }
+
+    /// As a snapshot. Until the conversion it has the earlier format, which all members can install.
+    pub(super) fn encode(&self) -> Bytes {
+        let (version, state) = match &self.era {
+            Era::Earlier { state, .. } => (EARLIER_FORMAT, wire::to_cbor(state)),
+            Era::Unknown | Era::Current => (Kind::Snapshot.version(), wire::to_cbor(&self.state)),
+        };
+        let node_store = |(node, mark): (&NodeId, &StoreMark)| pb::NodeStore {
+            node: *node,
+            mark: Some(wire::store_mark_to_proto(*mark)),
+        };
+        let message = pb::SnapshotFile {
+            last: self.last.map(wire::log_id_to_proto),
+            membership_at: self.membership.log_id().map(wire::log_id_to_proto),
+            membership: Some(wire::membership_to_proto(self.membership.membership())),
+            state: state.into(),
+            removed: self.removed.iter().copied().collect(),
+            stores: self.stores.iter().map(node_store).collect(),
+        };
+        format::write_frame_of_version(Kind::Snapshot, version, &message.encode_to_vec()).into()
+    }
+
+    /// Reads and checks a snapshot of any released format.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
+        let payload = format::read_frame(Kind::Snapshot, bytes)?;
+        let message = pb::SnapshotFile::decode(payload).map_err(Unreadable::damaged)?;
+        let (state, era) = if format::frame_version(bytes) == EARLIER_FORMAT {
+            let state = EarlierState::decode(&message.state)?;
+            (state.view()?, Era::Earlier { state, is_view_stale: false })
+        } else {
+            let state: State = wire::from_cbor("state", &message.state).map_err(Unreadable::unknown)?;
+            state.check().map_err(Unreadable::Damaged)?;
+            (state, Era::Current)
+        };
+        let membership = wire::stored_membership_from_proto(message.membership_at, message.membership)?;
+        let logged_mark = |store: &pb::NodeStore| Some((store.node, wire::store_mark_from_proto(store.mark.as_ref()?)));
+        Ok(Self {
+            state,
+            era,
+            last: message.last.map(wire::log_id_from_proto),
+            membership,
+            removed: message.removed.into_iter().collect(),
+            stores: message.stores.iter().filter_map(logged_mark).collect(),
+        })
+    }
+}
+
+/// The voters and their sites. A joint membership has the voters of both sets.
+fn voters(membership: &Membership) -> BTreeMap<NodeId, Site> {
+    let with_site = |id: NodeId| Some((id, membership.get_node(&id)?.site.clone()));
+    membership.voter_ids().filter_map(with_site).collect()
+}

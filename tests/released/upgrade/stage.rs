@@ -1,0 +1,290 @@
+//! A cluster of a released program with a history, a real DNS server, and two regions that can die.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt, stream};
+use quorate::proto::v1::{UnfreezeRequest, admin_service_client::AdminServiceClient};
+use quorate::tls::ANY_NODE;
+use serde_json::{Value, json};
+use tonic::transport::Channel;
+
+use crate::cluster::stage::{Health, POLICY, Region, Regions};
+use crate::common::cluster::{Answer, BRISK, Cluster, EAST, FENCE, Node, Place, SOON, WEST, ZONE, rfc2136, until};
+use crate::common::dns_server::DnsServer;
+
+pub const FIRST: &str = "3003dda";
+pub const SECOND: &str = "7eae42b";
+/// The node of this release.
+pub const TODAY: &str = env!("CARGO_BIN_EXE_quorated");
+/// What a node logs at the entry that converts its state.
+pub const CONVERTED: &str = "the cluster's state is converted";
+
+/// The settings of the first release. Its keys are outdated, and must still be accepted.
+const FIRST_TIMING: &str = "[timing]\nheartbeat = '200ms'\nelection = ['1000ms', '2000ms']\nreport = '300ms'";
+const FIRST_POLICY: &str = "fall = 2\nrise = 2\ncooldown = '1s'\nbudget = 100\nreconcile = '5s'\nopinion_ttl = '4s'\n";
+/// The first release probes private addresses without this, and does not know it.
+const PRIVATE_PROBES: &str = "[probes]\nallow = ['0.0.0.0/0']\n";
+/// A region that came back must be up for the default `steady` if the policy names none.
+const FAILOVER: Duration = Duration::from_secs(60);
+
+pub struct Stage {
+    pub cluster: Cluster,
+    pub server: DnsServer,
+    pub release: &'static str,
+    /// The directory with the release's programs.
+    programs: PathBuf,
+    regions: Regions,
+}
+
+/// The directory with a release's programs. They are built at the first call.
+fn programs(release: &str) -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/build-programs");
+    let built = Command::new(script).arg(release).output().expect("the script to run");
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    PathBuf::from(String::from_utf8_lossy(&built.stdout).trim())
+}
+
+impl Stage {
+    /// Three nodes of `release` that serve `app` from the region `west`.
+    pub async fn start(release: &'static str) -> Option<Self> {
+        let programs = programs(release);
+        let server = DnsServer::bind(ZONE, &["app"])?;
+        let timing = if release == FIRST { FIRST_TIMING } else { BRISK };
+        let place = Place { timing, ..Place::local(rfc2136(server.address(), server.address())) };
+        let cluster = Cluster::prepare(vec![place; 3]);
+        let mut stage = Self { cluster, server, release, programs, regions: Regions::start().await };
+        stage.form();
+
+        let policy = if release == FIRST { FIRST_POLICY } else { POLICY };
+        let file = stage.cluster.file("app.toml", &stage.regions.service(policy));
+        let confirmation: &[&str] = if release == FIRST { &[] } else { &["--yes"] };
+        stage.old_until_ok(&[&["service", "apply", file.to_str().expect("UTF-8")], confirmation].concat());
+        stage.wait_until_all_is_up();
+        Some(stage)
+    }
+
+    fn form(&mut self) {
+        for id in 1..=3 {
+            self.make_old(id);
+            self.cluster.node(id).start();
+        }
+        let members: Vec<String> = self.cluster.nodes.iter().map(Node::as_member).collect();
+        let mut args = vec![if self.release == FIRST { "cluster" } else { "member" }, "init"];
+        for member in &members {
+            if self.release == FIRST {
+                args.push("--member");
+            }
+            args.push(member);
+        }
+        self.old_until_ok(&args);
+    }
+
+    /// Gives a node the release's program, its kind of file, and a new store that it made.
+    pub fn make_old(&mut self, id: u64) {
+        let program = self.old_node();
+        let node = self.cluster.node(id);
+        node.program = program;
+        if self.release == FIRST {
+            let file = node.home().join("node.toml");
+            fs::write(&file, fs::read_to_string(&file).unwrap().replace(PRIVATE_PROBES, "")).unwrap();
+        }
+        fs::remove_dir_all(node.data()).unwrap();
+        let (is_made, said) = node.quorated("init");
+        assert!(is_made, "{said}");
+    }
+
+    /// The release's `quorated`.
+    pub fn old_node(&self) -> &'static str {
+        self.programs.join("quorated").to_str().expect("UTF-8").to_owned().leak()
+    }
+
+    /// The release's `quoratectl`.
+    pub fn old_ctl(&self) -> PathBuf {
+        self.programs.join("quoratectl")
+    }
+
+    /// Runs the release's `quoratectl` until it succeeds.
+    #[track_caller]
+    pub fn old_until_ok(&self, args: &[&str]) -> Value {
+        until_ok(args, || self.cluster.ctl_of(&self.old_ctl(), args))
+    }
+
+    /// Installs this release on a stopped node, as the guide says.
+    pub fn install(&mut self, id: u64) {
+        let node = self.cluster.node(id);
+        node.program = TODAY;
+        let file = node.home().join("node.toml");
+        let text = fs::read_to_string(&file).unwrap();
+        if !text.contains(PRIVATE_PROBES) {
+            fs::write(&file, text + PRIVATE_PROBES).unwrap();
+        }
+    }
+
+    /// Gives the cluster a snapshot with a failover in it, and after the snapshot a manual switch and a freeze.
+    pub async fn live_long(&self) {
+        self.fail_over();
+        self.fill_log(10_100).await;
+        let rule = if self.release == FIRST { "cooldown" } else { "steady" };
+        self.old_until_ok(&["switch", "start", "app", "--to", "west", "--override", rule, "--reason", "it is well"]);
+        self.wait_until_all_is_up();
+        self.old_until_ok(&["freeze", "app", "--reason", "the upgrade"]);
+        for node in &self.cluster.nodes {
+            until("the node has a snapshot", SOON, || node.data().join("snapshot").exists().then_some(()));
+        }
+    }
+
+    /// Adds entries that change nothing but the audit trail, until the log has this many.
+    async fn fill_log(&self, length: u64) {
+        loop {
+            let members = self.old_until_ok(&["member", "list"]);
+            let Some(missing) = length.checked_sub(members["applied_index"].as_u64().expect("an index")) else {
+                return;
+            };
+            let Some(leader) = self.cluster.nodes.iter().find(|node| members["leader"] == node.id) else { continue };
+            let endpoint = Channel::from_shared(format!("https://{}", leader.grpc)).expect("an address");
+            let channel = endpoint.tls_config(self.cluster.admin_tls().client(ANY_NODE)).expect("TLS").connect_lazy();
+            let unfreeze = |_| {
+                let mut client = AdminServiceClient::new(channel.clone());
+                async move { client.unfreeze(UnfreezeRequest::default()).await }
+            };
+            // A call that fails is made up for in the next round.
+            stream::iter(0..=missing).map(unfreeze).buffer_unordered(32).count().await;
+        }
+    }
+
+    /// The verdict of `app`. Every release understands this question of the old program.
+    fn app(&self) -> Option<Value> {
+        let answer = self.cluster.ctl_of(&self.old_ctl(), &["verdict", "get", "app"]);
+        (answer.exit == 0).then(|| answer.json["verdict"].clone())
+    }
+
+    /// Waits until no switch is open, and returns the verdict.
+    #[track_caller]
+    pub fn wait_until_all_is_up(&self) -> Value {
+        until("app is served, and its regions are up", SOON, || {
+            let app = self.app()?;
+            let are_up = app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up");
+            (are_up && app["phase"] == "serving").then_some(app)
+        })
+    }
+
+    /// The active region dies, and returns after the failover.
+    #[track_caller]
+    pub fn fail_over(&self) -> Duration {
+        self.begin_outage().end(self)
+    }
+
+    /// The active region dies.
+    #[track_caller]
+    pub fn begin_outage(&self) -> Outage {
+        let app = self.wait_until_all_is_up();
+        let is_west = app["active_region"] == "west";
+        let began = self.region(is_west).set(Health::Closed);
+        Outage { began, is_west, epoch: app["epoch"].as_u64().expect("an epoch") }
+    }
+
+    fn region(&self, is_west: bool) -> &Region {
+        if is_west { &self.regions.west } else { &self.regions.east }
+    }
+
+    /// The zone's serial and the fence, which every write changes.
+    pub fn zone(&self) -> [Vec<String>; 2] {
+        [self.server.dig(ZONE, "SOA"), self.server.dig(FENCE, "TXT")]
+    }
+
+    /// What the release's own `quoratectl` shows of the history.
+    pub fn history_before(&self) -> Value {
+        self.history(|args| self.old_until_ok(args))
+    }
+
+    /// Asks today's `quoratectl` in the release's words, and compares.
+    #[track_caller]
+    pub fn assert_history(&self, before: &Value) {
+        let now = self.history(|args| until_ok(args, || self.cluster.ctl(args)));
+        for (part, before) in before.as_object().expect("an object") {
+            assert_eq!(&now[part], before, "{part}");
+        }
+    }
+
+    fn history(&self, ask: impl Fn(&[&str]) -> Value) -> Value {
+        let (audit, show) = if self.release == FIRST {
+            (["audit", "list"], ["evidence", "get"])
+        } else {
+            (["history", "audit"], ["switch", "show"])
+        };
+        let verdict = ask(&["verdict", "get", "app"]);
+        let switches = ask(&["switch", "list", "app"]);
+        let epochs = 1..=verdict["verdict"]["epoch"].as_u64().expect("an epoch");
+        let hashes = epochs.map(|epoch| ask(&[show[0], show[1], "app", &epoch.to_string()]));
+        json!({
+            "verdict": pick(&verdict["verdict"], &["epoch", "active_region", "frozen"]),
+            "switches": pick_each(&switches["switches"], &["epoch", "cause", "from", "to", "status"]),
+            "hashes": pick_each(&hashes.collect(), &["hash", "previous_hash"]),
+            "audit": pick_each(&ask(&audit)["entries"], &["index", "at", "by", "service", "outcome", "reason", "overrides"]),
+        })
+    }
+
+    /// Waits until every running node has logged the conversion.
+    #[track_caller]
+    pub fn wait_until_converted(&self) {
+        until("the state is converted", SOON, || {
+            self.cluster
+                .nodes
+                .iter()
+                .filter(|node| node.runs())
+                .all(|node| node.log().contains(CONVERTED))
+                .then_some(())
+        });
+    }
+}
+
+/// A region that is dead.
+#[must_use]
+pub struct Outage {
+    began: Instant,
+    is_west: bool,
+    epoch: u64,
+}
+
+impl Outage {
+    /// Waits for exactly one failover, and revives the region. Returns how long DNS named it while it was dead.
+    #[track_caller]
+    pub fn end(self, stage: &Stage) -> Duration {
+        let standby = if self.is_west { EAST } else { WEST };
+        let record = format!("app.{ZONE}");
+        until("DNS names the standby", FAILOVER, || (stage.server.dig(&record, "A") == [standby]).then_some(()));
+        let took = self.began.elapsed();
+        stage.region(self.is_west).set(Health::Up);
+        assert_eq!(stage.wait_until_all_is_up()["epoch"], self.epoch + 1, "one outage is one switch");
+        took
+    }
+}
+
+#[track_caller]
+fn until_ok(args: &[&str], run: impl Fn() -> Answer) -> Value {
+    let deadline = Instant::now() + SOON;
+    loop {
+        let answer = run();
+        if answer.exit == 0 {
+            return answer.json;
+        }
+        assert!(Instant::now() < deadline, "{args:?} never succeeded: {answer:?}");
+        std::thread::sleep(Duration::from_millis(40));
+    }
+}
+
+/// These fields of an object, which must have them.
+fn pick(object: &Value, keys: &[&str]) -> Value {
+    let field =
+        |key: &&str| (key.to_string(), object.get(key).unwrap_or_else(|| panic!("no {key} in {object}")).clone());
+    Value::Object(keys.iter().map(field).collect())
+}
+
+fn pick_each(list: &Value, keys: &[&str]) -> Value {
+    let list = list.as_array().expect("a list");
+    assert!(!list.is_empty(), "nothing would be compared");
+    list.iter().map(|object| pick(object, keys)).collect()
+}
