@@ -30,6 +30,7 @@ const WALL: u64 = 1_795_435_200_000;
 
 /// What the fake cluster does and holds.
 pub struct Fake {
+    cluster: &'static str,
     state: Mutex<State>,
     applied: watch::Sender<Position>,
     seqs: Mutex<BTreeMap<NodeId, u64>>,
@@ -60,6 +61,7 @@ impl Fake {
         let voters = members.iter().map(|(id, site, _)| (*id, site.clone())).collect();
         state.set_voters(Position { term: 2, index: 1 }, voters);
         Arc::new(Self {
+            cluster: "test",
             state: Mutex::new(state),
             applied: watch::channel(Position { term: 2, index: 1 }).0,
             seqs: Mutex::default(),
@@ -75,9 +77,19 @@ impl Fake {
         })
     }
 
+    /// A cluster that continues from this state.
+    pub fn holding(cluster: &'static str, state: State) -> Arc<Self> {
+        let mut fake = Self::new();
+        Arc::get_mut(&mut fake).unwrap().cluster = cluster;
+        fake.applied.send_replace(state.position);
+        *fake.now.lock().unwrap() = state.log_time.0;
+        *fake.state.lock().unwrap() = state;
+        fake
+    }
+
     pub fn apply(&self, action: Action) -> Response {
         let mut state = self.state.lock().unwrap();
-        let position = Position { term: 2, index: state.position.index + 1 };
+        let position = Position { term: state.position.term, index: state.position.index + 1 };
         let at = LogTime(*self.now.lock().unwrap());
         let response = state.apply(position, &Command { at, wall: WALL + at.0, action });
         drop(state);
@@ -251,7 +263,7 @@ impl Cluster for Fake {
             write_errors: if *id == 3 { vec!["app.example.com A at main: BADSIG".into()] } else { vec![] },
         };
         v1::ListMembersResponse {
-            cluster: "test".into(),
+            cluster: self.cluster.into(),
             members: members.iter().map(status).collect(),
             leader: (!is_alone).then_some(1),
             term: 2,

@@ -2,6 +2,8 @@
 //!
 //! `tests/fixtures/released/COMMIT` has what the programs of each release wrote. These files are never written again.
 
+mod stored;
+mod unchanged;
 mod upgrade;
 
 use std::path::{Path, PathBuf};

@@ -1,0 +1,319 @@
+//! What a release stored opens whole: stores, backups, evidence and recordings.
+//!
+//! The release's own programs wrote each fixture and said what it contains. `capture_stored` describes the files.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use quorate::raft::{Backup, StoppedNode, create_store};
+use serde_json::{Map, Value, json};
+use tempfile::TempDir;
+
+use super::{RELEASES, fixture};
+use crate::cli::fake::{Fake, Pki};
+use crate::cli::{World, run};
+
+const CLUSTER: &str = "e2e";
+/// The endings of the names of the two stores: one with a snapshot, and one without.
+const AGES: [&str; 2] = ["", "-young"];
+/// Keys that describe the moment of an answer, or the name of a file, and not what was stored.
+const MOMENTARY: [&str; 3] = ["read", "since_ms", "file"];
+/// Keys of 3003dda with their successors.
+const RENAMED: [(&str, &str); 3] = [("trouble", "stalled"), ("act", "action"), ("holes", "gaps")];
+/// The exit code for evidence that does not verify.
+const INVALID: i32 = 8;
+
+fn stored(release: &str, name: &str) -> PathBuf {
+    fixture(release, "stored").join(name)
+}
+
+fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+fn expected(release: &str, age: &str) -> Value {
+    read_json(&stored(release, &format!("expected{age}.json")))
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+fn output_of(command: &mut Command) -> Vec<u8> {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
+/// The data directory of the release's node 1.
+fn unpack(release: &str, age: &str) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = stored(release, &format!("store{age}.tar.gz"));
+    output_of(Command::new("tar").args(["--no-same-owner", "-xzf"]).arg(archive).current_dir(dir.path()));
+    dir
+}
+
+/// Decompresses a fixture into `dir`.
+fn gunzip(release: &str, name: &str, dir: &TempDir) -> PathBuf {
+    let file = dir.path().join(format!("{release}-{name}"));
+    fs::write(&file, output_of(Command::new("gzip").arg("-dc").arg(stored(release, &format!("{name}.gz"))))).unwrap();
+    file
+}
+
+async fn open(data: &Path) -> Backup {
+    StoppedNode::open(data).unwrap().own_state(0).await.unwrap().expect("the node was a member")
+}
+
+/// Today's servers with this state.
+async fn serve(backup: &Backup) -> World {
+    let (fake, pki) = (Fake::holding(CLUSTER, backup.state().clone()), Pki::new(CLUSTER));
+    let server = pki.serve(fake.clone()).await;
+    World { fake, pki, server }
+}
+
+async fn ask(world: &World, args: &[&str]) -> Value {
+    world.run(&[&["--output", "json"], args].concat()).await.ends(0).json()
+}
+
+/// Runs a command that needs no cluster.
+async fn offline(args: &[&str]) -> Value {
+    run(&[&["--output", "json"], args].concat()).await.ends(0).json()
+}
+
+/// Asks what the release was asked for `expected.json`, except for the members.
+async fn describe(world: &World) -> Value {
+    let services = ask(world, &["service", "list"]).await;
+    let (mut switches, mut sources) = (Map::new(), Map::new());
+    for service in services["services"].as_array().unwrap() {
+        let name = service["name"].as_str().unwrap();
+        switches.insert(name.to_owned(), ask(world, &["switch", "list", name, "--limit", "1000"]).await);
+        sources.insert(name.to_owned(), ask(world, &["service", "show", name]).await);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    json!({
+        "verdicts": ask(world, &["verdict", "list"]).await,
+        "services": services,
+        "audit": ask(world, &["history", "audit", "--limit", "1000"]).await,
+        "switches": switches,
+        "sources": sources,
+        "evidence": ask(world, &["history", "evidence", "--out", text(&dir.path().join("evidence.json"))]).await,
+    })
+}
+
+fn successor(key: &str) -> &str {
+    RENAMED.iter().find(|(earlier, _)| *earlier == key).map_or(key, |(_, successor)| successor)
+}
+
+/// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
+fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
+    match (then, today) {
+        (Value::Object(then), Value::Object(today)) => {
+            let lasting = then.iter().filter(|(key, _)| !MOMENTARY.contains(&key.as_str()));
+            let compare = |(key, then): (&String, &Value)| match today.get(successor(key)) {
+                Some(today) => losses(then, today, &format!("{at}/{key}")),
+                None => vec![format!("{at}/{key} is missing, and was {then}")],
+            };
+            lasting.flat_map(compare).collect()
+        }
+        (Value::Array(then), Value::Array(today)) if then.len() == today.len() => {
+            let pairs = then.iter().zip(today).enumerate();
+            pairs.flat_map(|(i, (then, today))| losses(then, today, &format!("{at}/{i}"))).collect()
+        }
+        _ if then == today => vec![],
+        _ => vec![format!("{at} is {today}, and was {then}")],
+    }
+}
+
+#[track_caller]
+fn assert_contains(today: &Value, then: &Value, what: &str) {
+    assert!(then.as_array().is_some_and(|of| !of.is_empty()) || then.is_object(), "{what}: nothing is expected");
+    let losses = losses(then, today, "");
+    assert!(losses.is_empty(), "{what}: {} losses\n{}", losses.len(), losses.join("\n"));
+}
+
+/// Today's programs show everything of this state that the release showed.
+async fn assert_whole(backup: &Backup, then: &Value, what: &str) {
+    assert_eq!(backup.cluster.to_string(), CLUSTER);
+    let member = |of: &Value| json!([of["id"], of["site"], of["address"]]);
+    let members_then: Vec<_> = then["members"]["members"].as_array().unwrap().iter().map(member).collect();
+    let members: Vec<_> = backup.members().map(|(id, of)| json!([id, of.site, of.address])).collect();
+    assert_eq!(members, members_then, "{what}");
+
+    let today = describe(&serve(backup).await).await;
+    for part in ["verdicts", "services", "audit", "switches", "sources"] {
+        assert_contains(&today[part], &then[part], &format!("{what}, {part}"));
+    }
+    assert_contains(&today["evidence"]["services"], &then["evidence"]["services"], &format!("{what}, evidence"));
+}
+
+#[tokio::test]
+async fn each_store_has_everything_that_its_release_showed() {
+    for release in RELEASES {
+        for age in AGES {
+            let data = unpack(release, age);
+            assert_eq!(data.path().join("snapshot").exists(), age.is_empty());
+            let (own, then) = (open(data.path()).await, expected(release, age));
+            assert_whole(&own, &then, &format!("{release}, store{age}")).await;
+            // One node was removed before the snapshot, and one after it.
+            assert_eq!([4, 5].map(|id| own.is_removed(id)), [age.is_empty(); 2]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_converted_state_is_still_whole_in_the_format_of_today() {
+    for release in RELEASES {
+        let converted = open(unpack(release, "").path()).await;
+        let again = Backup::decode(&converted.encode()).unwrap();
+        assert!(again.state() == converted.state(), "{release}");
+    }
+}
+
+#[tokio::test]
+async fn evidence_of_today_continues_that_of_the_release() {
+    for release in RELEASES {
+        let world = serve(&open(unpack(release, "").path()).await).await;
+        let dir = tempfile::tempdir().unwrap();
+        let (converted, later) = (dir.path().join("converted.json"), dir.path().join("later.json"));
+        ask(&world, &["history", "evidence", "--out", text(&converted)]).await;
+        let exports = ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
+        let then = read_json(&exports[0]);
+        assert!(read_json(&converted)["services"] == then["services"], "{release}: a bundle has changed");
+
+        // Today's rules end the switch that the release left open, and decide another one.
+        world.fake.settle("mail");
+        let overrides = ["--override", "candidate-up", "--override", "steady"];
+        let epoch =
+            ask(&world, &[&["switch", "start", "busy", "--to", "east"], &overrides[..]].concat()).await["epoch"]
+                .clone();
+        world.fake.settle("busy");
+        let summary = ask(&world, &["history", "evidence", "--out", text(&later)]).await;
+        let busy = &summary["services"]["busy"];
+        let (newest, older) = busy["epochs"].as_array().unwrap().split_last().unwrap();
+        assert_eq!((newest, &busy["not_judged"]), (&epoch, &json!(older)), "{release}");
+        let mail = &summary["services"]["mail"];
+        assert_eq!(mail["epochs"].as_array().unwrap().last().unwrap(), &then["services"]["mail"]["open"]);
+        assert_eq!(mail["not_judged"], mail["epochs"], "{release}");
+
+        for (export, previous) in [(&converted, &exports[0]), (&later, &exports[0]), (&later, &exports[1])] {
+            offline(&["history", "verify", text(export), "--previous", text(previous)]).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn evidence_of_a_release_verifies_and_is_not_judged() {
+    let dir = tempfile::tempdir().unwrap();
+    for release in RELEASES {
+        let [last, earlier] = ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
+        let summary = offline(&["history", "verify", text(&last), "--previous", text(&earlier)]).await;
+        assert_contains(&summary, &expected(release, "")["evidence"], release);
+        for (name, service) in summary["services"].as_object().unwrap() {
+            assert_eq!(service["not_judged"], service["epochs"], "{release}, {name}");
+        }
+        let backwards = run(&["history", "verify", text(&earlier), "--previous", text(&last)]).await;
+        backwards.ends(INVALID).complains("is not in this chain");
+    }
+}
+
+#[tokio::test]
+async fn a_changed_byte_in_evidence_of_a_release_is_found() {
+    // Each is followed by the byte to change: in a switch, a vote, a link, a service file and the header.
+    let places = [
+        ("planned move to ", "/cause"),
+        ("\"site\": \"", "/evidence/"),
+        ("\"previous\": \"", "/previous"),
+        ("# The service ", "the service file does not have this hash"),
+        ("\"cluster\": \"", "/exported/cluster"),
+    ];
+    let dir = tempfile::tempdir().unwrap();
+    let changed = dir.path().join("changed.json");
+    for release in RELEASES {
+        let genuine = fs::read_to_string(gunzip(release, "evidence-earlier.json", &dir)).unwrap();
+        for (before, complaint) in places {
+            let mut bytes = genuine.clone().into_bytes();
+            let byte = &mut bytes[genuine.find(before).expect(before) + before.len()];
+            *byte = if *byte == b'a' { b'b' } else { b'a' };
+            fs::write(&changed, bytes).unwrap();
+            run(&["history", "verify", text(&changed)]).await.ends(INVALID).complains(complaint);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_recording_of_a_release_replays_with_the_same_switches() {
+    let dir = tempfile::tempdir().unwrap();
+    for release in RELEASES {
+        let recording = gunzip(release, "recording", &dir);
+        let today = offline(&["history", "replay", text(&recording)]).await;
+        let then = read_json(&stored(release, "replay.json"));
+        let switches = then.get("actual").unwrap_or(&then["happened"]);
+        assert_contains(&today["actual"], switches, release);
+        assert_contains(&today["recording"], &then["recording"], release);
+        assert_eq!(today["recording"]["has_earlier_rules"], true);
+    }
+}
+
+/// The releases that can write a backup.
+fn releases_with_backups() -> impl Iterator<Item = &'static str> {
+    RELEASES.into_iter().filter(|release| *release != "3003dda")
+}
+
+#[tokio::test]
+async fn a_backup_of_a_release_has_everything() {
+    for release in releases_with_backups() {
+        let file = stored(release, "backup");
+        assert_eq!(offline(&["backup", "--check", text(&file)]).await["cluster"], CLUSTER);
+        let backup = Backup::decode(&fs::read(file).unwrap()).unwrap();
+        assert_whole(&backup, &expected(release, ""), release).await;
+    }
+}
+
+#[tokio::test]
+async fn a_new_node_continues_from_a_backup_of_a_release() {
+    for release in releases_with_backups() {
+        let data = tempfile::tempdir().unwrap();
+        create_store(data.path(), &CLUSTER.parse().unwrap(), 1).unwrap();
+        restore(data.path(), &[text(&stored(release, "backup"))]).await;
+        assert_restored(data.path(), release).await;
+    }
+}
+
+#[tokio::test]
+async fn a_surviving_node_continues_from_the_store_of_a_release() {
+    for release in RELEASES {
+        let data = unpack(release, "");
+        restore(data.path(), &[]).await;
+        assert_restored(data.path(), release).await;
+    }
+}
+
+/// `quoratectl restore` for a node 1 with this data directory.
+async fn restore(data: &Path, args: &[&str]) {
+    let pki = Pki::new(CLUSTER);
+    let config = format!(
+        "[node]\ncluster = '{CLUSTER}'\nid = 1\nsite = 'paris'\ndata = '{}'\nlisten = '127.0.0.1:7700'\n\
+         [tls]\nca = 'ca.crt'\ncertificate = 'node-1.crt'\nkey = 'node-1.key'\n",
+        data.display()
+    );
+    let file = pki.file("node.toml");
+    fs::write(&file, config).unwrap();
+    let command = ["restore", "--node-config", text(&file), "--yes", "--reason", "the others are lost"];
+    assert_eq!(offline(&[&command, args].concat()).await["restored"], true);
+}
+
+/// The node is alone, and has the release's services, switches and audit entries.
+async fn assert_restored(data: &Path, release: &str) {
+    let (restored, mut then) = (open(data).await, expected(release, ""));
+    // A restore ends the switch that was open.
+    then["switches"]["mail"]["switches"][0]["status"] = json!("superseded");
+    assert_eq!(restored.members().map(|(id, _)| *id).collect::<BTreeSet<_>>(), [1].into());
+    let mut today = describe(&serve(&restored).await).await;
+    let newest = today["audit"]["entries"].as_array_mut().unwrap().remove(0);
+    assert!(newest.to_string().contains("the others are lost"), "{newest}");
+    for part in ["audit", "sources", "switches"] {
+        assert_contains(&today[part], &then[part], &format!("{release}, {part}"));
+    }
+}
