@@ -23,6 +23,8 @@ pub mod simulated;
 mod state_machine;
 mod status;
 pub(crate) mod store;
+#[cfg(all(test, feature = "testing"))]
+mod test_node;
 mod types;
 mod upgrade;
 mod wire;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, future::OptionFuture, stream};
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::entry::RaftEntry as _;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -23,7 +22,7 @@ use tracing::{info, warn};
 use super::guard;
 use super::peer_status::explain;
 use super::peers::{PeerStub, Peers};
-use super::types::{Entry, LogId, Member, Snapshot, TypeConfig, Vote, log_id};
+use super::types::{LogId, Member, Snapshot, TypeConfig, Vote};
 use super::wire::{self, AppendResult, TransferResult, WireError};
 use crate::core::{NodeId, StoreMark, innermost};
 use crate::proto::raft as pb;
@@ -59,7 +58,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             member: node.clone(),
             unreachable: self.unreachable.clone(),
             candidacy: self.candidacy.clone(),
-            has_begun: false,
+            confirmed: None,
             stream_pause: Some(STREAM_PAUSE),
         }
     }
@@ -79,26 +78,14 @@ struct Candidacy {
 }
 
 impl Candidacy {
-    /// Replaces the first entries that openraft sends to a voter in a new term.
+    /// Whether the voter's vote showed that it has all the entries of this request. False if there are none.
     ///
-    /// openraft 0.10.0-alpha.37 searches for the end of the voter's log from the middle of its own. Each step takes a round trip, and a
-    /// long log ten of them. But a voter says where its log ends. Nearly always it has everything, and lacks only the first entry of
-    /// this term. If it lacks more, the answer says where to go on. From 0.10.2 on, openraft does the same.
-    fn begin(&self, voter: NodeId, request: AppendEntriesRequest<TypeConfig>) -> AppendEntriesRequest<TypeConfig> {
+    /// Such a vote is sent only when the voter's log is durable, and from then on only this leader or a later one changes that log.
+    fn voter_has(&self, voter: NodeId, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let (Some(end), Some(last)) = (self.voters.get(&voter), request.entries.last()) else { return false };
         // Two logs are equal up to an entry that one leader wrote to both.
-        let is_shorter = |end: &&LogId| {
-            end.committed_leader_id() == self.log_end.committed_leader_id() && end.index() < self.log_end.index()
-        };
-        let (end, entries) = match self.voters.get(&voter).filter(is_shorter) {
-            Some(end) => (*end, vec![]),
-            None => (self.log_end, vec![Entry::new_blank(log_id(self.term, self.log_end.index() + 1))]),
-        };
-        // The end of a short log is found at once.
-        let has_all = request.entries.last().is_none_or(|last| last.log_id > self.log_end);
-        if request.vote.leader_id.term != self.term || has_all || request.prev_log_id >= Some(end) {
-            return request;
-        }
-        AppendEntriesRequest { prev_log_id: Some(end), entries, ..request }
+        let is_prefix = end.committed_leader_id() == self.log_end.committed_leader_id() && *end <= self.log_end;
+        request.vote.leader_id.term == self.term && is_prefix && last.log_id <= *end
     }
 }
 
@@ -110,8 +97,8 @@ pub(crate) struct PeerClient {
     /// The peers to which the last stream could not be opened. Entries and heartbeats have a client each, and both know this.
     unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     candidacy: Arc<Mutex<Option<Candidacy>>>,
-    /// Whether entries were sent to the peer.
-    has_begun: bool,
+    /// The last entry that [`PeerClient::answer_from_vote`] confirmed.
+    confirmed: Option<LogId>,
     stream_pause: Option<Duration>,
 }
 
@@ -149,35 +136,47 @@ impl PeerClient {
         Ok(answer)
     }
 
+    /// Answers a step of a new leader's search without asking the peer, if its vote has shown the result.
+    ///
+    /// openraft 0.10.0-alpha.37 searches for the end of a peer's log from the middle of its own. Each step would take a round trip, and
+    /// a long log ten of them. But a voter says where its log ends.
+    ///
+    /// The answer confirms only the entry before the request's entries. openraft would take more as a sign that the peer follows
+    /// this leader at present, and it forbids an answer beyond the request.
+    fn answer_from_vote(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<AppendResult> {
+        // When the search stops advancing, the entries themselves must go to the peer.
+        if request.prev_log_id <= self.confirmed || !self.candidacy().as_ref()?.voter_has(self.target, request) {
+            return None;
+        }
+        self.confirmed = request.prev_log_id;
+        Some(Ok(request.prev_log_id))
+    }
+
     /// Opens a stream of entries, as soon as there is one to send.
     async fn open<S>(&mut self, input: S, option: RPCOption) -> Rpc<BoxStream<'static, Rpc<AppendResult>>>
     where
         S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let patience = patience(&option);
-        let unanswered = Arc::new(UnansweredRequests::default());
-        let sent = unanswered.clone();
-        let mut candidacy = if self.has_begun { None } else { self.candidacy().clone() };
-        let voter = self.target;
-        let to_message = move |request| {
-            let request = match candidacy.take() {
-                Some(candidacy) => candidacy.begin(voter, request),
-                None => request,
-            };
-            sent.add(&request).then(|| wire::append_request_to_proto(&request))
-        };
-        let mut requests = tokio_stream::StreamExt::map_while(input, to_message).peekable();
+        let mut requests = while_current(input).peekable();
         // openraft pauses between attempts only after it has produced a request. Without waiting for one here, it would
         // retry thousands of times a second while the peer is unreachable.
         let Some(first) = Pin::new(&mut requests).peek().await else { return Ok(stream::empty().boxed()) };
-        let term = first.vote.map_or(0, |vote| vote.term);
+        if let Some(answer) = self.answer_from_vote(first) {
+            return Ok(stream::iter([Ok(answer)]).boxed());
+        }
+
+        let term = first.vote.leader_id.term;
+        let patience = patience(&option);
+        let unanswered = Arc::new(UnansweredRequests::default());
+        let sent = unanswered.clone();
+        let to_message = move |request| sent.add(&request).then(|| wire::append_request_to_proto(&request));
+        let requests = tokio_stream::StreamExt::map_while(requests, to_message);
         let mut client = self.client()?;
         let answers = self
             .peers
             .answer(self.target, patience, client.stream_append(Request::new(requests)))
             .await
             .map_err(from_status)?;
-        self.has_begun = true;
         let (peers, peer, pause) = (self.peers.clone(), self.target, self.stream_pause);
         let answers = stream::unfold(Some(answers), move |answers| {
             let (unanswered, peers) = (unanswered.clone(), peers.clone());
@@ -211,6 +210,20 @@ impl PeerClient {
             _ => {}
         }
     }
+}
+
+/// openraft's requests, up to the first that pairs the vote of one term with what was committed in a later one.
+///
+/// openraft 0.10.0-alpha.37 reads the entries, checks that the stream's term is still current, and only then reads the commit index.
+/// If the thread pauses before that last step, the node may lose its term, lead in a later one, and commit there. A peer that is
+/// still in the old term would then apply entries of that term which the cluster has replaced. 0.10.2 reads in the other order.
+///
+/// The stream may end here: its term is over, so openraft does not open it again.
+fn while_current<S>(requests: S) -> impl futures::Stream<Item = S::Item>
+where
+    S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>,
+{
+    tokio_stream::StreamExt::take_while(requests, |request| !wire::has_commit_of_later_term(request))
 }
 
 /// How long an answer may take. openraft's limit is short, and the peer's disk is slow at times.
@@ -437,33 +450,5 @@ impl UnansweredRequests {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_new_leader_begins_where_the_voters_log_ends() {
-        let voters = BTreeMap::from([(2, log_id(4, 90)), (3, log_id(4, 80)), (4, log_id(3, 95))]);
-        let candidacy = Candidacy { term: 5, log_end: log_id(4, 90), voters };
-        let request = |term, before| AppendEntriesRequest {
-            vote: Vote::new_committed(term, 1),
-            prev_log_id: Some(log_id(4, before)),
-            leader_commit: None,
-            entries: vec![Entry::new_blank(log_id(4, before + 1))],
-        };
-        let begin = |voter, request| {
-            let sent = candidacy.begin(voter, request);
-            (sent.prev_log_id, sent.entries.iter().map(|entry| entry.log_id).collect::<Vec<_>>())
-        };
-        let first = (Some(log_id(4, 90)), vec![log_id(5, 91)]);
-        assert_eq!(begin(2, request(5, 40)), first, "it has everything");
-        assert_eq!(begin(3, request(5, 40)), (Some(log_id(4, 80)), vec![]), "it lacks some entries");
-        assert_eq!(begin(4, request(5, 40)), first, "its last entries are another leader's");
-        assert_eq!(begin(6, request(5, 40)), first, "it did not vote");
-        let unchanged = |before| (Some(log_id(4, before)), vec![log_id(4, before + 1)]);
-        assert_eq!(begin(3, request(5, 85)), unchanged(85), "openraft knows more");
-        assert_eq!(begin(2, request(6, 40)), unchanged(40), "another term");
-        let short = AppendEntriesRequest { entries: vec![Entry::new_blank(log_id(5, 91))], ..request(5, 79) };
-        assert_eq!(begin(3, short), (Some(log_id(4, 79)), vec![log_id(5, 91)]), "all that it lacks");
-    }
-}
+#[cfg(all(test, feature = "testing"))]
+mod tests;

@@ -201,7 +201,17 @@ pub(crate) fn append_request_from_proto(
     if entries.iter().any(|e| e.log_id.committed_leader_id().term > vote.leader_id.term) {
         return Err(invalid("entries", "an entry's term is above the sender's"));
     }
-    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: request.committed.map(log_id_from_proto) })
+    let leader_commit = request.committed.map(log_id_from_proto);
+    let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+    if has_commit_of_later_term(&request) {
+        return Err(invalid("committed", "its term is above the sender's"));
+    }
+    Ok(request)
+}
+
+/// A leader commits only an entry of its own term. So the committed entry's term says which leader committed it.
+pub(crate) fn has_commit_of_later_term(request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    request.leader_commit.is_some_and(|commit| commit.committed_leader_id().term > request.vote.leader_id.term)
 }
 
 pub(crate) fn append_result_to_proto(result: &AppendResult) -> pb::AppendEntriesResponse {

@@ -51,6 +51,32 @@ async fn elects_replicates_and_survives_restarts() {
     assert_eq!(cluster.nodes[&2].raft.with_state(|s| s.log_time.0), 103);
 }
 
+/// openraft searches a long log for the end of each peer's, and asserts that no answer goes beyond what it asked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_continues_a_long_log() {
+    let mut cluster = Cluster::new(10_000).await;
+    let (first, term) = cluster.leader(&ALL).await;
+    let raft = cluster.nodes[&first].raft.clone();
+    let write = async |batches| {
+        for _ in 0..batches {
+            futures::future::try_join_all((0..50).map(|_| raft.propose(term, tick(1)))).await.unwrap();
+        }
+    };
+    let (complete, behind) = (first % 3 + 1, (first + 1) % 3 + 1);
+    write(10).await;
+    cluster.stop(behind).await;
+    write(4).await;
+    drop(raft);
+    cluster.stop(first).await;
+    cluster.start(behind).await;
+
+    let (_, term) = cluster.leader(&[complete]).await;
+    cluster.start(first).await;
+    let (position, _) = cluster.nodes[&complete].raft.propose(term, tick(2)).await.unwrap();
+    assert!(position.index > 700);
+    cluster.wait_until_equal(position.index).await;
+}
+
 /// Each linearizable read needs this proof. The shortest timer takes longer than a whole read between near sites.
 #[tokio::test]
 async fn a_proof_of_leadership_waits_for_no_timer() {
