@@ -11,6 +11,7 @@ mod error;
 #[path = "../../tests/fuzz/targets/raft.rs"]
 pub(crate) mod fuzz;
 mod guard;
+mod install;
 mod members;
 mod network;
 mod peer_status;

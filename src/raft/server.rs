@@ -11,6 +11,7 @@ use futures::StreamExt;
 use openraft::raft::VoteResponse;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::install::Installer;
 use super::peers::{MAX_MESSAGE, ReportAnswer};
 use super::types::{Snapshot, TypeConfig, Vote};
 use super::wire::{self, WireError};
@@ -48,11 +49,12 @@ pub trait PeerHandler: Send + Sync + 'static {
 pub(crate) struct PeerServer<H> {
     raft: Raft,
     handler: Arc<H>,
+    installer: Installer,
 }
 
 impl<H: PeerHandler> PeerServer<H> {
     pub(crate) fn service(raft: Raft, handler: Arc<H>) -> PeerServiceServer<Self> {
-        PeerServiceServer::new(Self { raft, handler })
+        PeerServiceServer::new(Self { raft, handler, installer: Installer::default() })
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE)
     }
@@ -106,13 +108,13 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
         request: Request<Streaming<pb::AppendEntriesRequest>>,
     ) -> Reply<Self::StreamAppendStream> {
         let caller = self.caller(&request)?;
-        let raft = self.raft.clone();
+        let (raft, installer) = (self.raft.clone(), self.installer.clone());
         let (refused, refusal) = tokio::sync::oneshot::channel();
         // openraft accepts only valid requests. The first invalid one ends its input, and its error ends the answers.
         let requests = futures::stream::unfold(
             Some((request.into_inner(), refused)),
             move |open: Option<(Streaming<_>, tokio::sync::oneshot::Sender<_>)>| {
-                let raft = raft.clone();
+                let (raft, installer) = (raft.clone(), installer.clone());
                 async move {
                     let (mut messages, refused) = open?;
                     let decoded = match messages.message().await {
@@ -121,7 +123,10 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
                         Err(status) => Err(status),
                     };
                     match decoded.and_then(|r| raft.check_leader(caller, &r.vote).map(|()| r)) {
-                        Ok(request) => Some((request, Some((messages, refused)))),
+                        Ok(request) => {
+                            installer.admit(&request).await;
+                            Some((request, Some((messages, refused))))
+                        }
                         Err(status) => {
                             let _ = refused.send(status);
                             None
@@ -175,8 +180,8 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
             return Err(Status::failed_precondition("the snapshot does not match this log"));
         }
         let snapshot = Snapshot { meta, snapshot: bytes };
-        let answer = self.raft.openraft().install_full_snapshot(vote, snapshot).await.map_err(stopped)?;
-        Ok(Response::new(pb::SnapshotResponse { vote: Some(wire::vote_to_proto(&answer.vote)) }))
+        let answer = self.installer.install(self.raft.openraft(), vote, snapshot).await.map_err(stopped)?;
+        Ok(Response::new(pb::SnapshotResponse { vote: Some(wire::vote_to_proto(&answer)) }))
     }
 
     async fn transfer_leader(&self, request: Request<pb::TransferLeaderRequest>) -> Reply<pb::TransferLeaderResponse> {

@@ -62,7 +62,16 @@ fn torture(world: &Arc<World>, seed: u64, length: Duration) -> Summary {
     if !has_recovered {
         violations.push("10: the cluster had not recovered at the end".to_owned());
     }
+    violations.extend(panics(world));
     summarise(world, seed, length, &nemesis, violations)
+}
+
+/// A node that panics is started again, and the others go on. So no history shows an assertion that failed.
+fn panics(world: &World) -> Vec<String> {
+    let first_panic = |(node, log): (u64, String)| {
+        log.lines().find(|line| line.contains("panic at ")).map(|line| format!("10: node {node} panicked: {line}"))
+    };
+    world.fleet.logs().into_iter().filter_map(first_panic).collect()
 }
 
 /// Records every change of a nameserver's answer, and what OVH publishes.
