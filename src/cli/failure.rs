@@ -145,7 +145,7 @@ impl Failure {
         err.flush()
     }
 
-    fn json(&self) -> serde_json::Value {
+    pub(super) fn json(&self) -> serde_json::Value {
         let violation = |v: &Violation| serde_json::json!({ "field": v.field, "description": v.description });
         serde_json::json!({
             "exit_code": self.exit as u8,

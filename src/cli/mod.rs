@@ -2,7 +2,7 @@
 //! alone opens the store of a node, which must not run.
 //!
 //! Absent on purpose: colours and state of its own. Only `service apply` asks a question. Tables are for people and are never cut. JSON is for programs: it
-//! shows the API's messages as they are. The exit code is a [`failure::Exit`].
+//! shows the API's messages, and beside them the keys of earlier releases. The exit code is a [`failure::Exit`].
 
 mod backup;
 mod connect;
@@ -33,7 +33,9 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 
 pub use failure::Exit;
 use failure::Failure;
-use output::Output;
+use output::{Output, Screen};
+
+use crate::upgrade::names::commands::{self, Translation};
 
 /// clap lists commands in one block. This list is grouped by task and also names the commands one level down.
 const HELP: &str = "\
@@ -172,36 +174,39 @@ pub async fn run(
     out: &mut (dyn Write + Send),
     err: &mut (dyn Write + Send),
 ) -> Exit {
-    let cli = match Cli::try_parse_from(args) {
+    let Translation { words, warnings, outdated_keys, accepts_unread_records } =
+        commands::translate(args.into_iter().collect(), &Cli::command());
+    let parsed = Cli::try_parse_from(words);
+    let format = parsed.as_ref().map_or(Output::Table, |cli| cli.global.output);
+    let mut screen = Screen::new(format, outdated_keys, out, err);
+    for warning in warnings {
+        screen.warn(warning);
+    }
+    let mut cli = match parsed {
         Ok(cli) => cli,
         Err(usage) => {
             // clap also returns help and version this way.
             let (written, exit) = if usage.use_stderr() {
-                (write!(err, "{}", usage.render()), Exit::Usage)
+                (write!(screen.err, "{}", usage.render()), Exit::Usage)
             } else {
-                (write!(out, "{}", usage.render()), Exit::Done)
+                (write!(screen.out, "{}", usage.render()), Exit::Done)
             };
             return written.map_or_else(|error| Failure::from(error).exit, |()| exit);
         }
     };
-    let format = cli.global.output;
-    match cli.run(out, err).await.and_then(|exit| out.flush().map(|()| exit).map_err(Failure::from)) {
-        Ok(exit) => exit,
-        Err(failure) => {
-            if failure.exit != Exit::Done {
-                // An error that stderr does not accept has nowhere else to go.
-                let _ = failure.print(format, err);
-            }
-            failure.exit
-        }
+    if let Command::Service(service::Command::Apply(apply)) = &mut cli.command {
+        apply.accepts_unread_records = accepts_unread_records;
     }
+
+    let ended = cli.run(&mut screen).await.and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
+    // An error that stderr does not accept has nowhere else to go.
+    let _ = screen.end(ended.as_ref().err().filter(|failure| failure.exit != Exit::Done));
+    ended.unwrap_or_else(|failure| failure.exit)
 }
 
 impl Cli {
-    async fn run(self, out: &mut (dyn Write + Send), err: &mut (dyn Write + Send)) -> Result<Exit, Failure> {
-        let Self { global: Global { connection, output }, command } = self;
-        let mut screen = output::Screen { format: output, out, err };
-        let screen = &mut screen;
+    async fn run(self, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+        let Self { global: Global { connection, .. }, command } = self;
         // A command opens its session itself, because some of them work without a cluster.
         match command {
             Command::Verdict(command) => verdict::run(command, &connection.session()?, screen).await,

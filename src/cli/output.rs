@@ -9,7 +9,9 @@ use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use super::failure::{Exit, Failure};
+use crate::config::service_file;
 use crate::core::human_duration;
+use crate::upgrade::names::json::OutdatedKeys;
 
 /// The format of an answer.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -21,6 +23,22 @@ pub enum Output {
     Json,
 }
 
+/// How JSON is divided into lines.
+#[derive(Debug, Clone, Copy)]
+enum Layout {
+    Indented,
+    OneLine,
+}
+
+impl Layout {
+    fn render(self, value: &impl Serialize) -> serde_json::Result<String> {
+        match self {
+            Self::Indented => serde_json::to_string_pretty(value),
+            Self::OneLine => serde_json::to_string(value),
+        }
+    }
+}
+
 /// Where a command writes.
 pub struct Screen<'a> {
     /// The format of the answer.
@@ -29,31 +47,77 @@ pub struct Screen<'a> {
     pub out: &'a mut (dyn Write + Send),
     /// Progress and warnings.
     pub err: &'a mut (dyn Write + Send),
+    /// What earlier releases had in the JSON of this command.
+    outdated_keys: OutdatedKeys,
+    /// The warnings so far.
+    warnings: Vec<String>,
 }
 
-impl Screen<'_> {
+impl<'a> Screen<'a> {
+    pub fn new(
+        format: Output,
+        outdated_keys: OutdatedKeys,
+        out: &'a mut (dyn Write + Send),
+        err: &'a mut (dyn Write + Send),
+    ) -> Self {
+        Self { format, out, err, outdated_keys, warnings: Vec::new() }
+    }
+
     /// Prints the answer, with which most commands end: `value` for programs, `text` for people.
     pub fn answer<T: Serialize>(&mut self, value: &T, text: impl FnOnce(&T) -> String) -> Result<Exit, Failure> {
-        self.print(value, serde_json::to_string_pretty, text)?;
+        self.print(value, Layout::Indented, text)?;
         Ok(Exit::Done)
     }
 
     /// Prints one of a stream of answers, on one line.
     pub fn event<T: Serialize>(&mut self, value: &T, text: impl FnOnce(&T) -> String) -> io::Result<()> {
-        self.print(value, serde_json::to_string, text)
+        self.print(value, Layout::OneLine, text)
     }
 
-    fn print<T>(
-        &mut self,
-        value: &T,
-        json: fn(&T) -> serde_json::Result<String>,
-        text: impl FnOnce(&T) -> String,
-    ) -> io::Result<()> {
+    fn print<T: Serialize>(&mut self, value: &T, layout: Layout, text: impl FnOnce(&T) -> String) -> io::Result<()> {
         match self.format {
             Output::Table => self.out.write_all(text(value).as_bytes())?,
-            Output::Json => writeln!(self.out, "{}", json(value)?)?,
+            // A `Value` would sort the keys.
+            Output::Json if self.outdated_keys.is_empty() => writeln!(self.out, "{}", layout.render(value)?)?,
+            Output::Json => {
+                let mut answer = serde_json::to_value(value)?;
+                self.outdated_keys.add_to(&mut answer);
+                writeln!(self.out, "{}", layout.render(&answer)?)?;
+            }
         }
         self.out.flush()
+    }
+
+    /// Warns on stderr, once for each text. A program gets the warnings when the command [ends](Self::end).
+    pub fn warn(&mut self, warning: String) {
+        if self.warnings.contains(&warning) {
+            return;
+        }
+        if self.format == Output::Table {
+            // A warning that stderr does not accept must not stop the command.
+            let _ = writeln!(self.err, "warning: {}", printable(&warning));
+        }
+        self.warnings.push(warning);
+    }
+
+    /// Warns of the keys of earlier releases in a service file.
+    pub fn warn_of_outdated_keys(&mut self, file: &str, text: &str) {
+        for key in service_file::outdated_keys(text) {
+            self.warn(format!("{file}:{}: {}", key.line, key.message));
+        }
+    }
+
+    /// Prints the failure, if there is one. For a program, stderr is one document, so the warnings go into the same one.
+    pub fn end(self, failure: Option<&Failure>) -> io::Result<()> {
+        if self.format == Output::Table || self.warnings.is_empty() {
+            return failure.map_or(Ok(()), |failure| failure.print(self.format, self.err));
+        }
+        let mut document = serde_json::json!({ "warnings": self.warnings });
+        if let Some(failure) = failure {
+            document["error"] = failure.json();
+        }
+        writeln!(self.err, "{document}")?;
+        self.err.flush()
     }
 
     /// Tells a person who waits how far the command is.

@@ -70,6 +70,9 @@ pub struct Apply {
     /// Confirm everything that is shown
     #[arg(long, short)]
     yes: bool,
+    /// Confirms the records that no node can read, and nothing else.
+    #[arg(skip)]
+    pub(super) accepts_unread_records: bool,
 }
 
 #[derive(Serialize)]
@@ -132,9 +135,12 @@ async fn find(name: &str, session: &Session) -> Result<AppliedService, Failure> 
 
 /// Shows what all files would change, then applies one after the other and stops at the first that is refused.
 async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Apply { files, dry_run, yes } = arguments;
+    let Apply { files, dry_run, yes, accepts_unread_records } = arguments;
     // All files are read first, so that a mistyped name does not leave half of them applied.
     let texts: Vec<_> = files.iter().map(|file| Ok((name(file), read_text(file)?))).collect::<Result<_, Failure>>()?;
+    for (file, text) in &texts {
+        screen.warn_of_outdated_keys(file, text);
+    }
     check_apart(&texts)?;
     let in_file = |file: &str, mut failure: Failure| {
         failure.message = format!("{file}: {}", failure.message);
@@ -153,7 +159,11 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
         }
         previews.push((toml, Applied { file, applied: false, preview }));
     }
-    let must_confirm = !yes && previews.iter().flat_map(|(_, file)| &file.preview.changes).any(|change| change.confirm);
+    let is_accepted = |change: &ServiceChange| yes || (accepts_unread_records && change.unread);
+    let must_confirm = previews
+        .iter()
+        .flat_map(|(_, file)| &file.preview.changes)
+        .any(|change| change.confirm && !is_accepted(change));
     if dry_run || must_confirm {
         for (_, file) in &previews {
             // A person has seen it already.
@@ -256,6 +266,7 @@ fn check(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let mut before = vec![];
     for file in files {
         let (name, text) = (name(file), read_text(file)?);
+        screen.warn_of_outdated_keys(&name, &text);
         let mut checked = Checked { file: name.clone(), service: None, errors: vec![], warnings: vec![] };
         let parsed = service_file::parse(&text);
         let parsed =

@@ -8,6 +8,7 @@ pub mod diagnostic;
 mod dynamodb;
 pub mod networks;
 mod notify;
+mod outdated;
 mod provider;
 pub mod reader;
 pub mod service_file;
@@ -195,7 +196,7 @@ pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Di
         };
         (build, file.tables("control", service_file::probe))
     });
-    let mut warnings = Vec::new();
+    let mut warnings = document.outdated_keys();
     let controls = self::controls(&document, &controls, &mut warnings);
     let config = controls.and_then(build).map(|config| (config, warnings));
     if let Some((config, _)) = &config {
@@ -321,14 +322,14 @@ fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
 }
 
 fn timing(table: &Table<'_, '_>) -> Timing {
+    const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(5);
     let default = Timing::default();
-    let within = |key, default, low, high| {
-        let (low, high) = (Duration::from_millis(low), Duration::from_millis(high));
-        table.get(key).and_then(|value| value.duration_within(low, high)).unwrap_or(default)
-    };
+    let within = |key, low, high| table.get(key).and_then(|value| value.duration_within(low, high));
+    let round_trip = within("round_trip", Duration::from_millis(10), LONGEST_ROUND_TRIP);
+    let choose = |asked_for: Duration| round_trip.unwrap_or(asked_for.clamp(default.round_trip, LONGEST_ROUND_TRIP));
     Timing {
-        round_trip: within("round_trip", default.round_trip, 10, 5_000),
-        report: within("report", default.report, 100, 10_000),
+        round_trip: outdated::round_trip(table, choose),
+        report: within("report", Duration::from_millis(100), Duration::from_secs(10)).unwrap_or(default.report),
     }
 }
 

@@ -97,7 +97,13 @@ async fn perform(args: &DemoArgs) -> Result<ExitCode> {
             ExitCode::from(u8::from(!summary.violations.is_empty()))
         }
         Err(error) => {
-            output.event(Instant::now(), Kind::Failed, &format!("{error:#}"), &json!({}))?;
+            let waiting_for = error.downcast_ref::<story::WaitedInVain>().map_or("", |stuck| &stuck.what);
+            output.event(
+                Instant::now(),
+                Kind::Failed,
+                &format!("{error:#}"),
+                &json!({ "waiting_for": waiting_for }),
+            )?;
             eprint!("{}", story.nodes.log_tails());
             ExitCode::FAILURE
         }

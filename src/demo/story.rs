@@ -15,6 +15,7 @@ use super::nodes::{CLUSTER, KEY_NAME, Node, Nodes, PROVIDER, is_transient};
 use super::output::{Kind, Output, Summary, SwitchLine};
 use super::region::{Health, Region};
 use super::verdicts::{VerdictWatch, print_changes};
+use crate::config::service_file;
 use crate::core::{NodeId, Record, millis};
 use crate::dns::nameservers::{Answer, NameserverClient};
 use crate::proto::v1::{self, Consistency, RuleOutcome, SwitchStatus, Verdict};
@@ -57,6 +58,13 @@ pub struct Times {
     floor: Duration,
 }
 
+/// A step of the demo is stuck.
+#[derive(Debug, thiserror::Error)]
+#[error("waited {} s in vain for this: {what}", PATIENCE.as_secs())]
+pub struct WaitedInVain {
+    pub what: String,
+}
+
 /// Something that must happen in time.
 struct Wait {
     what: String,
@@ -70,7 +78,7 @@ impl Wait {
 
     fn check(&self) -> Result<()> {
         if self.since.elapsed() > PATIENCE {
-            bail!("waited {} s in vain for this: {}", PATIENCE.as_secs(), self.what);
+            bail!(WaitedInVain { what: self.what.clone() });
         }
         Ok(())
     }
@@ -113,7 +121,9 @@ impl Story {
         let request = v1::ApplyServiceRequest { toml: self.service_toml(), confirmed: String::new() };
         self.call("the service is applied", None, async |node| node.admin().apply_service(request.clone()).await)
             .await?;
-        self.print(Kind::Service, &format!("{SERVICE} applied"), &json!({ "service": SERVICE }))?;
+        let (_, warnings) = service_file::parse(&self.service_toml())?;
+        let warnings: Vec<_> = warnings.iter().map(|warning| &warning.message).collect();
+        self.print(Kind::Service, &format!("{SERVICE} applied"), &json!({ "service": SERVICE, "warnings": warnings }))?;
         self.until("every site reports both regions up, and the record is adopted", |verdicts| {
             verdicts.is_serving(FIRST.0, 1) && verdicts.sites_up(FIRST.0) == 3 && verdicts.sites_up(SECOND.0) == 3
         })
@@ -306,7 +316,7 @@ impl Story {
     /// Prints the updates that were not printed yet.
     fn print_updates(&mut self) -> Result<()> {
         let updates = self.updates.borrow_and_update().clone();
-        for update in &updates[self.printed_updates..] {
+        for (i, update) in updates.iter().enumerate().skip(self.printed_updates) {
             let epoch = fence(update, RECORD).ok().map(|fence| fence.epoch.0);
             let after = epoch.map_or_else(|| "no fence".to_owned(), |epoch| format!("epoch {epoch}"));
             let code = format!("{:?}", update.outcome).to_uppercase();
@@ -316,7 +326,9 @@ impl Story {
             } else {
                 format!("the DNS server refused an update ({code}): {after} stays")
             };
-            let fields = json!({ "outcome": code, "values": values, "epoch": epoch });
+            // The number of the zone's version: each accepted update makes a new one.
+            let serial = 1 + updates[..=i].iter().filter(|update| update.outcome == ResponseCode::NoError).count();
+            let fields = json!({ "outcome": code, "values": values, "serial": serial, "epoch": epoch });
             self.output.event(update.at, Kind::Update, &text, &fields)?;
         }
         self.printed_updates = updates.len();
@@ -432,7 +444,8 @@ impl Story {
         }
         self.print_updates()?;
         let text = "the dead leader's update arrived late, and its condition no longer held";
-        self.print(Kind::Check, text, &json!({ "refused": is_refused }))
+        let epoch = fence(&update, RECORD).ok().map(|fence| fence.epoch.0);
+        self.print(Kind::Check, text, &json!({ "refused": is_refused, "epoch": epoch }))
     }
 
     /// Asks the DNS server as any resolver does, and checks the answer.

@@ -129,6 +129,7 @@ impl Cluster for Node {
             role: if seen.voter { v1::MemberRole::Voter } else { v1::MemberRole::Learner }.into(),
             leader: Some(seen.id) == status.leader,
             applied_index: seen.applied,
+            matched_index: seen.matched,
             release: seen.program.release,
             silent_ms: (seen.id != self.raft.id()).then(|| millis(seen.silent)),
         });

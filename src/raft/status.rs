@@ -18,6 +18,8 @@ pub struct MemberStatus {
     pub voter: bool,
     /// The last entry that it applied, if it was ever heard from.
     pub applied: Option<u64>,
+    /// The last entry in its log, if this node leads.
+    pub matched: Option<u64>,
     /// For how long it was not heard from; zero for this node itself.
     pub silent: Duration,
     pub program: Program,
@@ -60,6 +62,7 @@ impl Raft {
                 member: member.clone(),
                 voter: voters.contains(id),
                 applied,
+                matched: metrics.replication.as_ref().and_then(|peers| *peers.get(id)?).map(|entry| entry.index()),
                 silent,
                 program: statuses.program(*id),
                 refused: statuses.refusal(*id).map(|reason| peer_status::explain(*id, reason)),

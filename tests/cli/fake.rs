@@ -47,6 +47,8 @@ pub struct Fake {
     pub is_alone: AtomicBool,
     /// These nodes reach no provider and no region, for this reason.
     pub unreachable: Mutex<Option<(Vec<NodeId>, String)>>,
+    /// What the other nodes read of a new record, or why they cannot.
+    pub new_record: Mutex<Result<NewRecord, String>>,
     pub now: Mutex<u64>,
     /// What the nodes find out when they are asked to look.
     pub answers: Mutex<Vec<NodeAnswer>>,
@@ -72,6 +74,13 @@ impl Fake {
             membership_reads: AtomicUsize::default(),
             is_alone: AtomicBool::default(),
             unreachable: Mutex::default(),
+            new_record: Mutex::new(Ok(NewRecord {
+                answer: None,
+                fence: None,
+                epoch: None,
+                conflict: None,
+                refusal: None,
+            })),
             now: Mutex::new(1_000),
             answers: Mutex::default(),
         })
@@ -175,9 +184,7 @@ impl Fake {
         let answer = |(i, site): (usize, &str)| {
             let node = i as u64 + 1;
             let failure = unreachable.as_ref().filter(|(nodes, _)| nodes.contains(&node)).map(|(_, why)| why.clone());
-            let record = failure
-                .clone()
-                .map_or(Ok(NewRecord { answer: None, fence: None, epoch: None, conflict: None, refusal: None }), Err);
+            let record = failure.clone().map_or_else(|| self.new_record.lock().unwrap().clone(), Err);
             let probe = |probe| ProbeResult { probe, failure: failure.clone(), took: Duration::from_millis(12) };
             let found = NodeFindings {
                 new_records: vec![record; request.new_records.len()],
@@ -255,6 +262,7 @@ impl Cluster for Fake {
             role: if *id <= 3 { v1::MemberRole::Voter } else { v1::MemberRole::Learner }.into(),
             leader: *id == 1 && !is_alone,
             applied_index: Some(7),
+            matched_index: Some(8),
             silent_ms: Some(40),
             certificate_expires: (*id == 2).then_some(prost_types::Timestamp { seconds: 1_796_000_000, nanos: 0 }),
             health: if silent(*id) { v1::MemberHealth::Silent } else { v1::MemberHealth::Ok }.into(),

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::cli::drill;
 
 /// Fields with sentences for people, whose wording may change, and the hash of evidence, which covers such sentences.
-const SENTENCES: [&str; 6] = ["conclusion", "detail", "lag_detail", "hint", "reason", "hash"];
+const SENTENCES: [&str; 8] = ["conclusion", "detail", "figure", "lag_detail", "lag_text", "hint", "reason", "hash"];
 
 /// Replaces what may differ: wording, the time that a drill took, and where a file is.
 fn normalise(value: &mut Value) {

@@ -181,8 +181,8 @@ async fn members() {
     assert_eq!(
         json["members"][3],
         json!({ "id": 4, "site": "berlin", "address": "192.0.2.4:7700", "role": "learner", "leader": false,
-                "applied_index": 7, "silent_ms": 40, "write_errors": [], "certificate_expires": null, "health": "ok",
-                "problem": "", "release": "0.1.0" })
+                "applied_index": 7, "matched_index": 8, "silent_ms": 40, "write_errors": [],
+                "certificate_expires": null, "health": "ok", "problem": "", "release": "0.1.0" })
     );
     world.run(&["member", "promote", "4"]).await.ends(0);
     world.run(&["member", "promote", "9"]).await.ends(4);

@@ -20,6 +20,7 @@ use crate::core::{
 use crate::proto::v1;
 use crate::proto::v1::admin_service_server::AdminService;
 use crate::proto::{Messages, Reply};
+use crate::upgrade::names::rules;
 
 /// The longest reason that is kept, in bytes.
 const REASON_LIMIT: usize = 500;
@@ -77,6 +78,7 @@ impl AdminService for Admin {
         let (service, _) = parse(&toml)?;
         let look = |state: &State| Some(state.services.get(&service.name)?.service.policy.practice.clone());
         let (known, _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        warn_of_outdated_keys(&service.name, &toml);
         let (is_known, practice) = (known.is_some(), service.policy.practice.as_ref());
         if practice.is_some_and(|practice| practice.by != by.name) && known.flatten().as_ref() != practice {
             let why = format!("only the person who enables the practice can be named here, and you are `{}`", by.name);
@@ -112,8 +114,11 @@ impl AdminService for Admin {
         let v1::StartSwitchRequest { service, to, overrides, expected_epoch, reason } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let to: RegionName = convert::name("to", &to)?;
-        let overrides: BTreeSet<Rule> =
-            overrides.iter().map(|rule| convert::name("overrides", rule)).collect::<Result<_, _>>()?;
+        let overrides: BTreeSet<Rule> = overrides
+            .iter()
+            .filter_map(|name| rules::current_name(name))
+            .map(|rule| convert::name("overrides", rule))
+            .collect::<Result<_, _>>()?;
         let reason = bounded(reason)?;
         let look = |state: &State| state.services.get(&service).map(|service| service.epoch);
         let (current, _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
@@ -356,6 +361,13 @@ pub(super) fn described(problem: &Diagnostic) -> String {
     match &problem.hint {
         Some(hint) => format!("{}; hint: {hint}", problem.message),
         None => problem.message.clone(),
+    }
+}
+
+/// `quoratectl` warns by itself. For other clients, the node's log is the only place.
+fn warn_of_outdated_keys(service: &ServiceName, toml: &str) {
+    for key in service_file::outdated_keys(toml) {
+        tracing::warn!(%service, line = key.line, "{}", key.message);
     }
 }
 

@@ -43,6 +43,7 @@ use crate::proto::v1::verdict_service_server::VerdictServiceServer;
 use crate::proto::v1::{self, FILE_DESCRIPTOR_SET};
 use crate::runtime::Listener;
 use crate::tls::PeerTls;
+use crate::upgrade::names::json::OutdatedKeys;
 
 /// The names under which `grpc.health.v1` answers; the empty one is the node as a whole.
 pub const HEALTH_NAMES: [&str; 3] = ["", "quorate.v1.VerdictService", "quorate.v1.AdminService"];
@@ -145,5 +146,7 @@ pub fn verdicts_json(cluster: &dyn Cluster) -> serde_json::Value {
         answer.verdicts = state.services.values().map(|service| convert::service_verdict(state, service)).collect();
         answer.read = Some(read);
     });
-    serde_json::to_value(answer).unwrap_or_default()
+    let mut json = serde_json::to_value(answer).unwrap_or_default();
+    OutdatedKeys::of_verdicts().add_to(&mut json);
+    json
 }

@@ -239,12 +239,12 @@ impl Plan {
             match readings().find_map(|(_, reading)| reading.as_ref().ok()) {
                 None if failures.is_empty() => {
                     let detail = format!("no node has tried to read {record}");
-                    changes.push(change("record", Some(record), detail, "see `quoratectl member list`", true));
+                    changes.push(unread(record, detail, "see `quoratectl member list`"));
                 }
                 None => {
                     let hint = "check provider, zone and name; if all are right, wait until the provider answers";
                     let detail = format!("no node can read {record}: {failures}");
-                    changes.push(change("record", Some(record), detail, hint, true));
+                    changes.push(unread(record, detail, hint));
                 }
                 Some(NewRecord { conflict: Some(why), .. }) => {
                     changes.push(change("record", Some(record), why.clone(), "", true));
@@ -373,7 +373,11 @@ fn addresses(region: &Region) -> BTreeSet<IpAddr> {
 
 fn change(subject: &str, record: Option<&Record>, detail: String, hint: &str, confirm: bool) -> ServiceChange {
     let (subject, record) = (subject.to_owned(), record.map(ToString::to_string));
-    ServiceChange { subject, record, old: None, new: None, detail, hint: text(hint), confirm }
+    ServiceChange { subject, record, old: None, new: None, detail, hint: text(hint), confirm, unread: false }
+}
+
+fn unread(record: &Record, detail: String, hint: &str) -> ServiceChange {
+    ServiceChange { unread: true, ..change("record", Some(record), detail, hint, true) }
 }
 
 /// What a record answers now and later. Traffic moves if it exists and gets other values.

@@ -170,7 +170,7 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
 
 /// A member without the figures that change with every log entry.
 fn without_progress(member: &v1::MemberStatus) -> v1::MemberStatus {
-    v1::MemberStatus { applied_index: None, silent_ms: None, ..member.clone() }
+    v1::MemberStatus { applied_index: None, matched_index: None, silent_ms: None, ..member.clone() }
 }
 
 /// Why nothing can switch, if no node leads.

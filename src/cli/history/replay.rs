@@ -53,6 +53,9 @@ pub struct Arguments {
 pub async fn run(arguments: Arguments, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let read_policy = |path: &PathBuf| Ok((path.display().to_string(), read_text(path)?));
     let files = arguments.policies.iter().map(read_policy).collect::<Result<Vec<_>, Failure>>()?;
+    for (file, text) in &files {
+        screen.warn_of_outdated_keys(file, text);
+    }
     let outages = arguments.outages.as_deref().map(outages).transpose()?;
     let options = Options {
         candidates: CandidatePolicies::new(files, arguments.services),

@@ -17,6 +17,7 @@ use super::verdict::age;
 use crate::core::human_duration;
 use crate::proto::rfc3339;
 use crate::proto::v1::{self, Switch, SwitchStatus};
+use crate::upgrade::names::rules;
 
 /// How often `--wait` asks for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -139,6 +140,9 @@ async fn problem(session: &Session, service: &str) -> Option<String> {
 
 async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let Start { service, to, overrides, common: Common { expected_epoch, reason, wait } } = start;
+    for warning in overrides.iter().filter_map(|name| rules::warning(name)) {
+        screen.warn(warning);
+    }
     let request =
         v1::StartSwitchRequest { service: service.clone(), to: to.clone(), overrides, expected_epoch, reason };
     let v1::StartSwitchResponse { epoch, frozen } = session.call(Kind::Write, request, Admin::start_switch).await?;

@@ -1,6 +1,6 @@
 //! `type = "ovh"`: OVH's API.
 
-use super::secret::secret;
+use super::secret::{is_written, secret};
 use crate::config::reader::Table;
 use crate::providers::CALL_TIMEOUT;
 use crate::providers::config::ProviderSettings;
@@ -9,8 +9,7 @@ use crate::secret::Environment;
 
 pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
     let endpoint = endpoint(table);
-    let service_account = ["client_id_file", "client_id_env"];
-    if service_account.iter().any(|key| table.get(key).is_some()) {
+    if is_written(table, "client_id") {
         return oauth2(table, environment, endpoint);
     }
     let application_key = secret(table, "application_key", environment);

@@ -1,7 +1,7 @@
 //! Where a secret is: in a file or in an environment variable.
 
-use crate::config::absolute;
 use crate::config::reader::Table;
+use crate::config::{absolute, outdated};
 use crate::secret::{Environment, Secret, SecretSource};
 
 /// The keys that may say where a secret is.
@@ -13,7 +13,9 @@ fn places(name: &str) -> [String; 2] {
 pub(in crate::config) fn is_written(table: &Table<'_, '_>, name: &str) -> bool {
     // `count` asks for every key, so that the table knows all of them.
     let places = places(name);
-    [name].into_iter().chain(places.iter().map(String::as_str)).filter(|key| table.get(key).is_some()).count() > 0
+    let keys = [name].into_iter().chain(places.iter().map(String::as_str));
+    let has_current_key = keys.filter(|key| table.get(key).is_some()).count() > 0;
+    outdated::credential(table, name).is_some() || has_current_key
 }
 
 /// Loads a secret from the place that the table gives.
@@ -27,6 +29,7 @@ pub(in crate::config) fn secret(table: &Table<'_, '_>, name: &str, environment: 
     let places = [
         table.get(file).map(|value| (absolute(&value).map(SecretSource::File), value)),
         table.get(variable).map(|value| (value.text().map(SecretSource::Variable), value)),
+        outdated::credential(table, name).map(|value| (outdated::credential_source(&value, name, environment), value)),
     ];
     let mut written: Vec<_> = places.into_iter().flatten().collect();
     if written.len() > 1 {

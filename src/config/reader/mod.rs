@@ -41,6 +41,8 @@ struct Findings {
     more: usize,
     /// Unreadable fields, for which no further problem is reported.
     unread: Vec<Path>,
+    /// A warning for each key of an earlier release.
+    outdated: Vec<Diagnostic>,
 }
 
 impl<'t> Document<'t> {
@@ -92,6 +94,13 @@ impl<'t> Document<'t> {
                 Err(Problems::one(Diagnostic::at(text, 0..0, Path::default(), message, None)))
             }
         }
+    }
+
+    /// A warning for each key of an earlier release that was read, in the order of the text.
+    pub fn outdated_keys(&self) -> Vec<Diagnostic> {
+        let mut warnings = self.findings.borrow().outdated.clone();
+        warnings.sort_by_key(|warning| (warning.line, warning.column));
+        warnings
     }
 
     /// Adds the place in the text to a warning.

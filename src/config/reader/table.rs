@@ -25,6 +25,8 @@ pub struct Table<'d, 't> {
     path: Path,
     /// The keys that the reader has asked for.
     known: RefCell<Vec<String>>,
+    /// The keys of earlier releases that it has found.
+    outdated: RefCell<Vec<String>>,
     needed: RefCell<Vec<Needed>>,
     /// Whether any key is allowed, because the keys are data.
     open: Cell<bool>,
@@ -43,6 +45,7 @@ impl<'d, 't> Table<'d, 't> {
             entries,
             path,
             known: RefCell::default(),
+            outdated: RefCell::default(),
             needed: RefCell::default(),
             open: Cell::new(false),
         };
@@ -56,6 +59,13 @@ impl<'d, 't> Table<'d, 't> {
     pub fn get(&self, key: &str) -> Option<Value<'d, 't>> {
         self.known.borrow_mut().push(key.to_owned());
         let value = self.entries.get(key)?;
+        Some(Value::new(self.document, value, self.path.key(key)))
+    }
+
+    /// The value of a key of an earlier release, if it was written. No hint names such a key.
+    pub fn get_outdated(&self, key: &str) -> Option<Value<'d, 't>> {
+        let value = self.entries.get(key)?;
+        self.outdated.borrow_mut().push(key.to_owned());
         Some(Value::new(self.document, value, self.path.key(key)))
     }
 
@@ -157,7 +167,9 @@ impl<'d, 't> Table<'d, 't> {
             return;
         }
         let known = self.known.borrow();
-        for (key, _) in self.entries.iter().filter(|(key, _)| !known.iter().any(|known| known == key.get_ref())) {
+        let outdated = self.outdated.borrow();
+        let is_allowed = |key: &str| known.iter().chain(outdated.iter()).any(|allowed| allowed == key);
+        for (key, _) in self.entries.iter().filter(|(key, _)| !is_allowed(key.get_ref())) {
             // A hint takes long, and a file may have thousands of unknown keys.
             if self.document.only_counts() {
                 continue;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use toml::de::DeValue;
 
 use crate::config::diagnostic::{Diagnostic, Problems};
+use crate::config::outdated;
 use crate::config::reader::{Document, Table, Value};
 use crate::core::draft::{
     Draft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem, QueryDraft, QuorumDraft,
@@ -23,6 +24,15 @@ pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {
     let placed = validated
         .map(|(service, warnings)| (service, warnings.into_iter().map(|warning| document.place(warning)).collect()));
     document.finish(placed)
+}
+
+/// A warning for each key of an earlier release in a service file, or in a file with only `[policy]`.
+///
+/// They are not among the warnings of [`parse`], because a script may require that a file has none of those.
+pub fn outdated_keys(text: &str) -> Vec<Diagnostic> {
+    let Ok(document) = Document::parse(text, None) else { return Vec::new() };
+    document.read(draft);
+    document.outdated_keys()
 }
 
 /// Checks that `service`, written in `text`, shares no record with `other`, written in the file `theirs`.
@@ -173,6 +183,7 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
             None
         }
     };
+    outdated::accept_policy(table);
     PolicyDraft {
         fall: table.integer("fall"),
         confirm: table.duration("confirm"),
