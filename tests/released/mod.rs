@@ -5,6 +5,7 @@
 mod stored;
 mod unchanged;
 mod upgrade;
+mod cli;
 
 use std::path::{Path, PathBuf};
 
