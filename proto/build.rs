@@ -28,6 +28,7 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
     config.field_attribute(".quorate.v1.ExportHistoryResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.ExportEvidenceResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.BackupResponse.data", "#[serde(skip)]");
+    config.field_attribute(".quorate.v1.PreviewServiceResponse.confirmation", "#[serde(skip)]");
     let files = || public.file.iter().filter(|file| file.package() == "quorate.v1");
     let enums: BTreeSet<&str> = files()
         .flat_map(|file| &file.enum_type)

@@ -13,7 +13,7 @@ pub type Reply<T> = Result<Response<T>, Status>;
 pub type Messages<T> = futures::stream::BoxStream<'static, Result<T, tonic::Status>>;
 
 /// `quorate.v1`: verdicts and administration.
-#[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]
+#[allow(missing_docs, deprecated, clippy::all, clippy::pedantic, rustdoc::all)]
 pub mod v1 {
     tonic::include_proto!("quorate.v1");
 

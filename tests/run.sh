@@ -22,7 +22,7 @@ Options:
   --help        prints this
 
 As root on a machine with apt-get, missing Debian packages (BIND, Knot and other programs that tests start) are installed
-first. Their services are not started. python-ovh comes from PyPI, and axe-core from npm,
+first. Their services are not started. python-ovh comes from PyPI, and axe-core and buf from npm,
 into the build directory.
 
 Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:

@@ -11,6 +11,7 @@ use crate::api::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
 use crate::api::http::Answers;
 use crate::core::{FLAPPING, ServiceState, State, Verdict};
 use crate::proto::v1::{MemberHealth, MemberStatus};
+use crate::upgrade::names::metrics::publish_earlier_name;
 
 /// The upper ends of the buckets of durations, in seconds.
 const BUCKETS: [f64; 13] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
@@ -160,6 +161,7 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         ("quorate_service_flapping", service.recent.in_last_hour(state.log_time) >= FLAPPING),
     ] {
         gauge!(metric, "service" => name.clone()).set(flag(set));
+        publish_earlier_name(metric, &name, flag(set));
     }
     let away = service.away_since().map_or(0.0, |since| state.log_time.since(since).as_secs_f64());
     gauge!("quorate_service_away_seconds", "service" => name.clone()).set(away);

@@ -197,6 +197,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "NO_REGION") => "`quoratectl verdict get SERVICE` names its regions",
         (_, "NO_SWITCH") => "`quoratectl switch list SERVICE` shows the switches that are kept",
         (_, "UNCONFIRMED") => "the service changed meanwhile: run the command again to see what it would change now",
+        (_, "UNKNOWN_PROVIDER") => "`quoratectl provider list` names the providers that the nodes have",
         (_, "CANNOT_WRITE") => "choose another node; or correct that, or add --force",
         (_, "NO_MEMBER") => "`quoratectl member list` names the members",
         (Code::Unavailable, _) => "try again in a few seconds; `--consistency stale` reads what one node knows",

@@ -113,9 +113,10 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
         Command::Pause { service } => pause(service, false, session, screen).await,
         Command::Resume { service } => pause(service, true, session, screen).await,
         Command::Abort { service, reason } => {
-            // Check first that there is a rollout. Otherwise the call below could abort an ordinary switch.
+            // A node of version 0.1.0 ignores `only_rollout`, and would abort an ordinary switch.
             current(&service, session).await?;
-            let request = v1::AbortSwitchRequest { service: service.clone(), expected_epoch: None, reason };
+            let request =
+                v1::AbortSwitchRequest { service: service.clone(), expected_epoch: None, reason, only_rollout: true };
             let answer = session.call(Kind::Write, request, Admin::abort_switch).await?;
             let v1::AbortSwitchResponse { epoch, to, .. } = answer;
             screen.answer(&json!({ "service": service, "epoch": epoch, "to": to }), |_| {

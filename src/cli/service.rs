@@ -102,7 +102,7 @@ pub async fn run(command: Command, connection: connect::Options, screen: &mut Sc
         }
         Command::Remove { name, yes } => {
             let session = connection.session()?;
-            let request = v1::PreviewServiceRequest { toml: String::new(), remove: name.clone() };
+            let request = v1::PreviewServiceRequest { toml: String::new(), remove: name.clone(), view_only: true };
             let changes = session.call(Kind::Read, request, Admin::preview_service).await?.changes;
             if screen.format == Output::Table {
                 write!(screen.out, "{name} would be removed\n{}", describe_changes(&changes))?;
@@ -113,7 +113,7 @@ pub async fn run(command: Command, connection: connect::Options, screen: &mut Sc
                 screen.event(&removed(false), |_| String::new())?;
                 ask(screen)?;
             }
-            let request = v1::RemoveServiceRequest { service: name.clone() };
+            let request = v1::RemoveServiceRequest { service: name.clone(), confirmed: true };
             session.call(Kind::Write, request, Admin::remove_service).await?;
             screen.answer(&removed(true), |_| format!("{name}: removed\n"))
         }
@@ -148,7 +148,7 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
     };
     let mut previews = vec![];
     for (file, toml) in texts {
-        let request = v1::PreviewServiceRequest { toml: toml.clone(), remove: String::new() };
+        let request = v1::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
         let preview = session
             .call(Kind::Read, request, Admin::preview_service)
             .await
@@ -177,7 +177,7 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
         ask(screen)?;
     }
     for (toml, mut file) in previews {
-        let request = v1::ApplyServiceRequest { toml, confirmed: file.preview.effect.clone() };
+        let request = v1::ApplyServiceRequest::confirming(toml, &file.preview);
         let answer = session
             .call(Kind::Write, request, Admin::apply_service)
             .await

@@ -118,7 +118,11 @@ impl Story {
             .await?;
         self.elected(None).await?;
 
-        let request = v1::ApplyServiceRequest { toml: self.service_toml(), confirmed: String::new() };
+        let toml = self.service_toml();
+        let request = v1::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+        let ask = async |node: &Node| node.admin().preview_service(request.clone()).await;
+        let preview = self.call("the service is previewed", None, ask).await?;
+        let request = v1::ApplyServiceRequest::confirming(toml, &preview);
         self.call("the service is applied", None, async |node| node.admin().apply_service(request.clone()).await)
             .await?;
         let (_, warnings) = service_file::parse(&self.service_toml())?;

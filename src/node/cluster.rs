@@ -13,8 +13,8 @@ use tokio::sync::{mpsc, watch};
 use super::Node;
 use crate::api::grpc::{Cluster, ClusterError, Consistency, ReadInfo};
 use crate::core::{
-    Action, AuditOutcome, ClusterVersion, MembershipChange, NodeId, Position, Record, Response, Sabotage, Site, State,
-    human_duration, millis,
+    Action, AuditOutcome, ClusterVersion, MembershipChange, NodeId, Position, ProviderName, Record, Response, Sabotage,
+    Site, State, human_duration, millis,
 };
 use crate::history::recording::Recorder;
 use crate::inspect::{InspectionRequest, NodeAnswer};
@@ -65,6 +65,10 @@ impl Cluster for Node {
             Some((id, _)) if id != self.raft.id() => Err(self.no_leader()),
             _ => Ok(()),
         }
+    }
+
+    fn has_provider(&self, name: &ProviderName) -> bool {
+        self.inspect_context.providers.contains_key(name)
     }
 
     fn supports_weights(&self, record: &Record) -> bool {

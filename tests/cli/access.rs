@@ -124,7 +124,7 @@ async fn a_bad_request_lists_every_violation() {
     let world = World::new().await;
     let channel = channel(&world, world.pki.tls("admin-ada").client(ANY_NODE)).await.unwrap();
     let toml = include_str!("../fixtures/services/ten-errors.toml").to_owned();
-    let apply = v1::ApplyServiceRequest { toml, confirmed: String::new() };
+    let apply = v1::ApplyServiceRequest { toml, ..Default::default() };
     let refused = AdminServiceClient::new(channel).apply_service(apply).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert!(quorate::api::grpc::errors::violations(&refused).len() >= 10);

@@ -174,6 +174,18 @@ async fn a_switch_under_way_is_aborted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_abort_of_a_rollout_leaves_an_ordinary_switch_alone() {
+    let world = World::new().await;
+    world.run(&["rollout", "start", "app", "--to", "us-east-1", "--steps", "100"]).await.ends(0);
+    world.run(&["rollout", "abort", "app"]).await.ends(0);
+    world.fake.settle("app");
+
+    world.run(&START).await.ends(0);
+    world.run(&["rollout", "abort", "app"]).await.ends(3).complains("has no running rollout");
+    world.run(&["switch", "abort", "app"]).await.ends(0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_formed() {
     let world = World::new().await;
     let init = ["member", "init", "4=rome@192.0.2.4:7700"];

@@ -10,6 +10,7 @@ mod bystanders;
 mod certificates;
 mod clients;
 mod cloudflare_pools;
+mod confirmation;
 mod delayed;
 mod drill;
 mod elections;

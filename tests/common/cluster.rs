@@ -358,8 +358,8 @@ impl Cluster {
         answers.into_iter().filter(|answer| answer.exit == 0).map(|answer| answer.json).collect()
     }
 
-    /// Waits until every node that runs was seen at one index, and checks that their states are equal there (invariant
-    /// 8).
+    /// Waits until one node was seen at the same index as each other node that runs, and checks that their states are equal
+    /// there (invariant 8). Returns the last of these indices.
     #[track_caller]
     pub fn check_hashes(&self) -> u64 {
         let running = self.nodes.iter().filter(|node| node.runs()).count();
@@ -374,7 +374,16 @@ impl Cluster {
                 let first = all.next();
                 assert!(all.all(|hash| Some(hash) == first), "states differ at index {index}: {hashes:?}");
             }
-            at.iter().find(|(_, hashes)| hashes.len() == running).map(|(index, _)| *index)
+            // On a busy machine the log moves on while the nodes are asked, so all of them may never meet at one index.
+            self.nodes.iter().find_map(|witness| {
+                let mut met = std::collections::BTreeSet::new();
+                let mut meetings = at.iter().filter(|(_, hashes)| hashes.contains_key(&witness.id));
+                let last = meetings.find(|(_, hashes)| {
+                    met.extend(hashes.keys().copied());
+                    met.len() == running
+                });
+                last.map(|(index, _)| *index)
+            })
         })
     }
 

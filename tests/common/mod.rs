@@ -15,6 +15,7 @@ pub mod hold_proxy;
 pub mod link;
 pub mod ministack;
 pub mod netns;
+pub mod npm;
 pub mod pki;
 pub mod powerdns_server;
 pub mod python;

@@ -2,10 +2,13 @@
 //!
 //! `tests/fixtures/released/COMMIT` has what the programs of each release wrote. These files are never written again.
 
+mod cli;
+mod grpc;
+mod interface;
+mod protobuf;
 mod stored;
 mod unchanged;
 mod upgrade;
-mod cli;
 
 use std::path::{Path, PathBuf};
 

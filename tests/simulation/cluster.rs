@@ -421,12 +421,14 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
         Order::Apply(service, file) => {
             let toml = service_file(service, file);
             let preview = pb::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
-            let effect = client.preview_service(preview).await?.into_inner().effect;
-            let confirmed = if file == ServiceFile::ForgottenName { String::new() } else { effect };
-            client.apply_service(pb::ApplyServiceRequest { toml, confirmed }).await?;
+            let preview = client.preview_service(preview).await?.into_inner();
+            let confirmed = if file == ServiceFile::ForgottenName { String::new() } else { preview.confirmation };
+            client.apply_service(pb::ApplyServiceRequest { toml, confirmed, ..Default::default() }).await?;
         }
         Order::ApplyText(toml) => {
-            client.apply_service(pb::ApplyServiceRequest { toml, confirmed: String::new() }).await?;
+            let preview = pb::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+            let preview = client.preview_service(preview).await?.into_inner();
+            client.apply_service(pb::ApplyServiceRequest::confirming(toml, &preview)).await?;
         }
         Order::Switch { service, to, overrides, expected } => {
             let request = pb::StartSwitchRequest {
@@ -439,7 +441,7 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
             return Ok(Some(client.start_switch(request).await?.into_inner().epoch));
         }
         Order::Abort(service) => {
-            let request = pb::AbortSwitchRequest { service, expected_epoch: None, reason: "simulation".to_owned() };
+            let request = pb::AbortSwitchRequest { service, reason: "simulation".to_owned(), ..Default::default() };
             return Ok(Some(client.abort_switch(request).await?.into_inner().epoch));
         }
         Order::Rollout(service, to) => {

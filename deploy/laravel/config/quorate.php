@@ -61,8 +61,8 @@ return [
     ],
 
     'dynamodb' => [
-        // A table that the application cannot do without, besides those of its cache and sessions. Empty: it is not asked.
-        'table' => env('QUORATE_DYNAMODB_TABLE'),
+        // A table that the application cannot do without; by default that of Laravel's cache store. Empty: none is asked.
+        'table' => env('QUORATE_DYNAMODB_TABLE', env('DYNAMODB_CACHE_TABLE')),
         // The item that is read, as the API writes it. It need not exist; what is asked is whether the table answers.
         'key' => ['key' => ['S' => 'quorate-health']],
         // Seconds that the read may take in all. It is never repeated.

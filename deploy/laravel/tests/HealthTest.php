@@ -59,6 +59,24 @@ final class HealthTest extends TestCase
         self::assertStringContainsString('/eu-west-3/dynamodb/aws4_request', $asked['authorization'], 'signed for its own region');
     }
 
+    public function test_the_table_of_the_cache_is_asked_unless_another_is_named(): void
+    {
+        $this->dynamo = new FakeDynamoDb('ok');
+        $env = App::env($this->dynamo->endpoint, ['DYNAMODB_CACHE_TABLE' => 'cache']);
+        $unset = array_diff_key($env, ['QUORATE_DYNAMODB_TABLE' => true]);
+        // An empty variable does not reach a process that PHP starts. Laravel reads this word as empty.
+        $empty = ['QUORATE_DYNAMODB_TABLE' => 'empty'] + $env;
+        $dependencies = [];
+        foreach ([$unset, $env, $empty] as $variables) {
+            $this->app?->stop();
+            $this->app = new App($variables);
+            $dependencies[] = $this->app->get('/health')['json']['dependencies'];
+        }
+
+        self::assertSame([['dynamodb' => 'UP'], ['dynamodb' => 'UP'], []], $dependencies);
+        self::assertSame(['cache', 'orders'], array_column(array_column($this->dynamo->requests(), 'body'), 'TableName'));
+    }
+
     public function test_success_is_never_remembered(): void
     {
         $this->start('ok');

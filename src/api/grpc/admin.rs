@@ -9,17 +9,20 @@ use tonic::{Code, Request, Response, Status};
 use super::auth::caller;
 use super::cluster::{Cluster, ClusterError, Violation};
 use super::errors::{EPOCH, invalid, invalid_field, status};
-use super::{audit, convert, drill, preview, providers};
+use super::preview::Plan;
+use super::removal::RemovalPreviews;
+use super::{audit, confirmation, convert, drill, preview, providers};
 use crate::api::reads::compute;
 use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::service_file;
 use crate::core::{
-    Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, RegionName, Response as Applied,
-    RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
+    Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, Refusal, RegionName,
+    Response as Applied, RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
 };
 use crate::proto::v1;
 use crate::proto::v1::admin_service_server::AdminService;
 use crate::proto::{Messages, Reply};
+use crate::upgrade::names::grpc as earlier;
 use crate::upgrade::names::rules;
 
 /// The longest reason that is kept, in bytes.
@@ -33,13 +36,14 @@ const MEMBERS_LIMIT: usize = 15;
 #[derive(Clone)]
 pub struct Admin {
     pub(super) cluster: Arc<dyn Cluster>,
+    removal_previews: Arc<RemovalPreviews>,
 }
 
 impl Admin {
     /// Proposes to `cluster`.
     #[must_use]
     pub fn new(cluster: Arc<dyn Cluster>) -> Self {
-        Self { cluster }
+        Self { cluster, removal_previews: Arc::default() }
     }
 
     /// Proposes a change, so that the audit log has it even if the state refuses it. A refusal becomes an error.
@@ -64,9 +68,11 @@ impl Admin {
 #[tonic::async_trait]
 impl AdminService for Admin {
     async fn preview_service(&self, request: Request<v1::PreviewServiceRequest>) -> Reply<v1::PreviewServiceResponse> {
-        let v1::PreviewServiceRequest { toml, remove } = request.into_inner();
+        let by = caller(&request)?;
+        let v1::PreviewServiceRequest { toml, remove, view_only } = request.into_inner();
         let answer = match convert::optional_name("remove", &remove)? {
-            Some(service) => preview::preview_removal(self.cluster.clone(), service).await,
+            Some(service) if view_only => preview::preview_removal(self.cluster.clone(), service).await,
+            Some(service) => self.removal_previews.preview(self.cluster.clone(), &by, service).await,
             None => preview::preview(self.cluster.clone(), toml).await,
         };
         answer.map(Response::new)
@@ -74,25 +80,35 @@ impl AdminService for Admin {
 
     async fn apply_service(&self, request: Request<v1::ApplyServiceRequest>) -> Reply<v1::ApplyServiceResponse> {
         let by = caller(&request)?;
-        let v1::ApplyServiceRequest { toml, confirmed } = request.into_inner();
-        let (service, _) = parse(&toml)?;
-        let look = |state: &State| Some(state.services.get(&service.name)?.service.policy.practice.clone());
-        let (known, _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
-        warn_of_outdated_keys(&service.name, &toml);
+        let request = request.into_inner();
+        let (service, warnings) = parse(&request.toml)?;
+        let look = |state: &State| {
+            let known = state.services.get(&service.name).map(|known| known.service.policy.practice.clone());
+            (known, Plan::new(state, service.clone(), request.toml.clone()))
+        };
+        let ((known, plan), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        warn_of_outdated_keys(&service.name, &request.toml);
         let (is_known, practice) = (known.is_some(), service.policy.practice.as_ref());
         if practice.is_some_and(|practice| practice.by != by.name) && known.flatten().as_ref() != practice {
             let why = format!("only the person who enables the practice can be named here, and you are `{}`", by.name);
             return Err(invalid_field("policy.practice.by", why));
         }
-        let (service, name) = (Box::new(service), by.name.clone());
-        let action = Action::ApplyService { service, source: toml, by: name, confirmed };
+        let confirmed = confirmation::check(&self.cluster, plan, &request).await?;
+        let action =
+            Action::ApplyService { service: Box::new(service), source: request.toml, by: by.name.clone(), confirmed };
         let result = apply_result(&self.propose(by, action).await?, is_known);
-        Ok(Response::new(v1::ApplyServiceResponse { result: result.into() }))
+        let warnings = warnings.iter().map(describe_warning).collect();
+        let answer = v1::ApplyServiceResponse { result: result.into(), warnings, ..Default::default() };
+        Ok(Response::new(earlier::with_result_flags(answer)))
     }
 
     async fn remove_service(&self, request: Request<v1::RemoveServiceRequest>) -> Reply<v1::RemoveServiceResponse> {
         let by = caller(&request)?;
-        let service = convert::name("service", &request.into_inner().service)?;
+        let v1::RemoveServiceRequest { service, confirmed } = request.into_inner();
+        let service = convert::name("service", &service)?;
+        if !confirmed {
+            self.removal_previews.require(self.cluster.as_ref(), &by, &service).await?;
+        }
         self.propose(by, Action::RemoveService { service }).await?;
         Ok(Response::new(v1::RemoveServiceResponse {}))
     }
@@ -138,17 +154,27 @@ impl AdminService for Admin {
         }
     }
 
+    async fn switch(&self, request: Request<v1::SwitchRequest>) -> Reply<v1::SwitchResponse> {
+        earlier::switch(self, request).await
+    }
+
     async fn abort_switch(&self, request: Request<v1::AbortSwitchRequest>) -> Reply<v1::AbortSwitchResponse> {
         let by = caller(&request)?;
-        let v1::AbortSwitchRequest { service, expected_epoch, reason } = request.into_inner();
+        let v1::AbortSwitchRequest { service, expected_epoch, reason, only_rollout } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let reason = bounded(reason)?;
         let look = |state: &State| {
             let current = state.services.get(&service);
             let back = current.and_then(|current| current.abort_target().ok().or(current.target()).cloned());
-            (current.map(|current| current.epoch), back)
+            let is_ordinary_switch =
+                current.is_some_and(|current| current.running_rollout().is_none() && current.abort_target().is_ok());
+            (current.map(|current| current.epoch), back, is_ordinary_switch)
         };
-        let ((current, back), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        let ((current, back, is_ordinary_switch), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        if only_rollout && is_ordinary_switch {
+            return Err(Refusal::NoRollout(service).into());
+        }
+
         // `apply` checks again, so that the audit log has every refusal. When there is no region to return to, it refuses
         // before it reads the region, so any name will do.
         let epoch = expected_epoch.map(Epoch).or(current).unwrap_or_default().next();
@@ -351,13 +377,13 @@ impl AdminService for Admin {
     }
 }
 
-pub(super) fn place(problem: &Diagnostic) -> String {
+fn place(problem: &Diagnostic) -> String {
     let path = problem.path.to_string();
     let path = if path.is_empty() { path } else { format!(" ({path})") };
     format!("line {}, column {}{path}", problem.line, problem.column)
 }
 
-pub(super) fn described(problem: &Diagnostic) -> String {
+fn described(problem: &Diagnostic) -> String {
     match &problem.hint {
         Some(hint) => format!("{}; hint: {hint}", problem.message),
         None => problem.message.clone(),
@@ -369,6 +395,10 @@ fn warn_of_outdated_keys(service: &ServiceName, toml: &str) {
     for key in service_file::outdated_keys(toml) {
         tracing::warn!(%service, line = key.line, "{}", key.message);
     }
+}
+
+pub(super) fn describe_warning(warning: &Diagnostic) -> String {
+    format!("{}: {}", place(warning), described(warning))
 }
 
 /// A service file, or every problem in it.

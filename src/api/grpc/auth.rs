@@ -19,6 +19,7 @@ use tracing::warn;
 use super::{cluster::Cluster, errors::status};
 use crate::core::{Actor, ClusterId};
 use crate::tls::{Identity, Role, caller_identity, is_expired};
+use crate::upgrade::names::grpc::current_path;
 
 /// Who may call a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub enum Access {
 
 /// Who may call the method of this path (`/package.Service/Method`); nobody when `None`.
 pub fn access(path: &str) -> Option<Access> {
-    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+    let (service, method) = current_path(path).strip_prefix('/')?.split_once('/')?;
     let role = match (service, method) {
         (
             "quorate.v1.VerdictService",

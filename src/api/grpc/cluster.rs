@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 
 use crate::api::reads::compute;
-use crate::core::{Action, Holder, MembershipChange, NodeId, Position, Record, Response, State};
+use crate::core::{Action, Holder, MembershipChange, NodeId, Position, ProviderName, Record, Response, State};
 use crate::history::recording::Recorder;
 use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
@@ -84,6 +84,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// Fails and names the leader, if another node leads. While there is a leader, only it may ask other nodes for an inspection.
     fn redirect_to_leader(&self) -> Result<(), ClusterError> {
         Ok(())
+    }
+
+    /// Whether this node's configuration has the provider.
+    fn has_provider(&self, _: &ProviderName) -> bool {
+        true
     }
 
     /// Whether the record's provider can give a part of the traffic other values.

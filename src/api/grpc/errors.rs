@@ -12,6 +12,8 @@ use crate::core::Refusal;
 pub const DOMAIN: &str = "quorate";
 /// The reason of a node that belongs to no cluster yet.
 pub const NOT_INITIALISED: &str = "NOT_INITIALISED";
+/// The reason of a change that needs a confirmation and has none.
+pub const UNCONFIRMED: &str = "UNCONFIRMED";
 /// The metadata key that names the leader's id.
 pub const LEADER: &str = "leader";
 /// The metadata key that names the leader's address.
@@ -93,7 +95,7 @@ impl From<Refusal> for Status {
             Refusal::NothingToAbort(_) => forbidden("NOTHING_TO_ABORT"),
             Refusal::NothingToGoBackTo(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
             Refusal::RecordConflict { .. } => forbidden("RECORD_CONFLICT"),
-            Refusal::Unconfirmed(_) => forbidden("UNCONFIRMED"),
+            Refusal::Unconfirmed(_) => forbidden(UNCONFIRMED),
             Refusal::ImpossibleTime(_) => forbidden("IMPOSSIBLE_TIME"),
             Refusal::IsMember(_) => forbidden("IS_MEMBER"),
             Refusal::TooManyRevocations => forbidden("TOO_MANY_REVOCATIONS"),

@@ -4,13 +4,15 @@
 //! TLS ─▶ role of the certificate (auth) ─▶ verdict / admin: proto to domain and back (convert) ─▶ dyn Cluster
 //!                                              every refusal becomes a canonical code (errors)
 //! ```
-//! The servers have no state and decide nothing: they read the state through [`Cluster`] and propose actions to it. They never
-//! see the consensus engine or a provider's credentials. `grpc.health.v1` and reflection are served too, behind the same check.
+//! The servers read the state through [`Cluster`] and propose actions to it. They refuse only what the state cannot judge, such
+//! as a failing probe that nobody confirmed. They never see the consensus engine or a provider's credentials. `grpc.health.v1`
+//! and reflection are served too, behind the same check.
 
 pub mod admin;
 mod audit;
 pub mod auth;
 pub mod cluster;
+mod confirmation;
 pub(super) mod convert;
 mod drill;
 pub mod errors;
@@ -21,6 +23,7 @@ pub mod history;
 mod open_calls;
 mod preview;
 mod providers;
+mod removal;
 mod replication;
 pub mod verdict;
 

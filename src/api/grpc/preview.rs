@@ -10,14 +10,16 @@ use futures::future::join_all;
 use tokio::{net::lookup_host, time::timeout};
 use tonic::Status;
 
-use super::admin::{apply_result, described, parse, place};
+use super::admin::{apply_result, describe_warning, parse};
 use super::cluster::Cluster;
+use super::confirmation::Confirmation;
 use super::convert::text;
 use super::drill::inspect_all;
 use super::providers::{all, inspections};
 use crate::core::{
-    Action, AnswerChange, Command, Effect, LogTime, Position, Probe, Record, RecordValue, Refusal, Region, RegionName,
-    Response, RrSet, Service, ServiceName, ServiceState, Site, State, failback_wait, human_duration, millis,
+    Action, AnswerChange, Command, Effect, Hash, LogTime, Position, Probe, Record, RecordValue, Refusal, Region,
+    RegionName, Response, RrSet, Service, ServiceName, ServiceState, Site, State, failback_wait, hash, human_duration,
+    millis,
 };
 use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use crate::leader::reconcile::{answered_region, describe_answers};
@@ -40,26 +42,26 @@ pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::Prev
     let (plan, _) = cluster.read(v1::Consistency::Linearizable, make_plan).await?;
     let (plan, blindness) = plan?;
     let answers = plan.ask_nodes(cluster).await;
-    let mut changes = plan.known_changes();
-    changes.extend(plan.new_records(&answers));
-    changes.extend(plan.new_probes(&answers));
-    let untested = plan.new_regions.iter().map(|region| untested_values(region, plan.old_region(&region.name)));
-    changes.extend(join_all(untested).await.into_iter().flatten());
-    changes.extend(answers.iter().filter_map(|answer| {
-        let why = answer.found.as_ref().err()?;
-        let detail = format!("node {} ({}) did not answer: {why}", answer.node, answer.site);
-        Some(change("node", None, detail, "", false))
-    }));
+    let findings = plan.findings(&answers).await;
+
+    let confirmation = Confirmation::of(&plan).to_string();
+    // Callers may take an empty effect to mean that nobody has to be asked.
+    let has_risk = findings.iter().any(|finding| finding.confirm);
+    let effect = if has_risk { confirmation.clone() } else { plan.effect.digest() };
+
+    let mut changes = plan.effect_changes();
+    changes.extend(findings);
     Ok(v1::PreviewServiceResponse {
         service: plan.service.service.name.to_string(),
         result: plan.result.into(),
         warnings: warnings
             .iter()
-            .map(|warning| format!("{}: {}", place(warning), described(warning)))
+            .map(describe_warning)
             .chain(blindness.map(|why| format!("no failover would happen: {why}")))
             .collect(),
         changes,
-        effect: plan.effect.digest(),
+        effect,
+        confirmation,
     })
 }
 
@@ -100,16 +102,17 @@ pub async fn preview_removal(
 }
 
 /// What the state says about a new service file, and what only the nodes can say.
-struct Plan {
+pub(super) struct Plan {
     result: v1::ApplyResult,
-    effect: Effect,
+    pub effect: Effect,
     /// The service as it is, and as it would be.
     old_service: Option<Service>,
+    old_revision: Option<u64>,
     service: ServiceState,
     /// The automatic switch that the file causes or brings forward: where to, and after what time.
     earlier_switch: Option<(RegionName, Duration)>,
     /// The records and the probes that the service did not have.
-    records: Vec<Record>,
+    pub records: Vec<Record>,
     probes: Vec<(RegionName, Probe)>,
     /// The regions that the service did not have in this form.
     new_regions: Vec<Region>,
@@ -117,7 +120,7 @@ struct Plan {
 
 impl Plan {
     /// Applies the file to an excerpt of the state.
-    fn new(state: &State, service: Service, source: String) -> Result<Self, Refusal> {
+    pub fn new(state: &State, service: Service, source: String) -> Result<Self, Refusal> {
         let effect = state.effect(&service);
         let before = state.services.get(&service.name);
         let has_probe = |region: &RegionName, probe: &Probe| {
@@ -154,8 +157,15 @@ impl Plan {
             .planned_switch(&name)
             .filter(|(to, wait)| planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait));
         let old_service = before.map(|before| before.service.clone());
+        let old_revision = before.map(|before| before.revision);
         let service = after.services.remove(&name).ok_or(Refusal::NoService(name))?;
-        Ok(Self { result, effect, old_service, service, earlier_switch, records, probes, new_regions })
+        Ok(Self { result, effect, old_service, old_revision, service, earlier_switch, records, probes, new_regions })
+    }
+
+    /// Identifies all that the findings depend on, besides what the nodes see.
+    pub fn fingerprint(&self) -> Hash {
+        let switches_to = self.earlier_switch.as_ref().map(|(to, _)| to);
+        hash(&(self.old_revision, &self.service.source, switches_to))
     }
 
     fn old_region(&self, name: &RegionName) -> Option<&Region> {
@@ -163,7 +173,7 @@ impl Plan {
     }
 
     /// Has every member read the new records and run the new probes.
-    async fn ask_nodes(&self, cluster: Arc<dyn Cluster>) -> Vec<NodeAnswer> {
+    pub async fn ask_nodes(&self, cluster: Arc<dyn Cluster>) -> Vec<NodeAnswer> {
         if self.records.is_empty() && self.probes.is_empty() {
             return vec![];
         }
@@ -177,8 +187,30 @@ impl Plan {
         all(inspect_all(cluster, inspection)).await
     }
 
-    /// What follows from the state alone.
-    fn known_changes(&self) -> Vec<ServiceChange> {
+    /// What a person must know besides the effect. The state cannot check these when it applies the file.
+    pub async fn findings(&self, answers: &[NodeAnswer]) -> Vec<ServiceChange> {
+        let mut changes = Vec::from_iter(self.switch_change());
+        changes.extend(self.new_records(answers));
+        changes.extend(self.new_probes(answers));
+        let untested = self.new_regions.iter().map(|region| untested_values(region, self.old_region(&region.name)));
+        changes.extend(join_all(untested).await.into_iter().flatten());
+        changes.extend(answers.iter().filter_map(|answer| {
+            let why = answer.found.as_ref().err()?;
+            let detail = format!("node {} ({}) did not answer: {why}", answer.node, answer.site);
+            Some(change("node", None, detail, "", false))
+        }));
+        changes
+    }
+
+    /// Whether the finding is about a new record that no node could read.
+    pub fn is_about_unread_record(&self, finding: &ServiceChange, answers: &[NodeAnswer]) -> bool {
+        let is_read = |i| inspections(answers).any(|(_, found)| matches!(found.new_records.get(i), Some(Ok(_))));
+        let mut records = self.records.iter().enumerate();
+        records.any(|(i, record)| finding.record == Some(record.to_string()) && !is_read(i))
+    }
+
+    /// The effect, change by change.
+    fn effect_changes(&self) -> Vec<ServiceChange> {
         let Self { effect: Effect { answers, dropped, failback, begins_to_write }, service, .. } = self;
         let name = &service.service.name;
         let mut changes = vec![];
@@ -211,14 +243,20 @@ impl Plan {
             let detail = format!("traffic returns to {region} by itself, once {region} has been up for {wait}");
             changes.push(change("failback", None, detail, "", true));
         }
-        if let Some((to, wait)) = &self.earlier_switch
-            && (failback.as_ref() != Some(to) || wait.is_zero())
-        {
-            let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
-            let detail = format!("traffic moves: with this file, {name} switches to {to} {when}");
-            changes.push(change("switch", None, detail, "", true));
-        }
         changes
+    }
+
+    /// The switch that the file causes or brings forward.
+    fn switch_change(&self) -> Option<ServiceChange> {
+        let (to, wait) = self.earlier_switch.as_ref()?;
+        // The effect names a failback that is not due yet.
+        if self.effect.failback.as_ref() == Some(to) && !wait.is_zero() {
+            return None;
+        }
+        let name = &self.service.service.name;
+        let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
+        let detail = format!("traffic moves: with this file, {name} switches to {to} {when}");
+        Some(change("switch", None, detail, "", true))
     }
 
     /// What the new records answer now, and whether Quorate can take them over.

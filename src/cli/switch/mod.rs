@@ -152,7 +152,7 @@ async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Resu
 
 async fn abort(abort: Abort, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let Abort { service, common: Common { expected_epoch, reason, wait } } = abort;
-    let request = v1::AbortSwitchRequest { service: service.clone(), expected_epoch, reason };
+    let request = v1::AbortSwitchRequest { service: service.clone(), expected_epoch, reason, only_rollout: false };
     let v1::AbortSwitchResponse { epoch, to, frozen } = session.call(Kind::Write, request, Admin::abort_switch).await?;
     let started = Started { service, epoch, to, status: SwitchStatus::Authorised, frozen };
     follow(started, "abort, return to", wait, session, screen).await

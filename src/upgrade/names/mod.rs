@@ -2,5 +2,7 @@
 
 pub mod commands;
 pub mod files;
+pub mod grpc;
 pub mod json;
+pub mod metrics;
 pub mod rules;

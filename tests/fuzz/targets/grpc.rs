@@ -70,7 +70,7 @@ fn requests() -> Vec<Vec<u8>> {
     vec![
         with_kind(0, v1::AddMemberRequest { member: Some(member) }.encode_to_vec()),
         with_kind(1, switch.encode_to_vec()),
-        with_kind(2, v1::ApplyServiceRequest { toml, confirmed: "0f".into() }.encode_to_vec()),
+        with_kind(2, v1::ApplyServiceRequest { toml, confirmed: "0f".into(), ..Default::default() }.encode_to_vec()),
         with_kind(
             3,
             v1::ListAuditLogRequest { service: "app".to_owned(), limit: 7, ..Default::default() }.encode_to_vec(),

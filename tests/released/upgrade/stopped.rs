@@ -32,7 +32,7 @@ async fn upgrade_with_kills(release: &'static str) {
 
     stage.cluster.ctl(&["unfreeze", "app"]).ok();
     stage.fail_over();
-    stage.cluster.check_switches(&["adoption", "failover", "manual", "failover"]);
+    stage.cluster.check_switches(&["adopt", "failover", "manual", "failover"]);
     stage.cluster.check_hashes();
     assert_eq!(watch.end(), [WEST, EAST]);
 

@@ -6,10 +6,13 @@ namespace Quorate\Laravel\Health;
 
 use Psr\Log\LoggerInterface;
 use Quorate\Laravel\Region;
+use Quorate\Laravel\Upgrade\EarlierHealthMethods;
 
 /** Runs every check once and reports the results. Nothing is cached. */
 final class Health
 {
+    use EarlierHealthMethods;
+
     /**
      * @param  list<\Closure(): Check>  $checks
      * @param  float  $budget  seconds that one check may take; after this time in all, no further check begins if one has failed

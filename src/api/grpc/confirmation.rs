@@ -1,0 +1,124 @@
+//! What the leader checks before it proposes a service file, whichever client sent it.
+//!
+//! The state refuses an effect on DNS that was not confirmed (invariant 13). It cannot read a record or run a probe, and it does
+//! not know the nodes' providers. So the other findings of a preview are checked here.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+
+use super::cluster::{Cluster, Violation};
+use super::drill::inspect_all;
+use super::errors::{UNCONFIRMED, forbidden};
+use super::preview::Plan;
+use crate::core::{Hash, ProviderName, Record, Refusal};
+use crate::inspect::InspectionRequest;
+use crate::proto::v1;
+use crate::upgrade::names::grpc::confirms_unread_records;
+
+/// How long the other nodes may take to name their providers.
+const PROVIDERS_TIMEOUT: Duration = Duration::from_secs(3);
+/// No effect has this digest, so the state refuses a file that is proposed with it.
+const NO_DIGEST: &str = "unconfirmed";
+
+/// What a caller confirms. Its text is `EFFECT+PLAN`, or `EFFECT` alone.
+pub(super) struct Confirmation {
+    /// The digest of the effect on DNS.
+    effect: Hash,
+    /// The fingerprint of the plan whose findings the caller saw.
+    plan: Hash,
+}
+
+impl Confirmation {
+    /// Confirms all that the preview of this plan shows.
+    pub fn of(plan: &Plan) -> Self {
+        Self { effect: plan.effect.digest(), plan: plan.fingerprint() }
+    }
+
+    fn parse(text: &str) -> Self {
+        let (effect, plan) = text.split_once('+').unwrap_or((text, ""));
+        Self { effect: effect.to_owned(), plan: plan.to_owned() }
+    }
+}
+
+impl fmt::Display for Confirmation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}+{}", self.effect, self.plan)
+    }
+}
+
+/// Refuses an unknown provider, and findings that the caller did not confirm. Returns the digest to propose the file with.
+pub(super) async fn check(
+    cluster: &Arc<dyn Cluster>,
+    plan: Result<Plan, Refusal>,
+    request: &v1::ApplyServiceRequest,
+) -> Result<Hash, Status> {
+    // What the state refuses is still proposed, so that the audit log has it. It was not checked here, so it must not pass even
+    // if the state changes meanwhile.
+    let Ok(plan) = plan else { return Ok(NO_DIGEST.to_owned()) };
+    check_providers(cluster, &plan.records).await?;
+    let given = Confirmation::parse(&request.confirmed);
+    if given.effect != plan.effect.digest() {
+        return Ok(NO_DIGEST.to_owned());
+    }
+
+    if given.plan != plan.fingerprint() {
+        check_findings(cluster, &plan, confirms_unread_records(request)).await?;
+    }
+    Ok(given.effect)
+}
+
+/// Refuses records whose provider no node has. No confirmation helps, because no leader could ever write them.
+async fn check_providers(cluster: &Arc<dyn Cluster>, records: &[Record]) -> Result<(), Status> {
+    let providers = records.iter().map(|record| &record.provider);
+    let mut missing: BTreeSet<&ProviderName> = providers.filter(|name| !cluster.has_provider(name)).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    // One node with the provider is enough: the leader hands over to a node that can write.
+    cluster.redirect_to_leader()?;
+    let deadline = Instant::now() + PROVIDERS_TIMEOUT;
+    let mut answers = inspect_all(cluster.clone(), InspectionRequest::default());
+    while let Ok(Some(answer)) = timeout_at(deadline, answers.recv()).await {
+        for provider in answer.found.iter().flat_map(|found| &found.providers) {
+            if provider.access.is_some() {
+                missing.remove(&provider.name);
+            }
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+    }
+
+    let violation = |record: &Record| Violation {
+        field: record.to_string(),
+        description: format!("correct `provider`, or add [provider.{}] to the node files first", record.provider),
+    };
+    let violations = records.iter().filter(|record| missing.contains(&record.provider)).map(violation).collect();
+    let names: Vec<_> = missing.iter().map(|name| format!("`{name}`")).collect();
+    let message = format!("no node that answers has the provider {}: nothing was changed", names.join(" or "));
+    Err(forbidden("UNKNOWN_PROVIDER", message, violations))
+}
+
+/// Makes the preview that the caller did not confirm, and refuses the file if a person must see it first.
+async fn check_findings(cluster: &Arc<dyn Cluster>, plan: &Plan, allows_unread: bool) -> Result<(), Status> {
+    cluster.redirect_to_leader()?;
+    let answers = plan.ask_nodes(cluster.clone()).await;
+    let mut risks = plan.findings(&answers).await;
+    risks.retain(|finding| finding.confirm);
+    if allows_unread {
+        risks.retain(|finding| !plan.is_about_unread_record(finding, &answers));
+    }
+    if risks.is_empty() {
+        return Ok(());
+    }
+
+    let violations = risks.into_iter().map(|risk| Violation { field: risk.subject, description: risk.detail });
+    let message = "this file needs a confirmation, and nothing was changed: preview it, then confirm that preview";
+    Err(forbidden(UNCONFIRMED, message, violations.collect()))
+}
