@@ -47,6 +47,8 @@ HELP
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The servers of Debian live where an unprivileged PATH may not look.
 export PATH="$PATH:/usr/sbin:/sbin" CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
+# A test without credentials for AWS must not look for them at a metadata service.
+export AWS_EC2_METADATA_DISABLED=true
 # Python packages are installed without bytecode, so Python must keep what it compiles.
 unset PYTHONDONTWRITEBYTECODE
 

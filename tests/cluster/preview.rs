@@ -1,10 +1,13 @@
 //! `service apply` against real nodes and BIND: what a mistake in a file would do is shown, and DNS stays as it is.
 
+use std::fs;
+use std::net::TcpListener;
+
 use serde_json::Value;
 
 use crate::cluster::failover::nsupdate;
 use crate::cluster::stage::{Health, POLICY, Regions};
-use crate::common::cluster::{Answer, Cluster, EAST, FENCE, RECORD, SOON, WEST, ZONE, until};
+use crate::common::cluster::{Answer, Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until};
 use crate::common::dns_server::DnsServer;
 
 /// The address of `west` with a typo.
@@ -36,7 +39,13 @@ pub fn needs_yes(cluster: &Cluster, toml: &str, subject: &str, words: &[&str]) -
 async fn a_mistake_in_a_file_moves_no_traffic() {
     let Some(server) = DnsServer::bind(ZONE, &["app", "both", "other", "foreign", "second"]) else { return };
     let regions = Regions::start().await;
-    let cluster = Cluster::on(&server);
+    let mut cluster = Cluster::prepare(vec![Place::local(rfc2136(server.address(), server.address())); 3]);
+    for node in &cluster.nodes {
+        let file = node.home().join("node.toml");
+        let text = fs::read_to_string(&file).unwrap().replace("[probes]\n", "[probes]\ndeny = ['127.0.0.254/32']\n");
+        fs::write(file, text).unwrap();
+    }
+    cluster.form();
     let good = regions.service(POLICY);
     cluster.apply(&good);
     let edited = |from: &str, to: &str| {
@@ -56,9 +65,10 @@ async fn a_mistake_in_a_file_moves_no_traffic() {
     needs_yes(&cluster, &wrong_probe, "probe", &sites);
     let moved_too = wrong_probe.replacen(WEST, TYPO, 1);
     needs_yes(&cluster, &moved_too, "probe", &["can cause a failover"]);
-    // A cloud's metadata service gives the node's credentials to everyone who asks from there.
-    let metadata = edited(&regions.west.address().to_string(), "169.254.169.254");
-    needs_yes(&cluster, &metadata, "probe", &["no probe may reach 169.254.169.254"]);
+    // The nodes' files forbid this address.
+    let internal = TcpListener::bind("127.0.0.254:0").unwrap();
+    let forbidden = edited(&regions.west.address().to_string(), &internal.local_addr().unwrap().to_string());
+    needs_yes(&cluster, &forbidden, "probe", &["probes may not reach 127.0.0.254"]);
     // The region of a new service is not there yet.
     regions.east.set(Health::Closed);
     let new = good.replace("name = 'app'", "name = 'new'");

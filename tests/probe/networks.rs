@@ -1,4 +1,7 @@
 //! Probes reach only the networks that the node's file allows.
+//!
+//! No test names a metadata service as a target: if the guard broke, the test would call it. `config/networks.rs` tests those
+//! addresses without a connection, and this file shows that every kind of probe asks there.
 
 use std::time::Duration;
 
@@ -46,14 +49,4 @@ async fn no_kind_of_probe_connects_to_a_network_that_is_not_allowed() {
     }
     let connection = tokio::time::timeout(Duration::from_millis(50), listener.accept()).await;
     assert!(connection.is_err(), "a probe connected");
-}
-
-#[tokio::test]
-async fn no_probe_connects_to_a_metadata_service() {
-    for host in ["169.254.169.254", "::ffff:169.254.169.254", "fd00:ec2::254", "0xa9fea9fe"] {
-        for check in checks(&Target { host: host.into(), port: 80 }) {
-            let refusal = refusal(check).await;
-            assert!(refusal.ends_with("it is link-local or a cloud's metadata service"), "{host}: {refusal}");
-        }
-    }
 }
