@@ -43,6 +43,15 @@ fn resealed(change: impl Fn(&mut Vec<Value>)) -> Value {
     document
 }
 
+/// The first vote with this opinion on the region that the failover left.
+fn vote<'b>(bundles: &'b mut [Value], opinion: &str) -> &'b mut Value {
+    let votes = bundles[1]["evidence"]["regions"]["west"]["votes"].as_array_mut().unwrap();
+    votes
+        .iter_mut()
+        .find(|vote| vote["opinion"] == opinion)
+        .expect("the fixture has two votes for down, and one for up")
+}
+
 #[test]
 fn sealing_unchanged_bundles_again_changes_nothing() {
     assert_eq!(forged(|_| {}), Ok(()));
@@ -53,11 +62,7 @@ fn what_the_protocol_would_never_do_is_a_fault() {
     // The failover is the second bundle.
     type Change = fn(&mut [Value]);
     let table: &[(&str, Change, &str)] = &[
-        (
-            "a vote turned",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][0]["opinion"] = json!("Up"),
-            "epoch 2, /evidence/regions/west",
-        ),
+        ("a vote turned", |b| vote(b, "Down")["opinion"] = json!("Up"), "epoch 2, /evidence/regions/west"),
         (
             "a tally raised",
             |b| b[1]["evidence"]["regions"]["west"]["tally"]["down"] = json!(9),
@@ -68,11 +73,7 @@ fn what_the_protocol_would_never_do_is_a_fault() {
             |b| b[1]["evidence"]["regions"]["west"]["tally"]["needed"] = json!(1),
             "epoch 2, /evidence/regions/west",
         ),
-        (
-            "a run of another term",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][0]["runs"][0]["term"] = json!(0),
-            "epoch 2, /evidence/regions/west",
-        ),
+        ("a run of another term", |b| vote(b, "Down")["runs"][0]["term"] = json!(0), "epoch 2, /evidence/regions/west"),
         ("a site renamed", |b| b[1]["evidence"]["electorate"]["1"] = json!("rome"), "epoch 2, /evidence/regions/west"),
         (
             "a blind node that votes",
@@ -107,35 +108,28 @@ fn what_the_protocol_would_never_do_is_a_fault() {
         ("no switch", |b| b[1]["cause"] = json!("Whim"), "epoch 2, /"),
         (
             "a run of after the switch",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][0]["runs"][0]["index"] = json!(9_000),
+            |b| vote(b, "Down")["runs"][0]["index"] = json!(9_000),
             "epoch 2, /evidence/regions/west",
         ),
-        (
-            "down without a run",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][0]["runs"] = json!([]),
-            "epoch 2, /evidence/regions/west",
-        ),
-        (
-            "up without a run",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][1]["runs"] = json!([]),
-            "epoch 2, /evidence/regions/west",
-        ),
+        ("down without a run", |b| vote(b, "Down")["runs"] = json!([]), "epoch 2, /evidence/regions/west"),
+        ("up without a run", |b| vote(b, "Up")["runs"] = json!([]), "epoch 2, /evidence/regions/west"),
         (
             "up with failures enough to be down",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][1]["runs"][0]["count"] = json!(2),
+            |b| vote(b, "Up")["runs"][0]["count"] = json!(2),
             "epoch 2, /evidence/regions/west",
         ),
         (
             "down with successes enough to be up",
-            |b| b[1]["evidence"]["regions"]["west"]["votes"][0]["runs"][0]["outcome"] = json!("p"),
+            |b| vote(b, "Down")["runs"][0]["outcome"] = json!("p"),
             "epoch 2, /evidence/regions/west",
         ),
         (
             "a verdict that contradicts the votes",
             |b| {
+                let turned = vote(b, "Down");
+                turned["opinion"] = json!("Up");
+                turned["runs"][0]["count"] = json!(1);
                 let west = &mut b[1]["evidence"]["regions"]["west"];
-                west["votes"][0]["opinion"] = json!("Up");
-                west["votes"][0]["runs"][0]["count"] = json!(1);
                 west["tally"]["up"] = json!(2);
                 west["tally"]["down"] = json!(1);
             },

@@ -156,8 +156,9 @@ async fn each_store_has_everything_that_its_release_showed() {
             assert_eq!(data.path().join("snapshot").exists(), age.is_empty());
             let (own, then) = (open(data.path()).await, expected(release, age));
             assert_whole(&own, &then, &format!("{release}, store{age}")).await;
-            // One node was removed before the snapshot, and one after it.
-            assert_eq!([4, 5].map(|id| own.is_removed(id)), [age.is_empty(); 2]);
+            // Node 4 was removed before the snapshot, and node 5 after it. A snapshot of 3003dda names no removed nodes.
+            assert_eq!(own.is_removed(4), age.is_empty() && release != "3003dda");
+            assert_eq!(own.is_removed(5), age.is_empty());
         }
     }
 }
@@ -295,8 +296,11 @@ async fn restore(data: &Path, args: &[&str]) {
     let pki = Pki::new(CLUSTER);
     let config = format!(
         "[node]\ncluster = '{CLUSTER}'\nid = 1\nsite = 'paris'\ndata = '{}'\nlisten = '127.0.0.1:7700'\n\
-         [tls]\nca = 'ca.crt'\ncertificate = 'node-1.crt'\nkey = 'node-1.key'\n",
-        data.display()
+         [tls]\nca = '{}'\ncertificate = '{}'\nkey = '{}'\n",
+        data.display(),
+        pki.file("ca.crt").display(),
+        pki.file("node-1.crt").display(),
+        pki.file("node-1.key").display(),
     );
     let file = pki.file("node.toml");
     fs::write(&file, config).unwrap();

@@ -214,6 +214,7 @@ impl VerdictService for Verdicts {
         let copy = |state: &State| {
             let mut copy = State::default();
             copy.position = state.position;
+            copy.is_provisional = state.is_provisional;
             let selected = state.services.iter().filter(|(name, _)| wanted.as_ref().is_none_or(|one| one == *name));
             copy.services = selected.map(|(name, service)| (name.clone(), service.clone())).collect();
             copy

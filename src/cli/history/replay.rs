@@ -177,7 +177,7 @@ fn describe(report: &Report) -> String {
     }
     if r.has_earlier_rules {
         text.push_str(
-            "note: an earlier release made the actual switches; both policies are replayed by today's rules\n",
+            "note: an earlier release decided part or all of this recording; both policies are replayed by today's rules\n",
         );
     } else if !report.reproduces_recording {
         text.push_str(

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{FORMAT, VERSION};
 use crate::core::{Epoch, Hash, NodeId, Sealed, ServiceName, ServiceState, State, Switch, array_sum, hash, sums};
+use crate::upgrade::EARLIER_FORMAT;
 
 /// Where and when an export was made.
 #[derive(Debug, Clone, Serialize)]
@@ -56,13 +57,15 @@ pub fn export(
     if selected.is_empty() {
         document_sums.extend(sums(&json!({ "services": {} })));
     }
+    // Until the conversion, every switch is an earlier release's, and its programs must be able to read the file.
+    let version = if state.is_provisional { EARLIER_FORMAT } else { VERSION };
     let first = json!({ "exported": info, "files": files, "format": FORMAT });
     document_sums.extend(sums(&first));
-    document_sums.extend(sums(&json!({ "version": VERSION })));
+    document_sums.extend(sums(&json!({ "version": version })));
 
     let mut first = first;
     first["hash"] = json!(hash(&document_sums));
-    let last = json!({ "sums": document_sums, "version": VERSION });
+    let last = json!({ "sums": document_sums, "version": version });
     let (first, last) = (format!("{first:#}"), format!("{last:#}"));
     write!(out, "{},\n  \"services\": {{", first.trim_end_matches(['\n', '}']))?;
     for (i, ((name, service), rest)) in selected.iter().zip(heads).enumerate() {

@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 
 use super::stage::{CONVERTED, Stage};
-use crate::common::cluster::Node;
+use crate::common::cluster::{Node, SOON};
 
 const KILLS: u32 = 20;
 /// After so many kills in a row the conversion may end, is checked, and begins again with the old stores.
@@ -28,12 +28,17 @@ pub fn kill_conversions(stage: &mut Stage, history: &Value) {
     let mut reached = Vec::new();
     for _ in 0..KILLS / KILLS_IN_A_ROW {
         stage.cluster.nodes.iter_mut().for_each(put_back_original);
-        // The steps on disk come first and are short, so early moments are more likely. A moment after the end would test nothing.
+        // The steps on disk come first and are short, so early moments are more likely.
         let mut moments: Vec<_> =
             (0..KILLS_IN_A_ROW).map(|_| length.mul_f64(1.1 * random.random::<f64>().powi(3))).collect();
         moments.sort();
         for moment in moments {
             start_and_kill(stage, moment);
+            reached.push(step(&stage.cluster.nodes[0]));
+        }
+        // Chance seldom hits the moment between the converting entry and its snapshot.
+        if conversions(stage) == 0 {
+            start_and_kill(stage, SOON);
             reached.push(step(&stage.cluster.nodes[0]));
         }
         finish_conversion(stage, history);
@@ -43,8 +48,6 @@ pub fn kill_conversions(stage: &mut Stage, history: &Value) {
 
 /// Kills all nodes after `moment`, or as soon as one has converted its state and is about to store it.
 fn start_and_kill(stage: &mut Stage, moment: Duration) {
-    let conversions =
-        |stage: &Stage| stage.cluster.nodes.iter().map(|node| node.log().matches(CONVERTED).count()).sum::<usize>();
     let before = conversions(stage);
     stage.cluster.nodes.iter_mut().for_each(Node::start);
     let deadline = Instant::now() + moment;
@@ -52,6 +55,10 @@ fn start_and_kill(stage: &mut Stage, moment: Duration) {
         thread::sleep(Duration::from_millis(2));
     }
     stage.cluster.nodes.iter_mut().for_each(Node::kill);
+}
+
+fn conversions(stage: &Stage) -> usize {
+    stage.cluster.nodes.iter().map(|node| node.log().matches(CONVERTED).count()).sum()
 }
 
 /// Starts all nodes, and checks the result. Returns how long the conversion took.

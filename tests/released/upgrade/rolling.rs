@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::stage::{CONVERTED, SECOND, Stage};
 use crate::cluster::stage::Watch;
-use crate::common::cluster::{EAST, Place, SOON, WEST, rfc2136, run_quoratectl, until};
+use crate::common::cluster::{EAST, Node, Place, SOON, WEST, rfc2136, run_quoratectl, until};
 
 /// What the guide promises.
 const LONGEST_GAP: Duration = Duration::from_secs(10);
@@ -139,7 +139,10 @@ async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
     wait_until_all_are_well(&stage);
     stage.cluster.check_hashes();
 
-    // Until the conversion, even a node of this release gives a backup that the earlier one reads.
+    // Until the conversion, even a node of this release gives evidence and backups that the earlier one reads.
+    let evidence = stage.cluster.dir().join("evidence.json").display().to_string();
+    stage.cluster.at(4, &["history", "evidence", "--out", &evidence]).ok();
+    run_quoratectl(&stage.old_ctl(), &["history", "verify", &evidence]).ok();
     let backup = stage.cluster.dir().join("before.backup").display().to_string();
     stage.cluster.at(4, &["backup", &backup]).ok();
     let switches = stage.cluster.switches();
@@ -151,7 +154,7 @@ async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
     stage.fail_over();
 
     // The way back. DNS has a later fence than the backup, and the restored cluster follows it.
-    stage.cluster.nodes.iter_mut().for_each(|node| node.kill());
+    stage.cluster.nodes.iter_mut().for_each(Node::kill);
     stage.cluster.add_node(place);
     stage.make_old(5);
     let file = stage.cluster.node(5).home().join("node.toml").display().to_string();
