@@ -1,5 +1,7 @@
 //! The client side of the peer protocol, as openraft calls it.
 
+mod acknowledged;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +21,7 @@ use tokio::{sync::Notify, time::Instant};
 use tonic::{Code, Request, Status, Streaming};
 use tracing::{info, warn};
 
+use self::acknowledged::Acknowledged;
 use super::guard;
 use super::peer_status::explain;
 use super::peers::{PeerStub, Peers};
@@ -40,11 +43,12 @@ pub(crate) struct Network {
     peers: Peers,
     unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     candidacy: Arc<Mutex<Option<Candidacy>>>,
+    acknowledged: Acknowledged,
 }
 
 impl Network {
     pub(crate) fn new(peers: Peers) -> Self {
-        Self { peers, unreachable: Arc::default(), candidacy: Arc::default() }
+        Self { peers, unreachable: Arc::default(), candidacy: Arc::default(), acknowledged: Acknowledged::default() }
     }
 }
 
@@ -58,6 +62,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             member: node.clone(),
             unreachable: self.unreachable.clone(),
             candidacy: self.candidacy.clone(),
+            acknowledged: self.acknowledged.clone(),
             confirmed: None,
             stream_pause: Some(STREAM_PAUSE),
         }
@@ -97,6 +102,7 @@ pub(crate) struct PeerClient {
     /// The peers to which the last stream could not be opened. Entries and heartbeats have a client each, and both know this.
     unreachable: Arc<Mutex<BTreeSet<NodeId>>>,
     candidacy: Arc<Mutex<Option<Candidacy>>>,
+    acknowledged: Acknowledged,
     /// The last entry that [`PeerClient::answer_from_vote`] confirmed.
     confirmed: Option<LogId>,
     stream_pause: Option<Duration>,
@@ -149,6 +155,7 @@ impl PeerClient {
             return None;
         }
         self.confirmed = request.prev_log_id;
+        self.acknowledged.note(self.target, request.vote.leader_id.term, self.confirmed);
         Some(Ok(request.prev_log_id))
     }
 
@@ -178,14 +185,20 @@ impl PeerClient {
             .await
             .map_err(from_status)?;
         let (peers, peer, pause) = (self.peers.clone(), self.target, self.stream_pause);
+        let acknowledged = self.acknowledged.clone();
         let answers = stream::unfold(Some(answers), move |answers| {
-            let (unanswered, peers) = (unanswered.clone(), peers.clone());
+            let (unanswered, peers, acknowledged) = (unanswered.clone(), peers.clone(), acknowledged.clone());
             async move {
                 let overdue = async {
                     unanswered.overdue(patience).await;
                     peers.no_answer(peer, patience)
                 };
                 let (answer, rest) = next_answer(answers?, &unanswered, overdue, term, pause).await?;
+                let answer = match answer.map(|answer| acknowledged.check(peer, term, answer)) {
+                    Ok(Ok(answer)) => Ok(answer),
+                    Ok(Err(lost)) => return Some((Err(refused(lost.to_string())), None)),
+                    Err(failure) => Err(failure),
+                };
                 // A peer answers the requests of a stream in their order. It accepts this leader also if its log lacks entries.
                 if let (Some(sent), Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) =
                     (unanswered.remove_oldest(), &answer)
@@ -326,6 +339,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let answered = answer.vote.ok_or(WireError::Missing("vote")).map_err(from_wire)?;
         let answered = wire::vote_from_proto(answered);
         check_answer(vote.leader_id.term, &answered)?;
+        if answered == vote {
+            self.acknowledged.note(self.target, vote.leader_id.term, snapshot.meta.last_log_id);
+        }
         Ok(SnapshotResponse::new(answered))
     }
 
