@@ -69,7 +69,7 @@
 //! | [`node`] | starts all parts of a node and connects them |
 //! | [`demo`] | a whole cluster on one machine, and a judge |
 //! | [`config`] | node and service files; reports every mistake at once |
-//! | [`upgrade`] | the formats and names of earlier releases. No other module knows them |
+//! | [`upgrade`] | the formats, frozen rules and names of earlier releases. `raft`, `history`, `config`, `cli` and `api` ask it |
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
