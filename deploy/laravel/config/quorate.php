@@ -50,6 +50,8 @@ return [
             'filesystems.disks.s3',
             'services.ses',
         ] : [],
+        // What uses another AWS region on purpose, by the names that `quorate:doctor` prints. The doctor then leaves it alone.
+        'elsewhere' => [],
         // Empty: the chain of the AWS SDKs (environment, files, web identity, container, instance).
         'key' => env('AWS_ACCESS_KEY_ID'),
         'secret' => env('AWS_SECRET_ACCESS_KEY'),
@@ -73,10 +75,16 @@ return [
 
     // Jobs that run in the active region only: `->onlyInActiveRegion()` in the schedule, RunInActiveRegion for queues.
     'jobs' => [
-        // The HTTP address of the nearest Quorate node, `http` in its node.toml.
+        // The HTTP addresses of Quorate's nodes, `http` in their node.toml: an array, or separated by commas.
         'node' => env('QUORATE_NODE', 'http://127.0.0.1:7701'),
+        // The token in the nodes' `http_token_file`, or a file that holds it. The file wins.
+        'token' => env('QUORATE_NODE_TOKEN'),
+        'token_file' => env('QUORATE_NODE_TOKEN_FILE'),
+        // The file of the authority that signed the nodes' certificates. Empty: the authorities of this machine.
+        'ca' => env('QUORATE_NODE_CA'),
+        // Seconds that one node may take to answer.
         'timeout' => 1.0,
-        // What happens when that node does not say which region is active. `skip`: no region runs the jobs, so none runs twice.
+        // What happens when no node says which region is active. `skip`: no region runs the jobs, so none runs twice.
         // `run`: every region that has no answer runs them, so none is left out.
         'without_answer' => env('QUORATE_JOBS_WITHOUT_ANSWER', 'skip'),
     ],

@@ -6,6 +6,7 @@ namespace Quorate\Laravel;
 
 use Aws\DynamoDb\DynamoDbClient;
 use Illuminate\Cache\CacheManager;
+use Illuminate\Console\Events\CommandFinished;
 use Illuminate\Console\Scheduling\Event;
 use Illuminate\Contracts\Config\Repository;
 use Illuminate\Contracts\Container\Container;
@@ -24,8 +25,13 @@ use Quorate\Laravel\Health\DynamoDbCheck;
 use Quorate\Laravel\Health\Health;
 use Quorate\Laravel\Http\RouteGuard;
 use Quorate\Laravel\Jobs\JobGate;
+use Quorate\Laravel\Jobs\NodeAccess;
 use Quorate\Laravel\Jobs\NodeLease;
 use Quorate\Laravel\Jobs\RegionAuthority;
+use Quorate\Laravel\Jobs\SharedAnswers;
+use Quorate\Laravel\Schedule\GapReview;
+use Quorate\Laravel\Schedule\Marks;
+use Quorate\Laravel\Schedule\RegionalTasks;
 use Symfony\Component\HttpClient\HttpClient;
 
 /**
@@ -53,6 +59,7 @@ final class QuorateServiceProvider extends ServiceProvider
         $this->registerClients();
         $this->registerHealth();
         $this->registerJobs();
+        $this->registerSchedule();
     }
 
     public function boot(): void
@@ -125,6 +132,11 @@ final class QuorateServiceProvider extends ServiceProvider
 
     private function registerJobs(): void
     {
+        $this->app->bind(PrivateDirectory::class, static fn (): PrivateDirectory => new PrivateDirectory(sys_get_temp_dir()));
+        $this->app->singleton(SharedAnswers::class, static fn (Container $app): SharedAnswers => new SharedAnswers(
+            $app->make(PrivateDirectory::class),
+            (float) $app->make('config')->get('quorate.jobs.timeout'),
+        ));
         $this->app->bind(NodeLease::class, static function (Container $app): NodeLease {
             $jobs = $app->make('config')->get('quorate.jobs');
             $limit = (float) $jobs['timeout'];
@@ -132,10 +144,12 @@ final class QuorateServiceProvider extends ServiceProvider
             return new NodeLease(
                 // The node is near: a proxy for the way out does not reach it.
                 HttpClient::create(['timeout' => $limit, 'max_duration' => $limit, 'max_redirects' => 0, 'no_proxy' => '*']),
-                $jobs['node'],
+                implode(',', (array) $jobs['node']),
                 $app->make('config')->get('quorate.service'),
                 $app->make(Region::class),
                 $app->make(LoggerInterface::class),
+                NodeAccess::fromConfig($jobs),
+                $app->make(SharedAnswers::class),
             );
         });
         $this->app->bindIf(RegionAuthority::class, NodeLease::class);
@@ -143,8 +157,23 @@ final class QuorateServiceProvider extends ServiceProvider
             $app->make(RegionAuthority::class),
             $app->make('config')->get('quorate.jobs.without_answer') === 'run',
         ));
-        Event::macro('onlyInActiveRegion', function (): Event {
-            return $this->when(static fn (JobGate $gate): bool => $gate->isOpen());
+    }
+
+    private function registerSchedule(): void
+    {
+        $this->app->singleton(RegionalTasks::class);
+        $this->app->singleton(Marks::class);
+        Event::macro('onlyInActiveRegion', function (bool $catchUp = false): Event {
+            app(RegionalTasks::class)->add($this, $catchUp);
+
+            return $this;
+        });
+        $this->app->make('events')->listen(CommandFinished::class, static function (CommandFinished $finished): void {
+            // `schedule:run --help` finishes under the same name in some versions.
+            if ($finished->command === 'schedule:run' && app()->resolved(RegionalTasks::class) && ! $finished->input->hasParameterOption(['--help', '-h'])) {
+                app(GapReview::class)->run();
+                app(Marks::class)->tryCacheAgain();
+            }
         });
     }
 

@@ -25,12 +25,19 @@ final class RuntimeEnvironment
         'QUORATE_DYNAMODB_TABLE' => 'dynamodb.table',
         'QUORATE_DYNAMODB_ENDPOINT' => 'dynamodb.endpoint',
         'QUORATE_NODE' => 'jobs.node',
+        'QUORATE_NODE_TOKEN' => 'jobs.token',
+        'QUORATE_NODE_TOKEN_FILE' => 'jobs.token_file',
+        'QUORATE_NODE_CA' => 'jobs.ca',
         'QUORATE_JOBS_WITHOUT_ANSWER' => 'jobs.without_answer',
     ];
 
     /** Puts the values of this process over those that were cached. A variable that is not set changes nothing. */
     public static function override(Repository $config): void
     {
+        // A file wins over a token, but a cached file must not win over the token of this process.
+        if (self::get('QUORATE_NODE_TOKEN') !== null) {
+            $config->set('quorate.jobs.token_file', null);
+        }
         foreach (self::VARIABLES as $variable => $key) {
             $value = Env::get($variable);
             if ($value !== null && $value !== '') {

@@ -40,7 +40,7 @@ final class JobsTest extends TestCase
 
     private function env(array $more = []): array
     {
-        return $more + ['QUORATE_REGION' => 'eu-west-3', 'QUORATE_NODE' => $this->node->endpoint];
+        return $more + ['QUORATE_REGION' => 'eu-west-3', 'QUORATE_NODE' => $this->node->endpoint] + App::machine();
     }
 
     private static function ran(): string

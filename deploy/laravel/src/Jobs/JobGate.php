@@ -12,7 +12,17 @@ final class JobGate
 
     public function isOpen(): bool
     {
-        return match ($this->authority->role()) {
+        return $this->isOpenFor($this->role());
+    }
+
+    public function role(): RegionRole
+    {
+        return $this->authority->role();
+    }
+
+    public function isOpenFor(RegionRole $role): bool
+    {
+        return match ($role) {
             RegionRole::Active => true,
             RegionRole::Standby => false,
             RegionRole::Unknown => $this->openWithoutAnswer,

@@ -9,49 +9,77 @@ use Quorate\Laravel\Region;
 use Symfony\Contracts\HttpClient\HttpClientInterface;
 
 /**
- * Asks a Quorate node for this region's lease. Only one region has one at a time, for 30 seconds from the question on.
+ * Asks Quorate's nodes for this region's lease. Only one region has one at a time, for 30 seconds from the question on.
  */
 final class NodeLease implements RegionAuthority
 {
+    public readonly NodeClient $client;
+
+    /** @var list<string> */
+    public readonly array $nodes;
+
+    /**
+     * @param  string  $node  one address, or several with commas between them
+     * @param  ?SharedAnswers  $shared  without it, each call asks
+     */
     public function __construct(
-        private readonly HttpClientInterface $http,
-        private readonly string $node,
-        private readonly string $service,
-        private readonly Region $region,
+        HttpClientInterface $http,
+        string $node,
+        string $service,
+        Region $region,
         private readonly LoggerInterface $log,
-    ) {}
+        public readonly NodeAccess $access = new NodeAccess,
+        private readonly ?SharedAnswers $shared = null,
+    ) {
+        $this->client = new NodeClient($http, $service, $region, $access);
+        $this->nodes = NodeClient::addresses($node);
+    }
 
     public function role(): RegionRole
     {
-        try {
-            return $this->refusal() === null ? RegionRole::Active : RegionRole::Standby;
-        } catch (\Throwable $error) {
-            $this->log->warning('quorate: the active region is unknown', ['node' => $this->node, 'error' => $error->getMessage()]);
-
-            return RegionRole::Unknown;
+        $answer = $this->answer();
+        if ($answer->role === RegionRole::Unknown) {
+            $nodes = NodeClient::withoutPasswords(implode(',', $this->nodes));
+            $this->log->warning('quorate: the active region is unknown', ['node' => $nodes, 'error' => $answer->why]);
         }
+
+        return $answer->role;
     }
 
     /**
      * Why this region has no lease; null if it has one.
      *
-     * @throws \Throwable when the node does not answer, or cannot tell
+     * @throws \Throwable when no node answers, or can tell
      */
     public function refusal(): ?string
     {
-        $path = '/v1/services/'.rawurlencode($this->service).'/regions/'.rawurlencode(strtolower($this->region->name)).'/lease';
-        $response = $this->http->request('GET', rtrim($this->node, '/').$path);
-        $answer = $response->toArray(throw: false);
-        if ($response->getStatusCode() === 200 && isset($answer['epoch'])) {
-            return null;
+        $answer = $this->answer();
+
+        return match ($answer->role) {
+            RegionRole::Active => null,
+            RegionRole::Standby => $answer->why,
+            RegionRole::Unknown => throw new NoAnswer($answer->why),
+        };
+    }
+
+    public function answer(): LeaseAnswer
+    {
+        return $this->shared?->get($this->client->question(), $this->nodes, $this->askInTurn(...)) ?? $this->askInTurn(null);
+    }
+
+    /** @param  ?string  $first  the node that answered last, so that a dead one costs its timeout only once */
+    private function askInTurn(?string $first): LeaseAnswer
+    {
+        $start = (int) array_search($first, $this->nodes, true);
+        $failures = [];
+        foreach ([...array_slice($this->nodes, $start), ...array_slice($this->nodes, 0, $start)] as $node) {
+            try {
+                return $this->client->ask($node);
+            } catch (NoAnswer $failure) {
+                $failures[] = (count($this->nodes) > 1 ? NodeClient::withoutPasswords($node).': ' : '').$failure->getMessage();
+            }
         }
-        $why = $answer['why'] ?? 'the node answered '.$response->getStatusCode();
-        if ($response->getStatusCode() === 503 && ($answer['is_known'] ?? false) === true) {
-            return $why;
-        }
-        if ($response->getStatusCode() === 404) {
-            $why .= '; set QUORATE_SERVICE and QUORATE_REGION';
-        }
-        throw new \UnexpectedValueException($why);
+
+        return new LeaseAnswer(RegionRole::Unknown, Moment::now(), why: implode('; ', $failures) ?: 'QUORATE_NODE names no node');
     }
 }

@@ -6,10 +6,12 @@ namespace Quorate\Laravel\Jobs;
 
 use Illuminate\Container\Container;
 use Illuminate\Queue\Jobs\SyncJob;
+use Psr\Log\LoggerInterface;
 
 /**
  * Job middleware: the job runs in the active region only. Elsewhere it goes back to the queue for a while.
  *
+ *     use InteractsWithQueue;
  *     public $tries = 0;
  *     public $maxExceptions = 3;
  *     public function middleware(): array { return [new RunInActiveRegion]; }
@@ -24,9 +26,20 @@ final class RunInActiveRegion
         if ($this->retryAfter !== null) {
             self::requireThatItCanWait($job);
         }
+        $mistake = method_exists($job, $this->retryAfter === null ? 'delete' : 'release')
+            ? null
+            : $job::class.' fails in a region that is not active. Add to the class: use \Illuminate\Queue\InteractsWithQueue;';
         // Resolved here: the middleware may have been stored with the job.
         if (Container::getInstance()->make(JobGate::class)->isOpen()) {
+            // The job works here, and the team should know before a failover.
+            if ($mistake !== null) {
+                Container::getInstance()->make(LoggerInterface::class)->warning("quorate: $mistake");
+            }
+
             return $next($job);
+        }
+        if ($mistake !== null) {
+            throw new \LogicException($mistake);
         }
 
         return $this->retryAfter === null ? $job->delete() : $job->release($this->retryAfter);

@@ -50,12 +50,31 @@ final class App
         return [$process->exitCode(), $process->log()];
     }
 
+    /** The environment of a machine with temporary files of its own. */
+    public static function machine(string $name = 'one'): array
+    {
+        @mkdir($directory = TEST_APP."/storage/machines/$name", 0700, true);
+
+        return ['TMPDIR' => $directory];
+    }
+
+    /** Gives the application a file of PHP. It runs `boot.php` as a service provider's boot(). */
+    public static function write(string $code, string $file = 'boot.php'): void
+    {
+        @mkdir(TEST_APP.'/app/Scenario');
+        file_put_contents(TEST_APP."/app/Scenario/$file", "<?php
+$code
+");
+    }
+
     /** Removes what a test may have left in the application, which all tests share. */
     public static function reset(): void
     {
         foreach (['bootstrap/cache/config.php', 'bootstrap/cache/routes-v7.php', 'storage/framework/down', 'config/quorate.php', 'storage/ran'] as $file) {
             @unlink(TEST_APP."/$file");
         }
+        $made = array_map(static fn (string $path): string => escapeshellarg(TEST_APP."/$path"), ['app/Scenario', 'storage/machines', 'storage/framework/cache/data']);
+        exec('rm -rf '.implode(' ', $made));
     }
 
     /** @return array{status: int, headers: string, body: string, json: ?array, seconds: float} status 0 when no answer came in time */

@@ -25,7 +25,7 @@ final class Process
             [['file', '/dev/null', 'r'], ['file', $this->log, 'a'], ['file', $this->log, 'a']],
             $pipes,
             $directory,
-            $env + array_intersect_key(getenv(), ['PATH' => true, 'TMPDIR' => true, 'QUORATE_TEST_RUN' => true]),
+            $env + ['AWS_EC2_METADATA_DISABLED' => 'true'] + array_intersect_key(getenv(), ['PATH' => true, 'TMPDIR' => true, 'QUORATE_TEST_RUN' => true]),
         );
     }
 

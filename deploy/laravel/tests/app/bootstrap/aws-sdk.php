@@ -3,18 +3,23 @@
 // A stand-in for aws/aws-sdk-php, which Debian does not package. It has what Laravel's dynamodb cache store uses, with the
 // arguments, limits and protocol of the real one.
 
+namespace Aws {
+    interface AwsClientInterface {}
+}
+
 namespace Aws\DynamoDb\Exception {
     class DynamoDbException extends \RuntimeException {}
 }
 
 namespace Aws\DynamoDb {
     use AsyncAws\Core\Exception\Exception;
+    use Aws\AwsClientInterface;
     use Aws\DynamoDb\Exception\DynamoDbException;
     use Quorate\Laravel\Aws\Clients;
     use Quorate\Laravel\Aws\DynamoDb;
     use Quorate\Laravel\Region;
 
-    class DynamoDbClient
+    class DynamoDbClient implements AwsClientInterface
     {
         private DynamoDb $api;
 
@@ -25,6 +30,16 @@ namespace Aws\DynamoDb {
                 'retries' => $arguments['retries'] ?? 10,
             ];
             $this->api = (new Clients(new Region('', $arguments['region']), $config))->make(DynamoDb::class, $arguments['endpoint'] ?? null);
+        }
+
+        public function getRegion(): string
+        {
+            return $this->arguments['region'];
+        }
+
+        public function getEndpoint(): string
+        {
+            return $this->arguments['endpoint'] ?? "https://dynamodb.{$this->getRegion()}.amazonaws.com";
         }
 
         public function __call(string $operation, array $inputs): array

@@ -1,6 +1,7 @@
 <?php
 
 use App\Providers\RouteServiceProvider;
+use App\Providers\ScenarioProvider;
 use Illuminate\Bus\BusServiceProvider;
 use Illuminate\Cache\CacheServiceProvider;
 use Illuminate\Cookie\CookieServiceProvider;
@@ -40,6 +41,7 @@ return [
         TranslationServiceProvider::class,
         ViewServiceProvider::class,
         RouteServiceProvider::class,
+        ScenarioProvider::class,
     ],
     'aliases' => [],
 ];

@@ -9,12 +9,18 @@ use Illuminate\Foundation\Console\Kernel as ConsoleKernel;
 use Illuminate\Support\Facades\DB;
 use Illuminate\Support\Facades\Redis;
 use Quorate\Laravel\Health\Health;
+use Quorate\Laravel\Region;
 
 class Kernel extends ConsoleKernel
 {
     protected function schedule(Schedule $schedule)
     {
         $schedule->call(static fn () => file_put_contents(storage_path('ran'), "schedule\n", FILE_APPEND))->everyMinute()->onlyInActiveRegion();
+        // Shows which region ran when, also if several regions use this directory.
+        if (getenv('TEST_TRACE')) {
+            $trace = static fn () => file_put_contents(getenv('TEST_TRACE'), app(Region::class)->name.' '.microtime(true)."\n", FILE_APPEND);
+            $schedule->call($trace)->name('trace')->everyMinute()->onlyInActiveRegion();
+        }
     }
 
     protected function commands()

@@ -1,0 +1,71 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Quorate\Laravel\Jobs;
+
+/** What came of asking for this region's lease. */
+final class LeaseAnswer
+{
+    private const REUSE_SECONDS = 1.0;
+
+    /** A job that starts on a reused answer has at least this much of the lease's 30 seconds. */
+    private const LEAST_SECONDS_LEFT = 25.0;
+
+    /**
+     * @param  Moment  $since  when the question began; without a definite answer, when it was given up
+     * @param  ?string  $node  the node that gave a definite answer
+     * @param  string  $why  why this region has no lease, or why that is unknown
+     */
+    public function __construct(
+        public readonly RegionRole $role,
+        public readonly Moment $since,
+        public readonly ?string $node = null,
+        public readonly string $why = '',
+        public readonly int $epoch = 0,
+        public readonly int $expiresInMs = 0,
+        public readonly ?Gap $gap = null,
+    ) {}
+
+    public function isReusable(): bool
+    {
+        $age = $this->since->age();
+        if ($age >= self::REUSE_SECONDS) {
+            return false;
+        }
+
+        return $this->role !== RegionRole::Active || $this->expiresInMs / 1000 - $age >= self::LEAST_SECONDS_LEFT;
+    }
+
+    public function toJson(): string
+    {
+        return json_encode([
+            'role' => $this->role->name,
+            'since' => [$this->since->monotonic, $this->since->timeOfDay, $this->since->boot],
+            'node' => $this->node,
+            'why' => $this->why,
+            'epoch' => $this->epoch,
+            'expires_in_ms' => $this->expiresInMs,
+            'gap' => $this->gap?->toArray(),
+        ], JSON_INVALID_UTF8_SUBSTITUTE | JSON_THROW_ON_ERROR);
+    }
+
+    /** Null for anything that toJson() did not write. */
+    public static function fromJson(string $json): ?self
+    {
+        $fields = json_decode($json, true);
+        try {
+            return new self(
+                constant(RegionRole::class.'::'.($fields['role'] ?? '')),
+                new Moment(...$fields['since'] ?? []),
+                $fields['node'] ?? null,
+                $fields['why'] ?? null,
+                $fields['epoch'] ?? null,
+                $fields['expires_in_ms'] ?? null,
+                Gap::parse($fields['gap'] ?? null),
+            );
+        } catch (\Error) {
+            return null;
+        }
+    }
+}

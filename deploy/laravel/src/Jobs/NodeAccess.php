@@ -1,0 +1,67 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Quorate\Laravel\Jobs;
+
+/** The token that the nodes ask for, and the authority that signed their certificates. */
+final class NodeAccess
+{
+    public function __construct(
+        #[\SensitiveParameter] private readonly string $token = '',
+        private readonly string $tokenFile = '',
+        private readonly string $caFile = '',
+    ) {}
+
+    /** @param  array<string, mixed>  $jobs  the settings `quorate.jobs` */
+    public static function fromConfig(array $jobs): self
+    {
+        return new self((string) ($jobs['token'] ?? ''), (string) ($jobs['token_file'] ?? ''), (string) ($jobs['ca'] ?? ''));
+    }
+
+    /**
+     * The token, or null without one. Its file is read each time, so that a worker which runs for days gets a new token.
+     *
+     * @throws NoAnswer if it cannot be sent
+     */
+    public function token(): ?string
+    {
+        $token = trim($this->token);
+        if ($this->tokenFile !== '') {
+            $token = trim((string) @file_get_contents($this->tokenFile));
+            if ($token === '') {
+                // Without the path: somebody may have put the token itself there.
+                throw new NoAnswer('the file in QUORATE_NODE_TOKEN_FILE is empty or cannot be read');
+            }
+        }
+        // The HTTP client would refuse it too, and quote it.
+        if (preg_match('/[\x00-\x1f\x7f]/', $token) === 1) {
+            throw new NoAnswer('the token for the nodes has a line break or another control character');
+        }
+
+        return $token === '' ? null : $token;
+    }
+
+    /**
+     * @return array{cafile?: string} the options of the HTTP client that say whom it trusts
+     *
+     * @throws NoAnswer if the file is not there
+     */
+    public function trust(): array
+    {
+        if ($this->caFile === '') {
+            return [];
+        }
+        if (! @is_file($this->caFile) || ! is_readable($this->caFile)) {
+            throw new NoAnswer('the file in QUORATE_NODE_CA cannot be read');
+        }
+
+        return ['cafile' => $this->caFile];
+    }
+
+    /** Equal for equal settings, and does not show them. */
+    public function fingerprint(): string
+    {
+        return hash('sha256', serialize([$this->token, $this->tokenFile, $this->caFile]));
+    }
+}
