@@ -39,13 +39,16 @@ final class Doctor
         yield $this->region();
         yield $this->configurationCache();
         yield from $this->awsRegions();
+        if ($this->region->aws !== null) {
+            yield from (new ClientFindings($this->app, $this->region->aws))->findings();
+        }
         yield $this->sessions();
         yield $this->healthRoute();
         yield from $this->dependencies();
         foreach ($this->tables() as $table) {
             yield $this->table($table);
         }
-        yield $this->node();
+        yield from (new NodeFindings($this->app->make(NodeLease::class), $this->config('quorate.jobs.without_answer') === 'run'))->findings();
     }
 
     private function region(): Finding
@@ -108,7 +111,7 @@ final class Doctor
             }
         }
         $elsewhere = 0;
-        foreach (array_keys(array_filter($sections)) as $key) {
+        foreach (array_diff(array_keys(array_filter($sections)), (array) $this->config('quorate.aws.elsewhere')) as $key) {
             $region = RegionalConfig::regionOf($this->config($key));
             if ($region === null || $region === $here) {
                 continue;
@@ -201,20 +204,6 @@ final class Doctor
         }
 
         return Finding::ok($subject, 'It has a stream, and replicas in '.implode(', ', array_column($table['Replicas'], 'RegionName')).'.');
-    }
-
-    private function node(): Finding
-    {
-        $node = $this->config('quorate.jobs.node');
-        try {
-            $refusal = $this->app->make(NodeLease::class)->refusal();
-
-            return Finding::ok('node', $refusal === null ? "$node says that jobs run in this region." : "$node says that jobs do not run in this region: $refusal.");
-        } catch (\Throwable $error) {
-            $then = $this->config('quorate.jobs.without_answer') === 'run' ? 'run here anyway' : 'do not run here';
-
-            return Finding::warning('node', $this->inOneLine($error)." Jobs for the active region $then. Set QUORATE_NODE to the HTTP address of a Quorate node.");
-        }
     }
 
     /** What an error says, without the credentials that the application is configured with. */
