@@ -103,7 +103,7 @@ final class GuideTest extends JobTestCase
         self::assertSame(1, substr_count(self::log(), 'The invoice is sent.'), self::log());
     }
 
-    public function test_a_job_without_the_trait_is_told_what_to_add(): void
+    public function test_a_job_without_the_trait_says_what_to_add(): void
     {
         $queue = new Redis;
         self::writeJob(preg_replace('/.*InteractsWithQueue.*/', '', self::block('class SendInvoice')));

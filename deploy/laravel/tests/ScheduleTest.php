@@ -88,6 +88,15 @@ final class ScheduleTest extends JobTestCase
         self::assertSame(2, self::runs('invoices'));
     }
 
+    public function test_a_task_that_another_server_is_about_to_run_is_not_caught_up(): void
+    {
+        $otherServer = 'app(Illuminate\Console\Scheduling\CacheSchedulingMutex::class)->create(last($schedule->events()), now())';
+        self::schedule("->cron('0,2 3 * * *')->onOneServer()->onlyInActiveRegion(catchUp: true); $otherServer");
+        $this->runAfterGap('03:02:01');
+        self::assertSame(0, self::runs('invoices'));
+        self::assertCount(1, self::reported('fell into the gap'));
+    }
+
     public function test_tasks_that_look_alike_are_each_caught_up(): void
     {
         self::schedule(self::NIGHTLY, self::NIGHTLY);

@@ -6,12 +6,12 @@ namespace Quorate\Laravel\Aws;
 
 use AsyncAws\Core\Configuration;
 use Illuminate\Contracts\Config\Repository;
-use Illuminate\Support\Env;
+use Quorate\Laravel\RuntimeEnvironment;
 
 /**
  * Reads from PHP source which region each `new DynamoDbClient([…])` gets. Such a client exists only while its page runs.
  *
- * It knows a region that is written out, comes from `env()`, `getenv()` or `config()`, or is left to the client. It runs nothing.
+ * It knows a region that is written out, comes from the environment or a setting, or is left to the client. It runs nothing.
  */
 final class ClientSource
 {
@@ -33,7 +33,7 @@ final class ClientSource
             $expression = self::regionExpression($tokens, $at + 2);
             $region = match ($expression) {
                 null => null,
-                '' => str_contains($source, 'AsyncAws\\') ? Configuration::create([])->get('region') : getenv('AWS_REGION'),
+                '' => str_contains($source, 'AsyncAws\\') ? Configuration::create([])->get('region') : RuntimeEnvironment::get('AWS_REGION'),
                 default => $this->evaluate($expression),
             };
             if (is_string($region) && $region !== '') {
@@ -107,7 +107,7 @@ final class ClientSource
         if (preg_match($call, $code, $found, PREG_UNMATCHED_AS_NULL) !== 1) {
             return null;
         }
-        $value = str_ends_with($found[1], 'env') ? Env::get($found[3]) : $this->config->get($found[3]);
+        $value = str_ends_with($found[1], 'env') ? RuntimeEnvironment::get($found[3]) : $this->config->get($found[3]);
 
         return $value ?: $this->evaluate($found[4] ?? $found[5] ?? '');
     }

@@ -11,7 +11,7 @@ namespace Quorate\Laravel\Jobs;
  */
 final class Moment
 {
-    /** @param  string  $boot  tells the starts of the machine apart, because each begins the monotonic clock anew */
+    /** @param  string  $boot  tells the starts of the machine apart, because each resets the monotonic clock */
     public function __construct(public readonly float $monotonic, public readonly float $timeOfDay, public readonly string $boot) {}
 
     public static function now(): self

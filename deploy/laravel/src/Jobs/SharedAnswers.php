@@ -7,7 +7,7 @@ namespace Quorate\Laravel\Jobs;
 use Quorate\Laravel\PrivateDirectory;
 
 /**
- * Lets the processes of this machine share the last answer, in a file for each question. Whoever locks the file asks anew.
+ * Lets the processes of this machine share the last answer, in a file for each question. The process that locks the file asks.
  *
  * The application's cache is no place for it: that may be replicated to another region, or be what is down. Whatever is wrong
  * with the file, the process asks by itself.
@@ -29,7 +29,7 @@ final class SharedAnswers
     public function get(string $question, array $nodes, \Closure $ask): LeaseAnswer
     {
         $key = hash('sha256', serialize([$question, $nodes]));
-        $askAnew = function (?LeaseAnswer $last) use ($key, $ask): LeaseAnswer {
+        $askNodes = function (?LeaseAnswer $last) use ($key, $ask): LeaseAnswer {
             $answer = $ask($last?->node ?? $this->lastNodes[$key] ?? null);
             if ($answer->node !== null) {
                 $this->lastNodes[$key] = $answer->node;
@@ -42,10 +42,10 @@ final class SharedAnswers
         // With `e`, a program that a job starts does not inherit the lock.
         $file = $directory === null ? false : @fopen("$directory/lease-$key", 'c+e');
         if ($file === false) {
-            return $askAnew(null);
+            return $askNodes(null);
         }
         try {
-            return self::share($file, $key, $askAnew, count($nodes) * $this->secondsPerNode + 0.5);
+            return self::share($file, $key, $askNodes, count($nodes) * $this->secondsPerNode + 0.5);
         } finally {
             fclose($file);
         }
@@ -53,21 +53,21 @@ final class SharedAnswers
 
     /**
      * @param  resource  $file
-     * @param  \Closure(?LeaseAnswer): LeaseAnswer  $askAnew
+     * @param  \Closure(?LeaseAnswer): LeaseAnswer  $askNodes
      * @param  float  $patience  seconds after which the process that holds the lock must be stuck
      */
-    private static function share($file, string $key, \Closure $askAnew, float $patience): LeaseAnswer
+    private static function share($file, string $key, \Closure $askNodes, float $patience): LeaseAnswer
     {
         $deadline = Moment::now()->monotonic + $patience;
         $first = $last = self::read($file, $key);
         while (! $last?->isReusable()) {
             if (@flock($file, LOCK_EX | LOCK_NB, $isHeld)) {
-                return self::renew($file, $key, $askAnew);
+                return self::renew($file, $key, $askNodes);
             }
             // If even a new answer is of no use, as from a slow node, waiting would only put all processes in one line.
             $isRenewed = $last !== null && $last->since->monotonic !== $first?->since->monotonic;
             if (! $isHeld || $isRenewed || Moment::now()->monotonic > $deadline) {
-                return $askAnew($last);
+                return $askNodes($last);
             }
             usleep(self::POLL_MICROSECONDS);
             $last = self::read($file, $key);
@@ -78,9 +78,9 @@ final class SharedAnswers
 
     /**
      * @param  resource  $file  locked
-     * @param  \Closure(?LeaseAnswer): LeaseAnswer  $askAnew
+     * @param  \Closure(?LeaseAnswer): LeaseAnswer  $askNodes
      */
-    private static function renew($file, string $key, \Closure $askAnew): LeaseAnswer
+    private static function renew($file, string $key, \Closure $askNodes): LeaseAnswer
     {
         // Another process may have finished between the last look and the lock.
         $last = self::read($file, $key);
@@ -88,7 +88,7 @@ final class SharedAnswers
             return $last;
         }
 
-        $answer = $askAnew($last);
+        $answer = $askNodes($last);
         $json = $answer->toJson();
         $text = hash('sha256', $key.$json)."\n".$json;
         rewind($file);

@@ -51,7 +51,7 @@ abstract class JobTestCase extends TestCase
         return count(array_keys(@file(TEST_APP.'/storage/ran', FILE_IGNORE_NEW_LINES) ?: [], $trace, true));
     }
 
-    /** Makes the next process of the machine ask anew, without waiting for the answer to get old. */
+    /** Makes the next process of the machine ask again, without waiting for the answer to get old. */
     protected static function forgetAnswers(): void
     {
         array_map('unlink', glob(TEST_APP.'/storage/machines/*/quorate-jobs-*/lease-*'));

@@ -2,7 +2,7 @@
 
 // A worker that asks before every job, as the application's do.   php worker.php APPLICATION READY-FILE START-FILE SECONDS
 //
-// It begins when the lock on START-FILE is free, and prints how often it was told each role.
+// It begins when the lock on START-FILE is free, and prints how often it got each role.
 
 declare(strict_types=1);
 
