@@ -47,7 +47,9 @@
 //! | How does only one region get the lease for jobs? | `api/activity.rs` |
 //! | What does the cluster tell people, and how does nothing get lost? | `core/state/news.rs`, `node/notices.rs` |
 //! | What keeps clients from exhausting a node? | `api/connections.rs`, `api/grpc/open_calls.rs` and `api/reads.rs` |
-//! | When does a leader hand over? | `core/state/handover.rs` decides, `node/handover.rs` checks and executes |
+//! | When does a leader hand over? | `core/state/handover.rs` decides, `node/handover.rs` and `node/table_checks.rs` check and execute |
+//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `leader/term_clocks.rs` dates a predecessor's heartbeats, `core/state/gates.rs` decides |
+//! | What does a reload replace? | `node/reload.rs` |
 //! | Where does a new provider go? | [`providers`] explains it |
 //!
 //! # Modules

@@ -3,6 +3,7 @@
 //! `node/notices.rs` decides what to send and when to retry. Each message has a key, so that a receiver can recognise a
 //! duplicate.
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::{collections::BTreeSet, fmt, path::PathBuf, time::Duration};
 
 use reqwest::RequestBuilder;
@@ -105,7 +106,8 @@ pub struct ChannelConfig {
 pub struct Channel {
     /// Its name in the configuration.
     pub name: String,
-    config: ChannelConfig,
+    /// Clones share it, so that all of them get new secrets.
+    config: Arc<Mutex<Arc<ChannelConfig>>>,
     http: reqwest::Client,
 }
 
@@ -120,12 +122,23 @@ impl Channel {
             Target::Webhook { secret, .. } => webhook::check_secret(secret)?,
             _ => {}
         }
+        let config = Arc::new(Mutex::new(Arc::new(config)));
         Ok(Self { name: name.to_owned(), config, http: http::client(TIMEOUT)? })
+    }
+
+    /// Takes over the secrets and settings of another channel.
+    pub fn replace(&self, new: &Self) {
+        let new = new.config();
+        *self.config.lock().unwrap_or_else(PoisonError::into_inner) = new;
+    }
+
+    fn config(&self) -> Arc<ChannelConfig> {
+        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Its type in the configuration.
     pub fn kind(&self) -> &'static str {
-        match self.config.target {
+        match self.config().target {
             Target::Slack(_) => "slack",
             Target::PagerDuty { .. } => "pagerduty",
             Target::Ntfy { .. } => "ntfy",
@@ -137,17 +150,17 @@ impl Channel {
 
     /// Whether it is called every minute instead of getting notices.
     pub fn is_heartbeat(&self) -> bool {
-        matches!(self.config.target, Target::Heartbeat(_))
+        matches!(self.config().target, Target::Heartbeat(_))
     }
 
     /// Whether it wants notices about this.
     pub fn wants(&self, topic: &Topic) -> bool {
-        !self.is_heartbeat() && self.config.topics.as_ref().is_none_or(|topics| topics.contains(topic.word()))
+        !self.is_heartbeat() && self.config().topics.as_ref().is_none_or(|topics| topics.contains(topic.word()))
     }
 
     /// The size of a batch. People get several messages as one; programs get each separately.
     pub fn batch_size(&self) -> usize {
-        match self.config.target {
+        match self.config().target {
             Target::Slack(_) | Target::Ntfy { .. } | Target::Exec { .. } => JOINED_LIMIT,
             _ => 1,
         }
@@ -161,7 +174,8 @@ impl Channel {
         let lines: Vec<String> = messages.iter().map(ToString::to_string).collect();
         let text = lines.join("\n");
         let Some(first) = messages.first() else { return Ok(()) };
-        let request = match &self.config.target {
+        let config = self.config();
+        let request = match &config.target {
             Target::Slack(url) => {
                 self.http.post(url.0.expose()).json(&json!({ "text": format!("[{cluster}] {text}") }))
             }

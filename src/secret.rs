@@ -78,6 +78,8 @@ pub enum SecretError {
     /// The text is empty or has more than one line.
     #[error("{place} is not one line of text")]
     NotOneLine { place: String },
+    #[error("{place} is empty")]
+    Empty { place: String },
 }
 
 /// Looks up an environment variable.
@@ -86,7 +88,25 @@ pub type Environment<'e> = &'e dyn Fn(&str) -> Option<String>;
 impl SecretSource {
     /// Loads the secret: one line, without the newline at its end.
     pub fn load(&self, environment: Environment<'_>) -> Result<Secret, SecretError> {
-        let (text, place) = match self {
+        let (text, place) = self.read(environment)?;
+        let line = text.strip_suffix('\n').unwrap_or(&text);
+        let line = line.strip_suffix('\r').unwrap_or(line);
+        if line.trim().is_empty() || line.chars().any(char::is_control) {
+            return Err(SecretError::NotOneLine { place });
+        }
+        Ok(Secret(line.to_owned()))
+    }
+
+    /// Loads one secret from each line that is not empty. There is at least one.
+    pub fn load_lines(&self, environment: Environment<'_>) -> Result<Vec<Secret>, SecretError> {
+        let (text, place) = self.read(environment)?;
+        let secrets: Vec<_> = text.lines().map(Secret::new).filter(|secret| !secret.0.is_empty()).collect();
+        if secrets.is_empty() { Err(SecretError::Empty { place }) } else { Ok(secrets) }
+    }
+
+    /// The whole text, and the name of its place.
+    fn read(&self, environment: Environment<'_>) -> Result<(String, String), SecretError> {
+        Ok(match self {
             Self::Variable(name) => {
                 let word = |c: u8| c.is_ascii_uppercase() || c.is_ascii_digit() || c == b'_';
                 if name.is_empty() || !name.bytes().all(word) {
@@ -96,13 +116,7 @@ impl SecretSource {
                 (text, format!("the environment variable {name}"))
             }
             Self::File(path) => (read_private(path)?, path.display().to_string()),
-        };
-        let line = text.strip_suffix('\n').unwrap_or(&text);
-        let line = line.strip_suffix('\r').unwrap_or(line);
-        if line.trim().is_empty() || line.chars().any(char::is_control) {
-            return Err(SecretError::NotOneLine { place });
-        }
-        Ok(Secret(line.to_owned()))
+        })
     }
 }
 

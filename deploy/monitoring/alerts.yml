@@ -11,12 +11,12 @@ groups:
           summary: "{{ $labels.service }}: the active region is down, and a rule blocks the failover"
           action: "quoratectl explain {{ $labels.service }}"
       - alert: QuorateNotProtected
-        # While one node sees a leader and a quorum of sites, the service is protected.
+        # One node that calls the service protected is enough: the others may only lack the leader.
         expr: max by (service) (quorate_service_protected) == 0
         for: 3m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.service }}: an outage would not be noticed"
+          summary: "{{ $labels.service }}: an outage would not be noticed, or a gate would hold the failover"
           action: "quoratectl verdict get {{ $labels.service }}"
       - alert: QuorateSwitchStuck
         expr: max by (service) (quorate_service_switch_open) > 0
@@ -71,7 +71,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.member }} ({{ $labels.site }}) cannot write all DNS records, so it should not lead"
+          summary: "Node {{ $labels.member }} ({{ $labels.site }}) cannot write all records and tables, so it should not lead"
           action: "quoratectl provider check"
       - alert: QuorateNewLeaders
         expr: sum(increase(quorate_leaderships_total[1h])) > 10

@@ -1,4 +1,4 @@
-//! Is this region the active one? For load balancers and for jobs, over plain HTTP.
+//! Is this region the active one? For load balancers and for jobs, over HTTP.
 //!
 //! `…/active` is for traffic. A node without a leader goes on with what it knew last, and says how old that is: two regions that serve
 //! are better than none.
@@ -12,8 +12,10 @@
 //! ```
 //! A confirmation of west comes before the authorisation. The completion is proposed after it, and log time never runs faster than
 //! the nodes' clocks. So the log alone keeps the leases apart, whatever the nodes' time of day is.
+//!
+//! A lease also names the last *gap*, the time in which jobs may have run nowhere. A scheduler can catch up on it.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use axum::extract::{Path, State as Shared};
 use axum::http::StatusCode;
@@ -24,7 +26,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::grpc::{Cluster, Consistency};
-use crate::core::{RegionName, ServiceName, ServiceState, State, millis};
+use crate::core::{Cause, LogTime, RegionName, ServiceName, ServiceState, State, Switch, millis};
 
 /// How long a lease lasts.
 const LEASE: Duration = Duration::from_secs(30);
@@ -78,12 +80,21 @@ async fn active(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) -
 async fn lease(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) -> Result<Json<Value>, Refusal> {
     let began = Instant::now();
     let read = cluster.read(Consistency::Linearizable, |state| {
-        find(state, &names).and_then(|(service, region)| hold(state, service, &region))
+        let (service, region) = find(state, &names)?;
+        let epoch = hold(state, service, &region)?;
+        let ago = |at: LogTime| millis(state.log_time.since(at));
+        let gap = last_gap(service).map(|gap| json!({ "began_ms_ago": ago(gap.start), "ended_ms_ago": ago(gap.end) }));
+        Ok::<_, Refusal>((epoch, gap))
     });
-    let (epoch, _) = read.await.map_err(|why| Refusal::Unknown(why.to_string()))?;
+    let (held, _) = read.await.map_err(|why| Refusal::Unknown(why.to_string()))?;
+    let (epoch, gap) = held?;
     // The lease counts from the start of the request, so subtract the time that has passed.
     let left = LEASE.saturating_sub(began.elapsed());
-    Ok(Json(json!({ "epoch": epoch?, "expires_in_ms": millis(left) })))
+    let mut answer = json!({ "epoch": epoch, "expires_in_ms": millis(left) });
+    if let Some(gap) = gap {
+        answer["gap"] = gap;
+    }
+    Ok(Json(answer))
 }
 
 fn find<'s>(state: &'s State, names: &(String, String)) -> Result<(&'s ServiceState, RegionName), Refusal> {
@@ -113,13 +124,69 @@ fn hold(state: &State, service: &ServiceState, region: &RegionName) -> Result<u6
         Some(active) => return Err(Refusal::Standby(format!("{active} is active"))),
         None => return Err(Refusal::Standby("no region is active yet".into())),
     }
-    let complete = service.history.back().and_then(|last| last.observed.or(last.superseded));
-    let since = complete.map_or(Duration::ZERO, |complete| state.log_time.since(complete.at));
-    let wait = (LEASE + DRIFT).saturating_sub(since);
+    let first = service.history.back().and_then(first_lease);
+    let wait = first.map_or(LEASE + DRIFT, |first| first.since(state.log_time));
     if wait.is_zero() {
         Ok(service.epoch.0)
     } else {
         let wait = crate::core::human_duration(wait);
         Err(Refusal::Standby(format!("{region} is active, and gets its first lease in {wait}")))
+    }
+}
+
+/// When the first lease after a switch is given.
+fn first_lease(switch: &Switch) -> Option<LogTime> {
+    switch.observed.or(switch.superseded).map(|complete| complete.at.after(LEASE + DRIFT))
+}
+
+/// The last time in which no region had a lease, or the region that had it may have been dead.
+fn last_gap(service: &ServiceState) -> Option<Range<LogTime>> {
+    let mut gap: Option<Range<LogTime>> = None;
+    // Nobody had a lease before the adoption. Switches in quick succession have one gap.
+    for switch in service.history.iter().rev().filter(|switch| !switch.simulated) {
+        let Some((from, end)) = switch.from.as_ref().zip(first_lease(switch)) else { break };
+        if gap.as_ref().is_some_and(|later| end < later.start) {
+            break;
+        }
+        let mut start = switch.authorised.at;
+        if switch.cause == Cause::Failover {
+            // A gate or a freeze may have held the switch for long.
+            let down = service.down_since(from).map_or(start, |down| down.min(start));
+            start = LogTime(down.0.saturating_sub(millis(service.detection_time(from))));
+        }
+        gap = Some(gap.map_or(start..end, |later| start.min(later.start)..later.end));
+    }
+    gap
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::Outcome;
+    use crate::core::tests::{Cluster, service};
+
+    #[test]
+    fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {
+        let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
+        let gap = |cluster: &Cluster| last_gap(cluster.service("app")).map(|gap| gap.start.0..gap.end.0);
+        let switch = |cluster: &mut Cluster, after: u64, to: &str| {
+            cluster.pass_time(Duration::from_secs(after));
+            cluster.apply(cluster.manual("app", to, &[]));
+            cluster.settle("app");
+        };
+        assert_eq!(gap(&cluster), None, "no job ran before the adoption");
+        switch(&mut cluster, 100, "east");
+        assert_eq!(gap(&cluster), Some(100_000..131_000));
+        switch(&mut cluster, 20, "west");
+        assert_eq!(gap(&cluster), Some(100_000..151_000), "east never got a lease");
+
+        cluster.pass_time(Duration::from_secs(180));
+        for node in 1..=3 {
+            cluster.sees(node, 0, Outcome::Fail, 3);
+        }
+        cluster.pass_time(Duration::from_secs(60));
+        cluster.step();
+        cluster.settle("app");
+        assert_eq!(gap(&cluster), Some(283_000..391_000), "from before the verdict at 300 s");
     }
 }

@@ -1,5 +1,6 @@
-//! Plain HTTP, read-only: `/metrics`, `/livez`, `/readyz`, `/v1/verdicts`, whether a region is [active](super::activity), and the
-//! status page. It asks for no certificate, so it belongs on loopback (the default) or a private network.
+//! The HTTP port, read-only: `/metrics`, `/livez`, `/readyz`, `/v1/verdicts`, whether a region is [active](super::activity), and the
+//! status page. It asks for no certificate. Without its optional [`Security`], it belongs on loopback (the default) or a private
+//! network.
 //!
 //! The number of connections, their lifetime and the size of a request's head are limited. Bodies are not read. Slow clients cannot
 //! keep others out: see [`connections`](super::connections).
@@ -9,18 +10,25 @@ use std::{sync::Arc, time::Duration};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use hyper::{body::Incoming, server::conn::http1};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use tracing::debug;
 
 use super::connections::{Places, accept};
 use super::reads::compute;
+use super::tokens::Tokens;
 use crate::runtime::{AcceptedConnection, Listener};
 
 /// The longest that a connection may last.
@@ -46,16 +54,50 @@ pub trait Answers: Send + Sync + 'static {
     fn metrics(&self) -> String;
 }
 
-/// Serves these answers and those of `more` on at most `limit` connections until `stop`; open connections are dropped then.
-pub async fn serve(listener: Listener, limit: usize, answers: Arc<dyn Answers>, more: Router, stop: CancellationToken) {
-    let (router, places) = (router(answers).merge(more), Places::new(limit, Duration::ZERO));
+/// What the HTTP server serves.
+pub struct Routes {
+    pub answers: Arc<dyn Answers>,
+    /// Routes that check their visitors themselves.
+    pub page: Router,
+    /// Routes that need a token, if there are tokens.
+    pub for_programs: Router,
+}
+
+/// What protects the port.
+#[derive(Debug, Clone, Default)]
+pub struct Security {
+    /// With it, the port speaks HTTPS only.
+    pub tls: Option<Arc<ServerConfig>>,
+    pub tokens: Tokens,
+}
+
+/// Serves at most `limit` connections until `stop`; open connections are dropped then.
+pub async fn serve(
+    listener: Listener,
+    limit: usize,
+    routes: Routes,
+    security: watch::Receiver<Security>,
+    stop: CancellationToken,
+) {
+    let router = router(routes, security.clone());
+    let places = Places::new(limit, Duration::ZERO);
+    let serve = |stream| connection(stream, security.borrow().tls.clone(), router.clone());
     tokio::select! {
-        never = accept(listener, LIFETIME, |from| places.take(from), |stream| connection(stream, router.clone())) => match never {},
+        never = accept(listener, LIFETIME, |from| places.take(from), serve) => match never {},
         () = stop.cancelled() => {}
     }
 }
 
-async fn connection(stream: AcceptedConnection, router: Router) {
+async fn connection(stream: AcceptedConnection, tls: Option<Arc<ServerConfig>>, router: Router) {
+    let Some(tls) = tls else { return requests(stream, router).await };
+    match timeout(HEAD_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await {
+        Ok(Ok(stream)) => requests(stream, router).await,
+        Ok(Err(error)) => debug!(%error, "TLS handshake on the HTTP port"),
+        Err(_) => debug!("a TLS handshake on the HTTP port took too long"),
+    }
+}
+
+async fn requests(stream: impl AsyncRead + AsyncWrite + Unpin, router: Router) {
     let service = router.map_request(|request: Request<Incoming>| request.map(Body::new));
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -69,13 +111,28 @@ async fn connection(stream: AcceptedConnection, router: Router) {
     }
 }
 
-fn router(answers: Arc<dyn Answers>) -> Router {
-    Router::new()
+fn router(Routes { answers, page, for_programs }: Routes, security: watch::Receiver<Security>) -> Router {
+    let with_token = Router::new()
         .route("/metrics", get(metrics))
-        .route("/livez", get(|| async { "ok\n" }))
-        .route("/readyz", get(readyz))
         .route("/v1/verdicts", get(verdicts))
-        .with_state(answers)
+        .with_state(answers.clone())
+        .merge(for_programs)
+        .route_layer(from_fn_with_state(security, require_token));
+    // Supervisors ask these, and learn nothing about a service.
+    let open = Router::new().route("/livez", get(|| async { "ok\n" })).route("/readyz", get(readyz));
+    open.with_state(answers).merge(with_token).merge(page)
+}
+
+async fn require_token(
+    State(security): State<watch::Receiver<Security>>,
+    request: Request<Body>,
+    next: Next,
+) -> Response {
+    let refusal = security.borrow().tokens.refusal(request.headers());
+    match refusal {
+        Some(refusal) => refusal,
+        None => next.run(request).await,
+    }
 }
 
 async fn metrics(State(answers): State<Arc<dyn Answers>>) -> Response {
@@ -121,7 +178,9 @@ mod tests {
     async fn started(ready: Result<(), String>) -> (SocketAddr, CancellationToken) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
-        tokio::spawn(serve(Listener::System(listener), 64, Arc::new(Fake(ready)), Router::new(), stop.clone()));
+        let routes = Routes { answers: Arc::new(Fake(ready)), page: Router::new(), for_programs: Router::new() };
+        let (_, security) = watch::channel(Security::default());
+        tokio::spawn(serve(Listener::System(listener), 64, routes, security, stop.clone()));
         (address, stop)
     }
 

@@ -103,7 +103,7 @@ fn gauges(state: &State, read: ReadInfo) {
     describe_gauge!("quorate_service_drift", "1 while the record was changed outside Quorate");
     describe_gauge!(
         "quorate_service_protected",
-        "1 if an outage of any region would be noticed: there is a leader, and a quorum of sites sees the probes"
+        "1 if there is a leader, a quorum of sites sees the probes, and no gate would hold a failover"
     );
     describe_gauge!(
         "quorate_service_away_seconds",
@@ -118,6 +118,11 @@ fn gauges(state: &State, read: ReadInfo) {
         "quorate_service_observe_only",
         "1 while Quorate writes nothing for the service: `mode = \"observe\"`"
     );
+    describe_gauge!(
+        "quorate_replication_lag_seconds",
+        "How far a region's table is behind the active region at most; absent while that is not known"
+    );
+    describe_gauge!("quorate_replication_lag_limit_seconds", "The policy's max_replication_lag");
     gauge!("quorate_applied_index").set(count(read.applied_index));
     gauge!("quorate_term").set(count(read.term));
     gauge!("quorate_log_time_seconds").set(count(read.log_time_ms) / 1000.0);
@@ -134,7 +139,7 @@ fn gauges(state: &State, read: ReadInfo) {
 fn member_gauges(member: &MemberStatus) {
     describe_gauge!("quorate_member_refused", "1 while the member takes no part and must be replaced");
     describe_gauge!("quorate_member_silent_seconds", "How long ago this node last heard from the member");
-    describe_gauge!("quorate_member_write_errors", "Zones in which the member cannot write records");
+    describe_gauge!("quorate_member_write_errors", "Zones and tables in which the member cannot write");
     describe_gauge!("quorate_member_applied_index", "The last log entry in the member's state");
     let labels = [("member", member.id.to_string()), ("site", member.site.clone())];
     gauge!("quorate_member_applied_index", &labels).set(count(member.applied_index.unwrap_or_default()));
@@ -175,6 +180,14 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         };
         gauge!("quorate_region_verdict", &labels).set(verdict);
         gauge!("quorate_region_active", &labels).set(flag(service.target() == Some(&region.name)));
+        if region.dynamodb.is_some() && service.target() != Some(&region.name) {
+            if has_leader && let Some(lag) = state.lag_bound(service, &region.name).bound {
+                gauge!("quorate_replication_lag_seconds", &labels).set(lag);
+            }
+            if let Some(limit) = service.service.policy.max_replication_lag {
+                gauge!("quorate_replication_lag_limit_seconds", &labels).set(limit);
+            }
+        }
         let tally = state.tally(service, &region.name);
         let unknown = tally.sites.saturating_sub(tally.up).saturating_sub(tally.down);
         for (opinion, sites) in [("up", tally.up), ("down", tally.down), ("unknown", unknown)] {

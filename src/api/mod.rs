@@ -7,3 +7,4 @@ pub mod http;
 pub mod metrics;
 pub mod page;
 pub(crate) mod reads;
+pub mod tokens;

@@ -3,6 +3,7 @@
 //!
 //! The SDK's own retries are off on purpose: the caller knows what a failure means, and when to ask again.
 
+mod credentials;
 pub mod dynamodb;
 
 use std::collections::BTreeMap;
@@ -10,12 +11,10 @@ use std::error::Error;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use aws_config::profile::ProfileFileCredentialsProvider;
-use aws_config::provider_config::ProviderConfig;
+use aws_config::identity::IdentityCache;
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
-use aws_credential_types::{Credentials, provider::error::CredentialsError};
 use aws_smithy_http_client::Builder;
 use aws_smithy_http_client::tls::Provider;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
@@ -27,8 +26,10 @@ use aws_smithy_runtime_api::client::result::SdkError;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::http::Response;
 use aws_smithy_types::{DateTime, config_bag::ConfigBag, date_time::Format, error::metadata::ProvideErrorMetadata};
+use aws_types::origin::Origin;
 use tokio::sync::OnceCell;
 
+use self::credentials::{CredentialCache, NoCredentials};
 use crate::core::{clock_difference, excerpt, innermost};
 use crate::{runtime::unix_time, secret::Secret};
 
@@ -43,12 +44,6 @@ pub const SET_THE_CLOCK: &str = "AWS refuses what is signed more than 5 minutes 
 static HTTP: LazyLock<SharedHttpClient> =
     LazyLock::new(|| Builder::new().tls_provider(Provider::Rustls(CryptoMode::Ring)).build_https());
 
-/// How the SDK's message begins when it found no credentials anywhere.
-const CHAIN: &str = "no credentials found in chain";
-/// The message that people get instead.
-const NO_CREDENTIALS: &str =
-    "no credentials for AWS: none in the environment, in ~/.aws, or from an instance, container or web identity role";
-
 /// Where this machine finds AWS, and with which credentials.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
@@ -60,6 +55,8 @@ pub struct Settings {
     pub keys: Option<Keys>,
     /// The profile of `~/.aws/config` to use, if not the default one.
     pub profile: Option<String>,
+    /// Where to assume a role, before the region of the environment or the profile.
+    pub region: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -74,47 +71,57 @@ pub struct Keys {
 #[derive(Debug, Clone)]
 pub struct Access {
     settings: Arc<Settings>,
-    /// Loaded once, so that all clients share one cache of credentials.
-    loaded: Arc<OnceCell<SdkConfig>>,
+    credentials: CredentialCache,
+    /// What the environment and the profile say besides credentials.
+    defaults: Arc<OnceCell<SdkConfig>>,
 }
 
 impl Access {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        Self { settings: Arc::new(settings), loaded: Arc::default() }
+        let credentials = CredentialCache::new(settings.clone());
+        Self { settings: Arc::new(settings), credentials, defaults: Arc::default() }
+    }
+
+    /// All clients, old and new, sign with the keys or the profile of these settings from now on.
+    pub fn replace_credentials(&self, settings: Settings) {
+        self.credentials.replace(settings);
+    }
+
+    /// Waits until there are credentials, so that their source does not use up the time of a call.
+    pub async fn sign_in(&self) -> Result<(), AwsError> {
+        self.credentials.get().await.map(drop).map_err(|missing| AwsError::NotSent(missing.to_string()))
     }
 
     /// The configuration of a client for one region. Each of its operations ends within `timeout`.
     pub async fn config(&self, region: &str, timeout: Duration) -> SdkConfig {
-        let base = self.loaded.get_or_init(|| load(&self.settings)).await;
+        self.credentials.add_region(region);
+        let defaults = self.defaults.get_or_init(|| self.load_defaults()).await;
         let times =
             TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT.min(timeout)).operation_timeout(timeout).build();
-        let mut builder = base.to_builder().region(Region::new(region.to_owned())).timeout_config(times);
+        let mut builder = defaults.to_builder().region(Region::new(region.to_owned())).timeout_config(times);
         if let Some(url) = self.settings.endpoints.get(region).or(self.settings.endpoint_url.as_ref()) {
-            builder = builder.endpoint_url(url.clone());
+            // Without the origin, a client prefers AWS_ENDPOINT_URL. And it refuses an endpoint beside these two variants.
+            builder = builder.endpoint_url(url.clone()).use_fips(false).use_dual_stack(false);
+            builder.insert_origin("endpoint_url", Origin::shared_config());
         }
         builder.build()
     }
-}
 
-async fn load(settings: &Settings) -> SdkConfig {
-    // Every client sets its own region. Without one here, the chain would ask the network for it.
-    let region = Region::from_static("us-east-1");
-    let mut loader = aws_config::defaults(BehaviorVersion::latest())
-        .http_client(HTTP.clone())
-        .retry_config(RetryConfig::disabled())
-        .region(region.clone());
-    if let Some(profile) = &settings.profile {
-        // The standard chain looks into the environment first, but a named profile must win.
-        let reached = ProviderConfig::without_region().with_region(Some(region)).with_http_client(HTTP.clone());
-        let credentials = ProfileFileCredentialsProvider::builder().configure(&reached).profile_name(profile).build();
-        loader = loader.profile_name(profile).credentials_provider(credentials);
+    async fn load_defaults(&self) -> SdkConfig {
+        let mut loader = aws_config::defaults(BehaviorVersion::latest())
+            .http_client(HTTP.clone())
+            .retry_config(RetryConfig::disabled())
+            // Every client sets its own region. Without one here, the loader would ask the network for it.
+            .region(Region::from_static("us-east-1"))
+            .credentials_provider(self.credentials.clone())
+            // A second cache would keep credentials that were replaced.
+            .identity_cache(IdentityCache::no_cache());
+        if let Some(profile) = &self.settings.profile {
+            loader = loader.profile_name(profile);
+        }
+        loader.load().await
     }
-    if let Some(Keys { id, secret, token }) = &settings.keys {
-        let token = token.as_ref().map(|token| token.expose().to_owned());
-        loader = loader.credentials_provider(Credentials::new(id.expose(), secret.expose(), token, None, "quorate"));
-    }
-    loader.load().await
 }
 
 /// Compares AWS's clock with this machine's, from the `Date` of AWS's answers. Install it as an interceptor of the
@@ -176,8 +183,8 @@ pub enum AwsError {
 
 impl AwsError {
     pub fn from_sdk<E: ProvideErrorMetadata + Error + 'static>(error: &SdkError<E, Response>) -> Self {
-        if let Some(why) = missing_credentials(error) {
-            return Self::NotSent(why);
+        if let Some(missing) = causes(error).find_map(|cause| cause.downcast_ref::<NoCredentials>()) {
+            return Self::NotSent(missing.to_string());
         }
         match error {
             SdkError::ConstructionFailure(_) => {
@@ -204,6 +211,13 @@ impl AwsError {
     /// Whether AWS refused with this code.
     pub fn is(&self, wanted: &str) -> bool {
         matches!(self, Self::Refused { code, .. } if code == wanted)
+    }
+
+    /// Whether DynamoDB limits the number of calls. It is up then.
+    pub fn is_throttling(&self) -> bool {
+        ["ProvisionedThroughputExceededException", "RequestLimitExceeded", "ThrottlingException"]
+            .iter()
+            .any(|code| self.is(code))
     }
 
     /// Whether credentials or permissions are the problem. That is a mistake in this machine's setup, and no sign that
@@ -237,22 +251,7 @@ impl AwsError {
     }
 }
 
-/// Why there were no credentials to sign with. The SDK hides that among the sources of its error.
-fn missing_credentials(error: &(dyn Error + 'static)) -> Option<String> {
-    let mut next = Some(error);
-    while let Some(error) = next {
-        if let Some(missing) = error.downcast_ref::<CredentialsError>() {
-            let reason = innermost(missing);
-            // The SDK then explains every place where it looked, and nobody meant to use most of them.
-            let found_nowhere =
-                matches!(missing, CredentialsError::CredentialsNotLoaded(_)) && reason.starts_with(CHAIN);
-            return Some(if found_nowhere {
-                NO_CREDENTIALS.to_owned()
-            } else {
-                format!("no credentials for AWS: {reason}")
-            });
-        }
-        next = error.source();
-    }
-    None
+/// An error and its sources. The SDK hides the real reason among them.
+fn causes<'e>(error: &'e (dyn Error + 'static)) -> impl Iterator<Item = &'e (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |error| (*error).source())
 }

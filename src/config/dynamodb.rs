@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::provider::secret::{is_written, secret};
 use crate::aws::{Keys, Settings};
 use crate::config::reader::{Table, Value};
-use crate::core::draft::url;
+use crate::core::{FASTEST_HEARTBEAT, draft::url};
 use crate::secret::Environment;
 
 /// The default of [`DynamodbSection::heartbeat`].
@@ -26,8 +26,8 @@ impl Default for DynamodbSection {
 }
 
 pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<DynamodbSection> {
-    let (low, high) = (Duration::from_millis(100), Duration::from_mins(1));
-    let heartbeat = table.get("heartbeat").map_or(Some(HEARTBEAT), |value| value.duration_within(low, high));
+    let read_heartbeat = |value: Value<'_, '_>| value.duration_within(FASTEST_HEARTBEAT, Duration::from_mins(1));
+    let heartbeat = table.get("heartbeat").map_or(Some(HEARTBEAT), read_heartbeat);
     Some(DynamodbSection { aws: aws(table, environment)?, heartbeat: heartbeat? })
 }
 
@@ -49,6 +49,7 @@ pub(super) fn aws(table: &Table<'_, '_>, environment: Environment<'_>) -> Option
         endpoints: endpoints.transpose().ok()?.unwrap_or_default(),
         keys: keys.transpose().ok()?,
         profile: profile.transpose().ok()?,
+        region: None,
     })
 }
 

@@ -6,6 +6,7 @@
 
 pub mod diagnostic;
 mod dynamodb;
+mod http_access;
 pub mod networks;
 mod notify;
 mod outdated;
@@ -20,22 +21,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use dynamodb::DynamodbSection;
+pub use http_access::{HttpAccess, HttpTls};
 
 use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::networks::Networks;
-use crate::config::provider::secret::{is_written, secret};
 use crate::config::reader::{Document, MAX_BYTES, Table, Value};
 use crate::core::draft::{self, ProbeDraft, Problem, Warning, url};
 use crate::core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use crate::notify::Channel;
 use crate::providers::config::ProviderConfig;
 use crate::runtime::telemetry::{LogFormat, LogSection};
-use crate::secret::{Environment, Secret};
-
-/// The secret of `[node]`, see [`Config::http_password`].
-const HTTP_PASSWORD: &str = "http_password";
-/// The password must be long, because nothing limits how often a visitor may guess it.
-const HTTP_PASSWORD_LENGTH: usize = 12;
+use crate::secret::Environment;
 
 /// The configuration of one node.
 #[derive(Debug)]
@@ -53,8 +49,8 @@ pub struct Config {
     pub dynamodb: DynamodbSection,
     /// `[history]`; `None` when it is off.
     pub history: Option<HistorySection>,
-    /// `http_password` of `[node]`: what the status page asks for.
-    pub http_password: Option<Secret>,
+    /// The keys of `[node]` that protect the HTTP port.
+    pub http_access: HttpAccess,
     /// `[notify.NAME]`: how people get notices.
     pub channels: Vec<Channel>,
 }
@@ -89,7 +85,7 @@ pub struct NodeSection {
     pub listen: SocketAddr,
     /// How peers and clients reach it.
     pub advertise: Target,
-    /// Where metrics and health are served (HTTP, no TLS); `None` when off.
+    /// Where metrics and health are served (HTTP); `None` when off.
     pub http: Option<SocketAddr>,
 }
 
@@ -140,8 +136,7 @@ pub fn load_node(path: &Path) -> Result<(NodeSection, TlsSection), ConfigError> 
     let read = || {
         let document = Document::parse(&text, Some("provider"))?;
         let read_node = |table: &Table<'_, '_>| {
-            // The keys of the password are valid, but nobody needs it here.
-            is_written(table, HTTP_PASSWORD);
+            http_access::skip(table);
             node(table)
         };
         let node = document.read(|file| {
@@ -167,8 +162,8 @@ fn read_text(path: &Path) -> Result<String, ConfigError> {
 pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Diagnostic>), Problems> {
     let document = Document::parse(text, Some("provider"))?;
     let (build, controls) = document.read(|file| {
-        let read_node = |table: &Table<'_, '_>| (node(table), http_password(table, environment));
-        let (node, http_password) = file.need("node").and_then(|value| value.table(read_node)).unwrap_or_default();
+        let read_node = |table: &Table<'_, '_>| (node(table), http_access::read(table, environment));
+        let (node, http_access) = file.need("node").and_then(|value| value.table(read_node)).unwrap_or_default();
         let tls = file.need("tls").and_then(|value| value.table(tls)).flatten();
         let timing = file.table("timing", timing).unwrap_or_default();
         let providers = file.table("provider", |table| provider::all(table, environment)).unwrap_or_default();
@@ -190,7 +185,7 @@ pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Di
                 log,
                 dynamodb,
                 history,
-                http_password,
+                http_access,
                 channels,
             })
         };
@@ -276,16 +271,6 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
         advertise: advertise?,
         http: http?,
     })
-}
-
-/// The password of the status page, if there is one.
-fn http_password(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Secret> {
-    let password = is_written(table, HTTP_PASSWORD).then(|| secret(table, HTTP_PASSWORD, environment)).flatten()?;
-    if password.expose().chars().count() < HTTP_PASSWORD_LENGTH {
-        let hint = "create one with `openssl rand -base64 18`";
-        table.refuse(format!("{HTTP_PASSWORD} has fewer than {HTTP_PASSWORD_LENGTH} characters"), Some(hint));
-    }
-    Some(password)
 }
 
 fn node_id(value: &Value<'_, '_>) -> Option<NodeId> {

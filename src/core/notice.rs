@@ -31,7 +31,7 @@ pub enum Topic {
     Frozen(Option<ServiceName>),
     /// A record was changed outside Quorate.
     Drift(ServiceName),
-    /// An outage would not be noticed.
+    /// An outage would not be noticed, or a gate would hold the failover.
     NotProtected(ServiceName),
     /// A rollout waits for longer than a step takes.
     Rollout(ServiceName),

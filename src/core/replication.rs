@@ -9,18 +9,26 @@
 //!     heartbeats, one an interval   └ the first that the active region did not take: there the outage begins
 //!            └──── lag ────┘ what was written after `seen` may not have arrived: the bound of what the switch loses
 //! ```
+//!
+//! Both stamps of a sample are in the log time of the sample's own term. A leader converts what it has from a predecessor, and adds
+//! the time between the terms. So such a stamp is earlier than the one that the predecessor wrote.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::names::{LogTime, RegionName, ServiceName};
+use super::names::{LogTime, NodeId, RegionName, ServiceName};
 use super::switch::Stamp;
+use super::text::file_duration;
 
 /// For how long (in log time) a sample counts.
 pub const SAMPLE_TTL: Duration = Duration::from_secs(15);
 /// The longest text of a sample, in characters.
 const TEXT_LIMIT: usize = 200;
+/// What the lag of a healthy table has besides the heartbeats: a second for replication, and one for an election.
+const HEALTHY_LAG: Duration = Duration::from_secs(2);
+/// The shortest interval between heartbeats that a node file may name.
+pub const FASTEST_HEARTBEAT: Duration = Duration::from_millis(100);
 
 /// A measurement of one region's replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +66,7 @@ pub enum Replica {
 /// The last heartbeat that arrived in a region.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lag {
-    /// No heartbeat of this leader arrived, or the region could not be read; why.
+    /// No heartbeat arrived whose age is known, or the region could not be read; why.
     #[serde(rename = "?")]
     Unknown(String),
     /// One arrived.
@@ -71,6 +79,40 @@ pub enum Lag {
         #[serde(rename = "f")]
         failing: Option<LogTime>,
     },
+    /// The table is strongly consistent across regions, so it loses no acknowledged write.
+    #[serde(rename = "0")]
+    Strong,
+}
+
+/// A node writes heartbeats too seldom for a service's `max_replication_lag`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "heartbeat = \"{}\" of node {node} cannot meet max_replication_lag = \"{}\", so a healthy table fails the gate",
+    file_duration(*.heartbeat),
+    file_duration(*.limit)
+)]
+pub struct SlowHeartbeat {
+    pub node: NodeId,
+    pub heartbeat: Duration,
+    pub limit: Duration,
+}
+
+impl SlowHeartbeat {
+    /// The smallest limit that works with this heartbeat. One interval passes until a heartbeat is written, and one until it is
+    /// read, or until the next one shows the outage.
+    pub fn smallest_limit(&self) -> Duration {
+        self.heartbeat.saturating_mul(2).saturating_add(HEALTHY_LAG)
+    }
+
+    /// The settings that work.
+    pub fn advice(&self) -> String {
+        let advice = format!("the smallest limit that works is \"{}\"", file_duration(self.smallest_limit()));
+        let slowest = self.limit.saturating_sub(HEALTHY_LAG) / 2;
+        if slowest < FASTEST_HEARTBEAT {
+            return advice;
+        }
+        format!("{advice}; or set heartbeat = \"{}\" in [dynamodb] of every node", file_duration(slowest))
+    }
 }
 
 /// A sample with its place in the log.
@@ -102,12 +144,18 @@ impl Lag {
             Self::Seen { seen, failing: None } if limit.is_some_and(|limit| now.since(*seen) > limit) => {
                 LagClass::OverLimit
             }
-            Self::Seen { .. } => LagClass::WithinLimit,
+            Self::Seen { .. } | Self::Strong => LagClass::WithinLimit,
         }
     }
 }
 
 impl LoggedSample {
+    /// Whether the new sample is the first to say that the active region takes no heartbeats.
+    pub(super) fn misses_outage(&self, new: &ReplicationSample) -> bool {
+        let is_outage = |lag: &Lag| matches!(lag, Lag::Seen { failing: Some(_), .. });
+        is_outage(&new.lag) && !is_outage(&self.sample.lag)
+    }
+
     /// Whether a new sample, taken at `now`, says something else to a rule or an operator than this one.
     pub(super) fn is_outdated_by(&self, new: &ReplicationSample, limit: Option<Duration>, now: LogTime) -> bool {
         let same_replica = match (&self.sample.replica, &new.replica) {

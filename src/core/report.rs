@@ -51,6 +51,8 @@ pub const REPORT_LIMIT: usize = 256 * 1024;
 pub const SELF_CHECK_LIMIT: usize = 64;
 /// How many zones a node checks. At one a second, each is checked within five minutes.
 pub const ZONES_LIMIT: usize = 300;
+/// How many tables a node checks.
+pub const TABLES_LIMIT: usize = 100;
 
 /// One probe of one region of one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +61,8 @@ pub struct Endpoint {
     pub id: EndpointId,
     pub service: ServiceName,
     pub region: RegionName,
+    /// The service's other regions. An answer that names one of them comes from the wrong backend.
+    pub other_regions: Vec<RegionName>,
     /// What to ask, and how often.
     pub probe: Probe,
     /// The time between two probes while it is not known whether a failure lasts; at most the interval.
@@ -167,12 +171,15 @@ pub struct SelfCheck {
     /// Its peers, and whether it reached them.
     #[serde(rename = "p", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<NodeId, bool>,
-    /// The zones that services use, each with the reason why the node cannot write a record there; `None` if it can.
+    /// The zones and tables that services use, each with the reason why the node cannot write there; `None` if it can.
     #[serde(rename = "z", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub zones: BTreeMap<String, Option<String>>,
     /// When its certificate expires, in seconds since 1970, if that is soon.
     #[serde(rename = "e", default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires: Option<u64>,
+    /// The interval between its heartbeats in tables, while it leads.
+    #[serde(rename = "h", default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat: Option<Duration>,
 }
 
 /// How much a node's store contains. The number of writes never decreases.
@@ -242,7 +249,7 @@ impl Report {
             run.dependencies.truncate(DEPENDENCIES_LIMIT);
             run.dependencies.iter_mut().for_each(|name| *name = clean(name));
         }
-        if let Some(SelfCheck { controls, peers, zones, certificate_expires: _ }) = &mut self.self_check {
+        if let Some(SelfCheck { controls, peers, zones, certificate_expires: _, heartbeat: _ }) = &mut self.self_check {
             controls.truncate(SELF_CHECK_LIMIT);
             for (name, error) in controls {
                 *name = clip(name, NAME_LIMIT);
@@ -250,7 +257,7 @@ impl Report {
             }
             *peers = std::mem::take(peers).into_iter().take(SELF_CHECK_LIMIT).collect();
             let zone = |(zone, error): (String, Option<String>)| (clip(&zone, NAME_LIMIT), error.as_deref().map(clean));
-            *zones = std::mem::take(zones).into_iter().take(ZONES_LIMIT).map(zone).collect();
+            *zones = std::mem::take(zones).into_iter().take(ZONES_LIMIT + TABLES_LIMIT).map(zone).collect();
         }
         Some(self)
     }

@@ -56,6 +56,11 @@ rules! {
 }
 
 impl Rule {
+    /// Whether it is a condition on the candidate's data.
+    pub fn is_gate(self) -> bool {
+        matches!(self, Self::GateReplica | Self::GateLag)
+    }
+
     /// Whether another candidate could pass it.
     pub(super) fn is_about_candidate(self) -> bool {
         matches!(self, Self::CandidateUp | Self::Steady | Self::GateReplica | Self::GateLag)
@@ -103,7 +108,7 @@ pub struct RuleResult<R = Rule> {
     pub detail: Sentence,
     /// The log time at which it passes, if time alone is enough.
     pub clears_at: Option<LogTime>,
-    /// It does not pass, but the operator named it, or the policy accepts the unknown.
+    /// It does not pass, but the operator named it, or the policy accepts the unknown or limits how long a gate holds.
     pub overridden: bool,
 }
 

@@ -98,6 +98,12 @@ pub enum Sentence {
     OldAndRefused { region: RegionName, silent: Duration },
     #[error("{} ({text})", compare(*.bound, *.limit))]
     Lag { bound: Option<Duration>, limit: Option<Duration>, text: Box<Sentence> },
+    #[error("the table is strongly consistent across regions")]
+    StronglyConsistent,
+    #[error("{gate}; it holds a failover for {} at most", human_duration(*.limit))]
+    HoldLimit { gate: Box<Sentence>, limit: Duration },
+    #[error("{gate}; it has held the failover for max_gate_hold ({})", human_duration(*.limit))]
+    HeldLongEnough { gate: Box<Sentence>, limit: Duration },
 
     #[error("has not reported yet")]
     NotReported,

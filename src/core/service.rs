@@ -43,6 +43,16 @@ impl Service {
         self.regions.iter().find(|region| region.name == *name)
     }
 
+    /// The tables of the regions that have one.
+    pub fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.regions.iter().filter_map(|region| region.dynamodb.as_ref())
+    }
+
+    /// The names of all regions but this one.
+    pub fn regions_beside(&self, name: &RegionName) -> Vec<RegionName> {
+        self.regions.iter().map(|region| region.name.clone()).filter(|other| other != name).collect()
+    }
+
     /// The values and TTL of `record` while `region` is active.
     pub fn rrset(&self, record: &Record, region: &Region) -> Option<RrSet> {
         let values = region.values.get(&record.rtype)?.clone();
@@ -88,6 +98,13 @@ pub struct Table {
     pub table: String,
     /// The AWS region's name.
     pub region: String,
+}
+
+/// `sessions in eu-west-3`
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in {}", self.table, self.region)
+    }
 }
 
 /// A repeated check of one endpoint.
@@ -250,6 +267,9 @@ pub struct Policy {
     pub max_replication_lag: Option<Duration>,
     /// What to do when a gate has too little data.
     pub gate_unknown: GateUnknown,
+    /// For how long after the verdict a gate holds a failover; `None`: until it passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_gate_hold: Option<Duration>,
     /// What to do about a record that was changed outside Quorate.
     pub drift: DriftPolicy,
     /// How often the leader compares provider and state.

@@ -9,6 +9,7 @@
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
 //! | `verdicts` | opinions of sites, and the verdicts that follow |
 //! | `rules`, `gates` | whether a switch is allowed |
+//! | `protection` | why traffic would not move in an outage |
 //! | `due`, `outside` | what the leader should propose, also after a change outside Quorate |
 //! | `rollouts` | the steps of a rollout, and the way back |
 //! | `practice` | a real failover and the way back, every week |
@@ -33,6 +34,7 @@ mod history;
 mod news;
 mod outside;
 mod practice;
+mod protection;
 mod restore;
 mod rollouts;
 mod rules;

@@ -16,10 +16,11 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
-use crate::aws::dynamodb::DynamoDb;
+pub use self::tables::TABLE as TABLE_SUBJECT;
+use crate::aws::dynamodb::Tables;
 use crate::core::{
     ClusterId, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, Region, RegionName, RrSet,
-    RuleOutcome, ServiceName, ServiceState, Site, State,
+    RuleOutcome, ServiceName, ServiceState, Site, State, Table,
 };
 use crate::leader::Nameservers;
 use crate::leader::plan::fence_conflict;
@@ -65,6 +66,12 @@ pub struct InspectionRequest {
     pub observe_only: bool,
     /// Its new probes by region, to be run once.
     pub new_probes: Vec<(RegionName, Probe)>,
+    /// The names of all its regions.
+    #[serde(default)]
+    pub new_regions: Vec<RegionName>,
+    /// Tables to inspect, in place of the services' tables.
+    #[serde(default)]
+    pub tables: Vec<Table>,
     /// Whether to send a test message on each channel to people.
     #[serde(default)]
     pub test_channels: bool,
@@ -73,7 +80,7 @@ pub struct InspectionRequest {
 impl InspectionRequest {
     /// How long one node may take.
     pub fn time_limit(&self) -> Duration {
-        let is_preview = !self.new_records.is_empty() || !self.new_probes.is_empty();
+        let is_preview = !self.new_records.is_empty() || !self.new_probes.is_empty() || !self.tables.is_empty();
         if is_preview { PREVIEW_TIMEOUT } else { INSPECTION_TIMEOUT }
     }
 }
@@ -92,6 +99,9 @@ pub struct NodeFindings {
     /// The `DynamoDB` tables of the regions.
     #[serde(default)]
     pub tables: Vec<RecordFindings>,
+    /// Those of them that are strongly consistent across regions.
+    #[serde(default)]
+    pub strong_tables: BTreeSet<Table>,
     /// The least rights that the tables need.
     #[serde(default)]
     pub table_policy: Vec<Grant>,
@@ -197,7 +207,7 @@ pub struct InspectContext {
     pub nameservers: Arc<dyn Nameservers>,
     pub prober: Arc<probe::Client>,
     /// Reads tables.
-    pub tables: DynamoDb,
+    pub tables: Arc<dyn Tables>,
     /// The channels to people.
     pub channels: Arc<Vec<Channel>>,
 }
@@ -229,23 +239,21 @@ impl InspectedServices {
 impl InspectContext {
     /// Makes the inspection. What does not end in time is reported as unknown.
     pub async fn inspect(&self, services: InspectedServices, request: &InspectionRequest) -> NodeFindings {
-        let inspect_tables = async {
-            if request.ask && request.provider.is_none() {
-                tables::inspect(&self.tables, &self.cluster, &services).await
-            } else {
-                vec![]
-            }
-        };
-        let (providers, probes, new_records, nameservers, tables, channels) = tokio::join!(
+        let mut tables: BTreeSet<&Table> = request.tables.iter().collect();
+        if tables.is_empty() && request.ask && request.provider.is_none() {
+            tables.extend(services.regions().filter_map(|region| region.dynamodb.as_ref()));
+        }
+        let time_limit = request.time_limit().saturating_sub(PROBE_MARGIN);
+        let (providers, probes, new_records, nameservers, (tables, strong_tables), channels) = tokio::join!(
             self.inspect_providers(&services, request),
             self.probe(&services, request),
             join_all(request.new_records.iter().map(|record| self.read_new_record(record, request))),
             self.ask_nameservers(&services, request),
-            inspect_tables,
+            tables::inspect(self.tables.as_ref(), &self.cluster, tables, time_limit),
             self.test_channels(request),
         );
         let table_policy = tables::policy(&self.cluster, &services);
-        NodeFindings { providers, probes, new_records, nameservers, tables, table_policy, channels }
+        NodeFindings { providers, probes, new_records, nameservers, tables, strong_tables, table_policy, channels }
     }
 
     async fn test_channels(&self, request: &InspectionRequest) -> Vec<ChannelResult> {
@@ -393,15 +401,20 @@ impl InspectContext {
 
     /// Runs the new probes and those of the candidate once.
     async fn probe(&self, services: &InspectedServices, request: &InspectionRequest) -> Vec<ProbeResult> {
-        let candidate = services.regions().find(|region| Some(&region.name) == request.candidate.as_ref());
-        let candidate =
-            candidate.into_iter().flat_map(|region| region.probes.iter().map(|probe| (&region.name, probe)));
-        let new = request.new_probes.iter().map(|(region, probe)| (region, probe));
-        let probes = new.chain(candidate).enumerate().map(async |(i, (region, probe))| {
+        let mut probes = vec![];
+        for (region, probe) in &request.new_probes {
+            probes.push((probe, request.new_regions.iter().filter(|other| *other != region).cloned().collect()));
+        }
+        let mut services = services.0.iter().map(|state| &state.service);
+        let candidate = services.find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
+        if let Some((service, region)) = candidate {
+            probes.extend(region.probes.iter().map(|probe| (probe, service.regions_beside(&region.name))));
+        }
+        let probes = probes.into_iter().enumerate().map(async |(i, (probe, other_regions))| {
             let began = Instant::now();
             let timeout = probe.timeout.min(request.time_limit().saturating_sub(PROBE_MARGIN));
             let probe = Probe { timeout, ..probe.clone() };
-            let failure = match probe::probe_once(&self.prober, &probe, Some(region)).await {
+            let failure = match probe::probe_once(&self.prober, &probe, &other_regions).await {
                 Ok(observation) if observation.outcome == Outcome::Pass => None,
                 Ok(observation) => Some(observation.reason),
                 Err(reason) => Some(reason),

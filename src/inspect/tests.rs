@@ -106,7 +106,7 @@ impl World {
             providers: read_only(&providers),
             nameservers: Arc::new(AgreeingNameservers),
             prober: probe::Client::new(Networks::default(), rustls::RootCertStore::empty(), tables.clone()),
-            tables,
+            tables: Arc::new(tables),
             channels: Arc::default(),
         };
         Self { cluster, provider, context }
@@ -315,7 +315,8 @@ async fn each_thing_that_would_stop_a_switch_is_named_once() {
 async fn a_probe_with_a_long_timeout_does_not_delay_a_preview() {
     let mut world = World::new(Grade::A, 1);
     let loopback = Networks::public_and(&["127.0.0.0/8".parse().unwrap()]);
-    world.context.prober = probe::Client::new(loopback, rustls::RootCertStore::empty(), world.context.tables.clone());
+    let tables = DynamoDb::new(Access::new(Settings::default()));
+    world.context.prober = probe::Client::new(loopback, rustls::RootCertStore::empty(), tables);
     let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let target = Target { host: "127.0.0.1".into(), port: mute.local_addr().unwrap().port() };
     let check = Check::Tcp(TcpCheck { target, send: None, expect: Some("hello".into()) }).into();

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Leader, LeadershipLost, Log};
 use crate::aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
-use crate::core::{Action, RegionName, ReplicationSample, ServiceName, State};
+use crate::core::{Action, Lag, LogTime, RegionName, ReplicationSample, ServiceName, ServiceState, State};
 
 /// The interval between two readings of the meters.
 const READ_INTERVAL: Duration = Duration::from_millis(200);
@@ -18,22 +18,19 @@ struct Candidate {
     /// The active region. Heartbeats are written to its table.
     through: RegionName,
     link: ReplicationLink,
+    /// The term and the stamp of the first heartbeat that the active region did not take, as the log has them.
+    failing: Option<(u64, LogTime)>,
 }
 
 impl<L: Log> Leader<L> {
     /// Measures the replication that services depend on, as long as this node leads.
     pub(super) async fn measure(self: Arc<Self>) {
-        let tenure = self.tenure.clone();
-        let author = HeartbeatAuthor {
-            cluster: self.context.cluster.clone(),
-            term: self.term(),
-            clock: Arc::new(move || tenure.now()),
-        };
-        let mut meters = LagMonitor::new(self.context.tables.clone(), author, self.context.heartbeat);
+        let mut meters = LagMonitor::new(self.context.tables.clone(), self.heartbeat_author(), self.context.heartbeat);
         let mut applied = self.log.applied();
         loop {
             let candidates = self.log.with_state(candidates);
-            meters.follow(&candidates.iter().map(|candidate| candidate.link.clone()).collect::<BTreeSet<_>>());
+            let links: BTreeSet<_> = candidates.iter().map(|candidate| candidate.link.clone()).collect();
+            meters.follow(&links, |link| self.known_outage(&candidates, link));
             if candidates.is_empty() {
                 if applied.changed().await.is_err() {
                     return;
@@ -41,9 +38,11 @@ impl<L: Log> Leader<L> {
                 sleep(READ_INTERVAL).await;
                 continue;
             }
+
             let mut samples = vec![];
-            for Candidate { service, region, through, link } in candidates {
-                let (replica, lag) = meters.reading(&link);
+            for Candidate { service, region, through, link, .. } in candidates {
+                // `gate_unknown = "pass"` must not mistake "not asked yet" for "asked in vain".
+                let Some((replica, lag)) = meters.reading(&link) else { continue };
                 samples.push(ReplicationSample { service, region, through, replica, lag });
             }
             let now = self.tenure.now();
@@ -53,8 +52,35 @@ impl<L: Log> Leader<L> {
             {
                 return;
             }
-            sleep(READ_INTERVAL).await;
+            let _ = timeout(READ_INTERVAL, meters.news()).await;
         }
+    }
+
+    fn heartbeat_author(&self) -> HeartbeatAuthor {
+        let tenure = self.tenure.clone();
+        let clock = Arc::new(move || tenure.now());
+        let tenure = self.tenure.clone();
+        let clocks = self.context.term_clocks.clone();
+        HeartbeatAuthor {
+            cluster: self.context.cluster.clone(),
+            term: self.term(),
+            clock,
+            // The earliest possible instant gives the greatest lag.
+            earliest: Arc::new(move |heartbeat| {
+                tenure.log_time_at(*clocks.when(heartbeat.term, heartbeat.at)?.start())
+            }),
+        }
+    }
+
+    /// Since when the link's source takes no heartbeats, if a predecessor has logged that.
+    fn known_outage(&self, candidates: &[Candidate], link: &ReplicationLink) -> Option<LogTime> {
+        let same_source = candidates.iter().filter(|candidate| candidate.link.source() == link.source());
+        let (term, failing) = same_source.filter_map(|candidate| candidate.failing).max()?;
+        if term == self.term() {
+            return Some(failing);
+        }
+        // The latest possible instant gives the greatest lag.
+        self.tenure.log_time_at(*self.context.term_clocks.when(term, failing)?.end())
     }
 }
 
@@ -72,8 +98,21 @@ fn candidates(state: &State) -> Vec<Candidate> {
                 region: region.name.clone(),
                 through: active.name.clone(),
                 link: ReplicationLink { table, through, read },
+                failing: logged_outage(service, &region.name),
             });
         }
     }
     candidates
+}
+
+fn logged_outage(service: &ServiceState, region: &RegionName) -> Option<(u64, LogTime)> {
+    let logged = service.replication_samples.get(region)?;
+    // A sample from before the last switch is about another outage.
+    let is_current = service.switches().next().is_none_or(|last| last.authorised.index < logged.stamp.index);
+    match logged.sample.lag {
+        Lag::Seen { failing: Some(failing), .. } if is_current && service.target() == Some(&logged.sample.through) => {
+            Some((logged.stamp.term, failing))
+        }
+        _ => None,
+    }
 }

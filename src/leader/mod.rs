@@ -19,6 +19,7 @@ pub mod reconcile;
 mod reminders;
 mod telemetry;
 mod tenure;
+mod term_clocks;
 #[cfg(test)]
 mod tests;
 mod verdict_log;
@@ -39,6 +40,7 @@ use tracing::{info, warn};
 pub use guards::Guards;
 pub use reminders::Reminders;
 pub use tenure::Tenure;
+pub use term_clocks::TermClocks;
 pub use verdict_log::{VerdictChange, VerdictLog};
 
 use crate::aws::dynamodb::Tables;
@@ -122,6 +124,8 @@ pub struct LeaderContext {
     pub tables: Arc<dyn Tables>,
     /// The interval between two heartbeats in a table.
     pub heartbeat: Duration,
+    /// When the heartbeats of earlier leaders were written.
+    pub term_clocks: TermClocks,
 }
 
 /// The leader's answer to a report.

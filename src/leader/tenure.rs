@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::core::{LogTime, Record, ServiceName, State, Switch, clip};
+use crate::core::{LogTime, Record, ServiceName, State, Switch, clip, millis};
 use crate::providers::ProviderError;
 
 /// One node's time as the leader of one term.
@@ -30,6 +30,12 @@ impl Tenure {
     /// The log time. It goes on without a quorum, or old opinions would stay fresh (invariant 4).
     pub(super) fn now(&self) -> LogTime {
         self.start.after(self.started.elapsed())
+    }
+
+    /// An instant in this term's log time, also one before the term began. `None` if that would be before log time 0.
+    pub(super) fn log_time_at(&self, instant: Instant) -> Option<LogTime> {
+        let before = millis(self.started.saturating_duration_since(instant));
+        self.start.after(instant.saturating_duration_since(self.started)).0.checked_sub(before).map(LogTime)
     }
 
     /// Whether this leader authorised the switch. Otherwise an earlier one may have written.

@@ -240,6 +240,7 @@ impl World {
             wall: crate::runtime::WallClock::default(),
             guards: Arc::new(rollout::ErrorsAt25(None, Mutex::default())),
             tables: Arc::new(NoTables),
+            term_clocks: super::TermClocks::default(),
             heartbeat: Duration::from_secs(1),
         }
     }

@@ -1,25 +1,22 @@
-//! This node's certificates and credentials, which can be renewed without a restart.
+//! This node's certificates, which can be renewed without a restart.
 //!
-//! Certificates are read again at SIGHUP and when a file changes, the credentials of providers at SIGHUP.
+//! They are read again at SIGHUP and when a file changes.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use metrics::{describe_gauge, gauge};
-use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
-use super::RunError;
-use crate::config::{self, Config, TlsSection};
+use super::{RunError, http_port};
+use crate::config::{Config, TlsSection};
 use crate::providers::config::build;
-use crate::providers::replaceable::Replacer;
 use crate::tls::{Identity, PeerTls};
 
 /// How often the files are read.
-const INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a change of several files may take.
 const CHANGE: Duration = Duration::from_secs(1);
 
@@ -91,6 +88,9 @@ pub fn check(config: &Config) -> Result<(), RunError> {
     if config.tls.certificate.exists() {
         CertificateSource::new(config).load()?;
     }
+    if config.http_access.tls.as_ref().is_some_and(|tls| tls.certificate.exists()) {
+        http_port::load_certificate(&config.http_access)?;
+    }
     Ok(())
 }
 
@@ -105,7 +105,7 @@ pub(super) async fn renew(source: CertificateSource, current: watch::Sender<Peer
         show_expiry(&current.borrow(), &mut warned);
         let requested = tokio::select! {
             () = reload.notified() => true,
-            () = sleep(INTERVAL) => false,
+            () = sleep(READ_INTERVAL) => false,
         };
         let mut changed = source.load_changed(&current);
         if changed.is_err() {
@@ -134,34 +134,5 @@ pub(super) async fn renew(source: CertificateSource, current: watch::Sender<Peer
             }
         }
         problem = None;
-    }
-}
-
-/// At each SIGHUP, triggers a reload of the certificates and reads the providers' credentials from the node's configuration.
-pub(super) async fn reload_on_hangup(mut hangups: Signal, file: PathBuf, providers: Replacer, reload: Arc<Notify>) {
-    while hangups.recv().await.is_some() {
-        reload.notify_one();
-        let config = match config::load(&file) {
-            Ok((config, _)) => config,
-            Err(why) => {
-                error!("the configuration is invalid, so the current one stays in use:\n{why}");
-                continue;
-            }
-        };
-        match build(&config.providers, vec![]) {
-            Ok(dns) => {
-                info!(
-                    "the providers use the credentials that were read again; other changes take effect after a restart"
-                );
-                for provider in providers.replace(&dns.providers) {
-                    warn!(%provider, "a provider was added or removed: restart the node");
-                }
-            }
-            Err(errors) => {
-                for why in errors {
-                    error!("the current credentials of all providers stay in use: {why}");
-                }
-            }
-        }
     }
 }

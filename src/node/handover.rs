@@ -1,6 +1,8 @@
-//! Checks where this node can write. A leader that cannot hands over to a node that can.
+//! Checks in which zones this node can write. A leader that cannot hands over to a node that can.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -11,12 +13,28 @@ use crate::core::{
     Actor, Epoch, MembershipChange, NodeId, Record, ServiceName, ServiceState, State, ZONES_LIMIT, clean,
 };
 
-/// How often a zone is checked.
-const CHECK_INTERVAL: Duration = Duration::from_mins(1);
+/// How often a zone or table is checked.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// How often it is checked while the node cannot write there.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two checks, because providers limit the rate of requests.
-const CHECK_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(1);
+
+/// Places, each with the reason why this node cannot write there; `None` if it can.
+pub(super) type WriteErrors = BTreeMap<String, Option<String>>;
+
+/// What this node found when it last checked where it can write.
+#[derive(Debug, Default, Clone)]
+pub(super) struct WriteChecks {
+    pub zones: WriteErrors,
+    pub tables: WriteErrors,
+}
+
+impl WriteChecks {
+    pub fn all(self) -> WriteErrors {
+        self.zones.into_iter().chain(self.tables).collect()
+    }
+}
 
 /// The last check of a zone.
 struct ZoneCheck {
@@ -40,7 +58,7 @@ impl Node {
     pub(super) async fn check_zones(self: Arc<Self>) {
         let mut checks = BTreeMap::<String, ZoneCheck>::new();
         loop {
-            self.prober.tracker().set_zones(errors(&checks));
+            self.update_write_checks(|all| all.zones = errors(&checks));
             sleep(CHECK_PAUSE).await;
             let next = self.raft.with_state(|state| next_check(state, &mut checks));
             let Some(ZoneToCheck { zone, service, record, stalled }) = next else { continue };
@@ -64,20 +82,35 @@ impl Node {
             let next = Instant::now() + if error.is_some() { RECHECK_INTERVAL } else { CHECK_INTERVAL };
             checks.insert(zone.clone(), ZoneCheck { error: error.clone(), stalled, next });
             if let Some(error) = error.filter(|_| is_certain && self.raft.leadership().borrow().is_leader) {
-                let (id, own) = (self.raft.id(), errors(&checks));
-                if let Some(to) = self.raft.with_state(|state| state.handover_target(id, &own, &zone)) {
-                    self.hand_over(to, &record, &error).await;
-                }
+                self.hand_over_for_zone(&zone, errors(&checks), &record, &error).await;
             }
         }
     }
 
-    async fn hand_over(self: &Arc<Self>, to: NodeId, record: &Record, error: &str) {
+    pub(super) fn write_checks(&self) -> WriteChecks {
+        self.write_checks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Changes the results, and has the next report carry them.
+    pub(super) fn update_write_checks(&self, change: impl FnOnce(&mut WriteChecks)) {
+        let mut checks = self.write_checks.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut checks);
+        self.prober.tracker().set_zones(checks.clone().all());
+    }
+
+    async fn hand_over_for_zone(self: &Arc<Self>, zone: &str, zones: WriteErrors, record: &Record, error: &str) {
+        let with_tables = WriteChecks { zones: zones.clone(), ..self.write_checks() }.all();
+        let target = |own| self.raft.with_state(|state| state.handover_target(self.raft.id(), own, zone));
+        // A leader that cannot write DNS is of no use, so a node without the tables is still better.
+        let Some(to) = target(&with_tables).or_else(|| target(&zones)) else { return };
         // The other node's last check may be a minute old. The provider may have failed for all nodes since then.
-        if let Err(why) = self.check_write(to, record).await {
-            info!("no handover: node {to} cannot write {why}");
-            return;
+        match self.check_write(to, record).await {
+            Ok(()) => self.hand_over(to, error).await,
+            Err(why) => info!("no handover: node {to} cannot write {why}"),
         }
+    }
+
+    pub(super) async fn hand_over(self: &Arc<Self>, to: NodeId, error: &str) {
         let reason = format!("node {} cannot write {error}", self.raft.id());
         warn!("this node hands leadership over to node {to}: {reason}");
         let change = MembershipChange::Transfer { to, reason };
@@ -116,6 +149,6 @@ fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option
     Some(ZoneToCheck { zone, service: service.service.name.clone(), record: record.clone(), stalled: stalled(service) })
 }
 
-fn errors(checks: &BTreeMap<String, ZoneCheck>) -> BTreeMap<String, Option<String>> {
+fn errors(checks: &BTreeMap<String, ZoneCheck>) -> WriteErrors {
     checks.iter().map(|(zone, check)| (zone.clone(), check.error.clone())).collect()
 }

@@ -55,18 +55,27 @@ impl Node {
         NodeAnswer { node: member.id, site: member.member.site, voter: member.voter, found, took: began.elapsed() }
     }
 
+    /// Has one member make an inspection.
+    pub(super) async fn inspect_member(
+        &self,
+        node: NodeId,
+        request: &InspectionRequest,
+    ) -> Result<NodeFindings, String> {
+        let mut members = self.raft.status().members.into_iter();
+        let member = members.find(|member| member.id == node).ok_or("it is no member")?;
+        self.inspect_at(member, request, encode(request)).await.found
+    }
+
     /// Asks a node whether it could write the record now. The node checks this without writing.
     pub(super) async fn check_write(&self, node: NodeId, record: &Record) -> Result<(), String> {
         let error = |why: String| format!("{record}: {why}");
-        let mut members = self.raft.status().members.into_iter();
-        let member = members.find(|member| member.id == node).ok_or_else(|| error("it is no member".into()))?;
         let request = InspectionRequest {
             provider: Some(record.provider.clone()),
             record: Some(record.clone()),
             ask: true,
             ..InspectionRequest::default()
         };
-        let found = self.inspect_at(member, &request, encode(&request)).await.found.map_err(error)?;
+        let found = self.inspect_member(node, &request).await.map_err(error)?;
         let records = found.providers.into_iter().flat_map(|provider| provider.records);
         let problem = records.flat_map(|record| record.findings).find(|finding| match finding.outcome {
             // Another cluster's fence stops every node.

@@ -12,11 +12,15 @@ mod cluster;
 mod disk;
 mod guards;
 mod handover;
+mod http_port;
 mod inspection;
 mod log;
+mod nameservers;
 mod notices;
 mod peers;
+mod reload;
 mod reporter;
+mod table_checks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -26,7 +30,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use tokio::runtime::{Builder, Handle};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -36,18 +39,17 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 pub use self::certificates::check;
-use self::{certificates::CertificateSource, guards::GuardReader};
+pub use self::reload::Reloads;
+use self::{certificates::CertificateSource, guards::GuardReader, handover::WriteChecks, http_port::HttpPort};
 use crate::api::connections::Limits;
-use crate::api::metrics::{self, NodeAnswers};
-use crate::api::{activity, grpc, http, page};
+use crate::api::grpc;
 use crate::aws;
-use crate::aws::dynamodb::DynamoDb;
+use crate::aws::dynamodb::{DynamoDb, Tables};
 use crate::config::Config;
-use crate::core::{Catalogue, Check, EndpointId, NameserverLine, NodeId, Record, RrSet, State, millis};
-use crate::dns::nameservers::{Answer, NameserverAnswer, NameserverClient};
+use crate::core::{Catalogue, Check, EndpointId, NodeId, State, millis};
 use crate::history::recording::Recorder;
 use crate::inspect;
-use crate::leader::{Leader, LeaderContext, Nameservers, Reminders, VerdictChange, VerdictLog};
+use crate::leader::{Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog};
 use crate::probe::{self, Control, Phase, Prober};
 use crate::providers::Providers;
 use crate::providers::config::{BuildError, build};
@@ -73,6 +75,8 @@ const LEADER_RETRY: Duration = Duration::from_millis(200);
 pub enum RunError {
     #[error("cannot use the certificates of [tls]: {0}")]
     Tls(#[from] TlsError),
+    #[error("cannot use `http_certificate` and `http_key` of [node]: {0}")]
+    HttpTls(TlsError),
     #[error("{}: this certificate is for {found}, set `certificate` and `key` of [tls] to those of {wanted}", path.display())]
     OtherCertificate {
         path: PathBuf,
@@ -117,6 +121,7 @@ pub struct Node {
     verdict_changes: Mutex<VecDeque<VerdictChange>>,
     inspect_context: inspect::InspectContext,
     inspections: Semaphore,
+    write_checks: Mutex<WriteChecks>,
     tls: watch::Receiver<PeerTls>,
 }
 
@@ -132,6 +137,7 @@ pub async fn run(config: Config, file: PathBuf, shutdown: impl Future<Output = (
     // In a thread of their own, thousands of probes delay no heartbeat.
     let probes = Builder::new_multi_thread().worker_threads(1).thread_name("probes").enable_all().build();
     let probes = probes.map_err(|error| RunError::Serve(error.to_string()))?;
+    let (reloaded, reloads) = watch::channel(None);
     let deps = NodeDeps {
         providers,
         nameservers: Arc::new(dns.nameservers),
@@ -140,9 +146,11 @@ pub async fn run(config: Config, file: PathBuf, shutdown: impl Future<Output = (
         snapshot_every: SNAPSHOT_EVERY,
         nameserver_timeout: NAMESERVER_TIMEOUT,
         reload: Arc::default(),
+        reloads,
+        tables: None,
         probes: probes.handle().clone(),
     };
-    let reloading = tokio::spawn(certificates::reload_on_hangup(hangups, file, replacer, deps.reload.clone()));
+    let reloading = tokio::spawn(reload::read_on_hangup(hangups, file, replacer, deps.reload.clone(), reloaded));
     let ended = run_with(config, deps, shutdown).await;
     reloading.abort();
     probes.shutdown_background();
@@ -165,6 +173,10 @@ pub struct NodeDeps {
     pub nameserver_timeout: Duration,
     /// Asks the node to read its certificates again.
     pub reload: Arc<Notify>,
+    /// Brings new secrets.
+    pub reloads: Reloads,
+    /// Where replication is measured, in place of `DynamoDB`.
+    pub tables: Option<Arc<dyn Tables>>,
     /// Where the probes run.
     pub probes: Handle,
 }
@@ -177,15 +189,12 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
     let certificate_source = CertificateSource::new(&config);
     let (new_tls, tls) = watch::channel(certificate_source.load()?);
     let limits = Limits::for_descriptors(runtime::raise_descriptor_limit());
-    let cannot_listen = |address| move |error| RunError::Listen { address, error };
-    let listener = Listener::bind(config.node.listen).await.map_err(cannot_listen(config.node.listen))?;
-    let http_listener = match config.node.http {
-        Some(address) => Some(Listener::bind(address).await.map_err(cannot_listen(address))?),
+    let address = config.node.listen;
+    let listener = Listener::bind(address).await.map_err(|error| RunError::Listen { address, error })?;
+    let http_port = match config.node.http {
+        Some(address) => Some(HttpPort::bind(address, config.http_access.clone()).await?),
         None => None,
     };
-    // Install the recorder of metrics before any counter is used.
-    let counters = http_listener.is_some().then(metrics::install).transpose();
-    let counters = counters.map_err(|error| RunError::Serve(error.to_string()))?;
     let history = start_history(&config);
     let raft = Raft::start(Options {
         node: config.node.id,
@@ -205,7 +214,9 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
     let (catalogue, catalogue_seen) = watch::channel(Arc::new(Catalogue::default()));
     let (failing, failing_seen) = watch::channel(BTreeSet::new());
     let (phase, phase_seen) = watch::channel(Phase { rank: 0, sites: 1 });
-    let dynamodb = DynamoDb::new(aws::Access::new(config.dynamodb.aws.clone()));
+    let aws = aws::Access::new(config.dynamodb.aws.clone());
+    let dynamodb = DynamoDb::new(aws.clone());
+    let tables = deps.tables.unwrap_or_else(|| Arc::new(dynamodb.clone()));
     let options = probe::Options {
         node: config.node.id,
         controls: controls(&config, peers_control_works),
@@ -217,6 +228,7 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
         let _there = deps.probes.enter();
         probe::start(options, catalogue_seen, failing_seen, phase_seen)
     };
+    prober.tracker().set_heartbeat(config.dynamodb.heartbeat);
     let channels = Arc::new(config.channels);
     let (leader_sender, local_leader) = watch::channel(None);
     let node = Arc::new(Node {
@@ -231,14 +243,16 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
             cluster: config.node.cluster.clone(),
             providers: read_only(&deps.providers),
             nameservers: deps.nameservers.clone(),
-            prober: probe::Client::new(config.probes.clone(), probe::public_roots(), dynamodb.clone()),
-            tables: dynamodb.clone(),
+            prober: probe::Client::new(config.probes.clone(), probe::public_roots(), dynamodb),
+            tables: tables.clone(),
             channels: channels.clone(),
         },
         inspections: Semaphore::new(INSPECTIONS),
+        write_checks: Mutex::default(),
         tls: tls.clone(),
         raft: raft.clone(),
     });
+    let term_clocks = TermClocks::default();
     let context = LeaderContext {
         cluster: config.node.cluster.clone(),
         providers: deps.providers,
@@ -250,13 +264,16 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
             site: config.node.site.clone(),
             programs: deps.guard_programs,
         }),
-        tables: Arc::new(dynamodb),
+        tables,
         heartbeat: config.dynamodb.heartbeat,
+        term_clocks: term_clocks.clone(),
     };
     tasks.spawn(follow_state(node.clone(), config.node.id, catalogue, failing, phase));
     tasks.spawn(run_leader(raft.clone(), context, leader_sender));
-    tasks.spawn(node.clone().report(config.timing.report));
+    tasks.spawn(node.clone().report(config.timing.report, term_clocks));
     tasks.spawn(node.clone().check_zones());
+    tasks.spawn(node.clone().check_tables());
+    tasks.spawn(reload::replace_secrets(deps.reloads.clone(), aws, channels.clone()));
     tasks.spawn(node.clone().log_membership_outcomes());
     tasks.spawn(node.clone().raise_version());
     tasks.spawn(node.clone().run_notifications(config.node.site.clone(), channels));
@@ -265,16 +282,8 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
     let api = grpc::api(node.clone(), stop.clone()).await.map_err(|error| RunError::Serve(error.to_string()))?;
     let routes = api.routes.add_service(raft.peer_service(node.clone()));
     tasks.spawn(report_health(node.clone(), api.health));
-    if let (Some(listener), Some(address), Some(counters)) = (http_listener, config.node.http, counters) {
-        tasks.spawn(metrics::fold_durations(counters.clone()));
-        let access = page::Access::new(address.ip(), config.http_password.as_ref());
-        tasks.spawn(http::serve(
-            listener,
-            limits.http,
-            Arc::new(NodeAnswers::new(node.clone(), counters)),
-            page::routes(node.clone(), access).merge(activity::router(node.clone())),
-            stop.clone(),
-        ));
+    if let Some(port) = http_port {
+        tasks.spawn(port.serve(node.clone(), limits.http, deps.reloads, stop.clone()));
     }
     tasks.spawn(certificates::renew(certificate_source, new_tls, deps.reload));
     let cluster = config.node.cluster.clone();
@@ -463,30 +472,5 @@ async fn report_health(node: Arc<Node>, health: tonic_health::server::HealthRepo
         if leadership.changed().await.is_err() {
             return;
         }
-    }
-}
-
-#[async_trait]
-impl Nameservers for NameserverClient {
-    async fn wait_for_answer(&self, record: &Record, wanted: &RrSet, within: Duration) -> Vec<NameserverLine> {
-        let settled = self.wait_for_agreement(record, wanted, Instant::now() + within).await;
-        let line = |answer: NameserverAnswer| NameserverLine {
-            record: record.to_string(),
-            agrees: answer.answer.agrees_with(wanted),
-            answer: describe(&answer.answer),
-            server: answer.server,
-        };
-        settled.answers.into_iter().map(line).collect()
-    }
-}
-
-fn describe(answer: &Answer) -> String {
-    match answer {
-        Answer::Values { ttl, values, authoritative } => {
-            let rrset = RrSet { ttl: *ttl, values: values.clone() };
-            format!("{rrset}{}", if *authoritative { "" } else { ", not authoritative" })
-        }
-        Answer::NoData => "no such record".into(),
-        Answer::Error(why) => format!("{}{why}", NameserverLine::SILENT),
     }
 }

@@ -17,7 +17,7 @@ use tracing::{info, warn};
 
 use super::Node;
 use crate::api::grpc::Cluster;
-use crate::core::{Action, Notice, Site, Topic, millis};
+use crate::core::{Action, Notice, Site, State, Topic, millis};
 use crate::notify::{Channel, Message};
 use crate::proto::v1::MemberHealth;
 use crate::runtime::WallClock;
@@ -36,11 +36,13 @@ const WITHOUT_LEADER: Duration = Duration::from_mins(1);
 const HEARTBEAT: Duration = Duration::from_mins(1);
 
 /// How long a problem must last before people are notified. Many problems end by themselves.
-fn notice_delay(topic: &Topic) -> Duration {
+fn notice_delay(state: &State, topic: &Topic) -> Duration {
+    let is_held = |name| state.services.get(name).is_some_and(|service| state.why_held(service).is_some());
     Duration::from_secs(match topic {
         Topic::RegionDown { .. } | Topic::Switch { .. } | Topic::Frozen(_) | Topic::Certificate(_) => 0,
         Topic::Stuck(_) | Topic::Blocked(_) | Topic::Drift(_) => 10,
         Topic::Node(_) | Topic::Rollout(_) => 30,
+        Topic::NotProtected(name) if is_held(name) => 30,
         // A new service has to be probed first.
         Topic::NotProtected(_) => 120,
     })
@@ -107,7 +109,7 @@ impl Node {
         }
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if !open.contains(&topic) && began.elapsed() >= notice_delay(&topic) {
+            if !open.contains(&topic) && began.elapsed() >= self.raft.with_state(|state| notice_delay(state, &topic)) {
                 let _ = self.commit(Action::NoticeBegins { topic, text }).await;
             }
         }
@@ -115,7 +117,7 @@ impl Node {
 
     /// Everything that people should know now, with its text.
     fn news(&self) -> BTreeMap<Topic, String> {
-        let mut news = self.raft.with_state(crate::core::State::news);
+        let mut news = self.raft.with_state(State::news);
         for member in self.membership().members {
             let problem = match member.health() {
                 MemberHealth::Ok | MemberHealth::Unspecified => member

@@ -1,20 +1,30 @@
 //! Sends the node's reports to the leader: at each tick, and at once when there is news or a new leader.
 
-use std::{sync::Arc, time::Duration};
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::debug;
 
 use super::Node;
 use super::certificates::{self, seconds_since_1970};
-use crate::{leader::ReportReply, raft::ANSWER_TIMEOUT};
+use crate::leader::{ReportReply, TermClocks};
+use crate::raft::ANSWER_TIMEOUT;
 
 /// The least time between two reports. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);
+/// How many reports the state of a follower may be behind, and still show the leader's clock.
+const ACCEPTED_LIMIT: usize = 8;
+
+/// A report that the leader took: its number, and the time from the question to the answer.
+type Accepted = (u64, RangeInclusive<Instant>);
 
 impl Node {
-    /// Reports until dropped.
-    pub(super) async fn report(self: Arc<Self>, every: Duration) {
+    /// Reports until dropped. `clocks` learns from the reports how each leader's clock relates to this node's.
+    pub(super) async fn report(self: Arc<Self>, every: Duration, clocks: TermClocks) {
+        let mut accepted = VecDeque::new();
         let mut tick = interval(every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut leadership = self.raft.leadership();
@@ -26,6 +36,7 @@ impl Node {
                 () = self.prober.wait_until_urgent(), if is_answered => {}
                 Ok(()) = leadership.changed() => leadership.mark_changed(),
             }
+            self.read_leaders_clock(&mut accepted, &clocks);
             let peers = self.reachable_peers.borrow().clone();
             self.prober.tracker().set_peers(&peers);
             let expires = certificates::expires_soon(&self.tls.borrow()).map(seconds_since_1970);
@@ -33,7 +44,8 @@ impl Node {
             // Opinions do not outlive their term, so a new leader needs all of them.
             let is_full = leadership.has_changed().unwrap_or_default();
             leadership.mark_unchanged();
-            let report = self.prober.tracker().next_report(Instant::now().into_std(), is_full);
+            let sent = Instant::now();
+            let report = self.prober.tracker().next_report(sent.into_std(), is_full);
             let seq = report.seq;
             let mut successor = leadership.clone();
             let answer = tokio::select! {
@@ -45,6 +57,10 @@ impl Node {
                 Ok(Ok(ReportReply { needs_full: None })) => {
                     debug!(seq, "the leader took the report");
                     self.prober.tracker().on_accepted(seq);
+                    if accepted.len() == ACCEPTED_LIMIT {
+                        accepted.pop_front();
+                    }
+                    accepted.push_back((seq, sent..=Instant::now()));
                 }
                 Ok(Ok(ReportReply { needs_full: Some(last) })) => self.prober.tracker().on_refused(seq, last),
                 Ok(Err(why)) => debug!(seq, "the report reached no leader: {why}"),
@@ -55,5 +71,17 @@ impl Node {
             }
             sleep(SPACING).await;
         }
+    }
+
+    /// Notes when the leader received the last report of this node that the state has.
+    fn read_leaders_clock(&self, accepted: &mut VecDeque<Accepted>, clocks: &TermClocks) {
+        self.raft.with_state(|state| {
+            let Some(logged) = state.observations.get(&self.raft.id()) else { return };
+            while let Some((seq, within)) = accepted.pop_front_if(|(seq, _)| *seq <= logged.seq) {
+                if seq == logged.seq {
+                    clocks.note(logged.term, logged.received_at, within);
+                }
+            }
+        });
     }
 }

@@ -8,9 +8,9 @@ use crate::core::{HttpCheck, RegionName, Scalar};
 /// The statuses of a working dependency, in lower case.
 const HEALTHY: [&str; 9] = ["up", "ok", "healthy", "pass", "passing", "active", "available", "connected", "true"];
 
-/// The first mismatch: the body names another region than the probed one, or a value is not as configured.
-pub(super) fn mismatch(json: &Value, check: &HttpCheck, region: Option<&RegionName>) -> Option<Failure> {
-    wrong_region(json, region)
+/// The first mismatch: the body names another region of the service, or a value is not as configured.
+pub(super) fn mismatch(json: &Value, check: &HttpCheck, other_regions: &[RegionName]) -> Option<Failure> {
+    wrong_region(json, other_regions)
         .or_else(|| check.json.iter().find_map(|(pointer, wanted)| value_mismatch(json, pointer, wanted)))
 }
 
@@ -25,13 +25,11 @@ fn value_mismatch(json: &Value, pointer: &str, wanted: &Scalar) -> Option<Failur
     Some(Failure::Json { pointer: pointer.to_owned(), wanted })
 }
 
-fn wrong_region(json: &Value, region: Option<&RegionName>) -> Option<Failure> {
-    let (region, named) = (region?, json.get("region")?.as_str()?);
-    let wrong = !named.is_empty() && !named.eq_ignore_ascii_case(region.as_str());
-    // A reason repeats nothing of a body but a valid region name.
-    wrong.then(|| {
-        Failure::WrongRegion(named.parse::<RegionName>().map_or("with an invalid name".to_owned(), String::from))
-    })
+/// Applications put all kinds of names into `region`, such as their cloud's. Only that of another region proves a wrong address.
+fn wrong_region(json: &Value, other_regions: &[RegionName]) -> Option<Failure> {
+    let named = json.get("region")?.as_str()?;
+    let other = other_regions.iter().find(|region| named.eq_ignore_ascii_case(region.as_str()))?;
+    Some(Failure::WrongRegion(other.to_string()))
 }
 
 /// The dependencies that the body reports as failing.
@@ -69,6 +67,8 @@ fn is_healthy(state: &Value) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -93,22 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn a_body_names_its_region_or_says_nothing() {
-        let region: RegionName = "eu-west-3".parse().unwrap();
-        let wrong = |body: &str| {
-            wrong_region(&serde_json::from_str(body).unwrap(), Some(&region)).map(|failure| failure.to_string())
-        };
-        for right in ["{}", r#"{"region": "eu-west-3"}"#, r#"{"region": "EU-WEST-3"}"#, r#"{"region": ""}"#, "[]"] {
-            assert_eq!(wrong(right), None, "{right}");
+    fn only_the_name_of_another_region_is_a_wrong_backend() {
+        let others: [RegionName; 2] = ["rbx".parse().unwrap(), "bhs".parse().unwrap()];
+        let wrong = |region: Value| wrong_region(&json!({ "region": region }), &others).map(|why| why.to_string());
+        for right in [json!("gra"), json!("unknown"), json!("eu-west-3"), json!(""), json!("<script>"), json!(3)] {
+            assert_eq!(wrong(right.clone()), None, "{right}");
         }
-        assert_eq!(wrong(r#"{"region": 3}"#), None);
-        assert_eq!(
-            wrong(r#"{"region": "us-east-1"}"#).as_deref(),
-            Some("answers for region us-east-1 (wrong backend)")
-        );
-        assert_eq!(
-            wrong(r#"{"region": "<script>"}"#).as_deref(),
-            Some("answers for region with an invalid name (wrong backend)")
-        );
+        assert!(wrong_region(&json!([]), &others).is_none());
+        assert_eq!(wrong(json!("rbx")).as_deref(), Some("answers for region rbx (wrong backend)"));
+        assert_eq!(wrong(json!("BHS")).as_deref(), Some("answers for region bhs (wrong backend)"));
     }
 }

@@ -16,16 +16,19 @@ use crate::core::{Check, HttpCheck, Observation, Probe, RegionName};
 /// A failure this long after its deadline shows that this process was paused or starved. It says nothing about the endpoint.
 const PAUSED: Duration = Duration::from_millis(500);
 
-/// Probes an endpoint once, within `probe.timeout`. If the answer names a region, it must be `region`.
+/// Probes an endpoint once, within `probe.timeout`. The answer must not name one of the service's `other_regions`.
 ///
 /// Returns the reason if the probe does not count, because this node is at fault: the process was paused, the code that reads
 /// answers panicked, or the node may not ask.
-pub async fn probe_once(client: &Client, probe: &Probe, region: Option<&RegionName>) -> Result<Observation, String> {
+pub async fn probe_once(client: &Client, probe: &Probe, other_regions: &[RegionName]) -> Result<Observation, String> {
+    if let Check::Dynamodb(check) = &*probe.check {
+        Box::pin(dynamodb::sign_in(client, check)).await?;
+    }
     let deadline = Instant::now() + probe.timeout;
     let progress = Progress::default();
     let check = async {
         match &*probe.check {
-            Check::Http(check) => http::check(client, check, region, &progress).await,
+            Check::Http(check) => http::check(client, check, other_regions, &progress).await,
             Check::Tcp(check) => tcp::check(client, check, &progress).await,
             Check::Dns(check) => dns::check(client, check, &progress).await,
             // Boxed, or every probe would need as much memory as these.
@@ -55,7 +58,7 @@ pub async fn probe_once(client: &Client, probe: &Probe, region: Option<&RegionNa
 /// Why there is none, in words.
 pub async fn read_json(client: &Client, check: &HttpCheck, within: Duration) -> Result<Value, String> {
     let progress = Progress::default();
-    let answer = timeout_at(Instant::now() + within, http::check(client, check, None, &progress)).await;
+    let answer = timeout_at(Instant::now() + within, http::check(client, check, &[], &progress)).await;
     let answer = answer.unwrap_or_else(|_| Err(Failure::Timeout { limit: within, stage: progress.stage() }));
     match answer.map_err(|failure| failure.to_string())? {
         Answer { mismatch: Some(failure), .. } => Err(failure.to_string()),

@@ -102,7 +102,7 @@ async fn run_control(client: Arc<Client>, control: Control, index: usize, result
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
-                let result = match probe_once(&client, &probe, None).await {
+                let result = match probe_once(&client, &probe, &[]).await {
                     Ok(observation) if observation.outcome == Outcome::Pass => Ok(()),
                     Ok(observation) => Err(observation.reason),
                     Err(reason) => Err(reason),

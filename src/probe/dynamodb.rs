@@ -3,10 +3,25 @@
 //! Unlike the other probes it keeps its connection, as applications do. Missing rights are a fault of this node: a region is
 //! never down because a site may not ask it (invariant 4).
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
-use crate::aws::dynamodb::KeyValue;
+use crate::aws::dynamodb::{KeyValue, Tables};
 use crate::core::{DynamodbCheck, Scalar};
+
+/// How long a probe waits for credentials before its own time begins.
+const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Waits for credentials, or says why there are none. A slow source is this node's trouble, and not the table's.
+pub(super) async fn sign_in(client: &Client, check: &DynamodbCheck) -> Result<(), String> {
+    match timeout(SIGN_IN_TIMEOUT, client.dynamodb.sign_in(&check.table)).await {
+        Ok(signed_in) => signed_in.map_err(|fault| fault.to_string()),
+        Err(_) => Err("the credentials for AWS are still being loaded".to_owned()),
+    }
+}
 
 /// Passes when the table answers.
 pub(super) async fn check(client: &Client, check: &DynamodbCheck, progress: &Progress) -> Result<Answer, Failure> {
@@ -19,6 +34,8 @@ pub(super) async fn check(client: &Client, check: &DynamodbCheck, progress: &Pro
     let key = check.key.iter().map(|(name, scalar)| (name.clone(), value(scalar))).collect();
     match client.dynamodb.answers(&check.table, &key).await {
         Ok(()) => Ok(Answer::default()),
+        // The table answered. Traffic would bring the same load to the other replica.
+        Err(fault) if fault.is_throttling() => Ok(Answer::default()),
         // A key that the table does not have is a mistake in the service file. Every site would see it, and call the region
         // down.
         Err(fault) if fault.is_about_credentials() || fault.is("ValidationException") => {

@@ -29,7 +29,7 @@ const INFORMATION_COST: usize = 16 * 1024;
 pub(super) async fn check(
     client: &Client,
     check: &HttpCheck,
-    region: Option<&RegionName>,
+    other_regions: &[RegionName],
     progress: &Progress,
 ) -> Result<Answer, Failure> {
     let mut path = check.path.clone();
@@ -38,10 +38,10 @@ pub(super) async fn check(
         let request = request(check, &path)?;
         let stream = connect(&client.resolver, &check.target, progress).await?;
         let response = match &check.tls {
-            None => exchange(TokioIo::new(stream), request, check, region, progress).await?,
+            None => exchange(TokioIo::new(stream), request, check, other_regions, progress).await?,
             Some(tls) => {
                 let stream = Box::pin(client.tls.secure(stream, tls, Alpn::Http1, progress)).await?;
-                Box::pin(exchange(TokioIo::new(stream), request, check, region, progress)).await?
+                Box::pin(exchange(TokioIo::new(stream), request, check, other_regions, progress)).await?
             }
         };
         match response {
@@ -95,7 +95,7 @@ pub(super) async fn exchange<T>(
     io: TokioIo<T>,
     mut request: Request<Empty<Bytes>>,
     check: &HttpCheck,
-    region: Option<&RegionName>,
+    other_regions: &[RegionName],
     progress: &Progress,
 ) -> Result<Exchange, Failure>
 where
@@ -109,7 +109,7 @@ where
     let exchange = async {
         let response = sender.send_request(request).await.map_err(|error| not_http(&error))?;
         progress.enter(Stage::Reading);
-        read(response, check, region).await
+        read(response, check, other_regions).await
     };
     let mut exchange = std::pin::pin!(exchange);
     let mut connection = std::pin::pin!(connection);
@@ -134,7 +134,7 @@ fn not_http(error: &hyper::Error) -> Failure {
 async fn read(
     response: Response<Incoming>,
     check: &HttpCheck,
-    region: Option<&RegionName>,
+    other_regions: &[RegionName],
 ) -> Result<Exchange, Failure> {
     let (head, body) = response.into_parts();
     let status_matches = check.statuses.contains(&head.status.as_u16());
@@ -158,18 +158,18 @@ async fn read(
     };
     let mut answer = Answer::new(mismatch.or_else(|| text_mismatch(check, &bytes, is_cut)));
     if json {
-        check_json(&mut answer, check, region, &bytes, is_cut);
+        check_json(&mut answer, check, other_regions, &bytes, is_cut);
     }
     Ok(Exchange::Answer(answer))
 }
 
-fn check_json(answer: &mut Answer, check: &HttpCheck, region: Option<&RegionName>, bytes: &[u8], is_cut: bool) {
+fn check_json(answer: &mut Answer, check: &HttpCheck, other_regions: &[RegionName], bytes: &[u8], is_cut: bool) {
     let parsed =
         if is_cut { Err(Failure::JsonTooLong) } else { serde_json::from_slice(bytes).map_err(|_| Failure::NotJson) };
     let mismatch = match parsed {
         Ok(json) => {
             answer.dependencies = body::failing_dependencies(&json);
-            let mismatch = body::mismatch(&json, check, region);
+            let mismatch = body::mismatch(&json, check, other_regions);
             answer.json = Some(json);
             mismatch
         }

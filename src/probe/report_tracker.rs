@@ -160,6 +160,11 @@ impl ReportTracker {
         self.self_check.certificate_expires = expires;
     }
 
+    /// Sets the interval between this node's heartbeats in tables. The next report carries it if it changed.
+    pub fn set_heartbeat(&mut self, heartbeat: Duration) {
+        self.self_check.heartbeat = Some(heartbeat);
+    }
+
     /// Why the node is blind; `None` if it is not.
     pub fn blind_reason(&self) -> Option<&str> {
         self.blind_reason.as_deref()

@@ -263,7 +263,7 @@ impl Schedule {
 
 async fn probe(client: Arc<Client>, endpoint: Arc<Endpoint>) -> FinishedProbe {
     let started = Instant::now().into_std();
-    let observation = probe_once(&client, &endpoint.probe, Some(&endpoint.region)).await;
+    let observation = probe_once(&client, &endpoint.probe, &endpoint.other_regions).await;
     FinishedProbe { id: endpoint.id, started, observation }
 }
 
@@ -315,6 +315,7 @@ mod tests {
             id: EndpointId(id),
             service: "app".parse().unwrap(),
             region: "eu".parse().unwrap(),
+            other_regions: vec![],
             confirm_interval: probe.interval,
             probe,
             report_threshold: 3,

@@ -4,8 +4,8 @@
 //! `quorate://<cluster>/node/<id>` or `quorate://<cluster>/<role>/<name>`.
 //!
 //! A node's certificate also contains the DNS names `node-<id>.quorate.internal` and `node.quorate.internal`. Clients verify
-//! the second. Peers verify the first, so that no node can pretend to be another. Every listener requires a client
-//! certificate.
+//! the second. Peers verify the first, so that no node can pretend to be another. Every listener but the HTTP port
+//! requires a client certificate.
 
 pub mod pki;
 
@@ -237,9 +237,7 @@ impl PeerTls {
         let provider = Arc::new(ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let verifier = verifier.build().map_err(|error| invalid("the CA", error))?;
-        // The parser's message could quote the key.
-        let private = PrivateKeyDer::from_pem_slice(key.as_bytes())
-            .map_err(|_| invalid("the private key", "no private key in it (PEM)"))?;
+        let private = private_key(&key)?;
         let server = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut server = server
             .map_err(|error| invalid("TLS", error))?
@@ -252,8 +250,6 @@ impl PeerTls {
 
     /// Reads PEM files.
     pub fn load(ca: &Path, certificate: &Path, key: &Path) -> Result<Self, TlsError> {
-        let read =
-            |path: &Path| fs::read_to_string(path).map_err(|error| TlsError::File { path: path.to_owned(), error });
         Self::new(read(ca)?, read(certificate)?, read(key)?)
     }
 
@@ -295,6 +291,29 @@ impl PeerTls {
             .identity(TlsIdentity::from_pem(&self.0.certificate, &self.0.key))
             .domain_name(name)
     }
+}
+
+/// The settings of an HTTPS listener, which asks its clients for no certificate. Any CA may have issued its own.
+pub fn https_server(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
+    let chain = certificates("the certificate", &read(certificate)?)?;
+    let server = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let mut server = server
+        .with_safe_default_protocol_versions()
+        .map_err(|error| invalid("TLS", error))?
+        .with_no_client_auth()
+        .with_single_cert(chain, private_key(&read(key)?)?)
+        .map_err(|error| invalid("the private key does not belong to the certificate", error))?;
+    server.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(Arc::new(server))
+}
+
+fn read(path: &Path) -> Result<String, TlsError> {
+    fs::read_to_string(path).map_err(|error| TlsError::File { path: path.to_owned(), error })
+}
+
+fn private_key(pem: &str) -> Result<PrivateKeyDer<'static>, TlsError> {
+    // The parser's message could quote the key.
+    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| invalid("the private key", "no private key in it (PEM)"))
 }
 
 fn certificates(what: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {

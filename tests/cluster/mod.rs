@@ -22,6 +22,7 @@ mod full_disk;
 mod grade_c;
 mod handover;
 mod hostile;
+mod http_port;
 mod input;
 mod iplb;
 mod isolation;

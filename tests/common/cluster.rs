@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -40,6 +41,8 @@ pub const FENCE: &str = "_quorate.app.example.test";
 /// Values of the regions `west` and `east`: documentation addresses (RFC 5737), for nobody connects to them.
 pub const WEST: &str = "192.0.2.10";
 pub const EAST: &str = "192.0.2.20";
+/// The token of a node with HTTPS, in the file `tokens` of its home.
+pub const HTTP_TOKEN: &str = "a-token-for-programs";
 /// What an election may take on a busy machine, and some more.
 pub const SOON: Duration = Duration::from_secs(20);
 
@@ -67,6 +70,10 @@ pub struct Place {
     pub clock: Option<(&'static str, i64)>,
     /// How long its peers' messages and its answers are under way.
     pub latency: Duration,
+    /// More variables in its environment.
+    pub environment: Vec<(&'static str, String)>,
+    /// Whether its HTTP port has the node's certificate, and asks for [`HTTP_TOKEN`].
+    pub has_https: bool,
 }
 
 impl Place {
@@ -80,6 +87,8 @@ impl Place {
             timing: BRISK,
             clock: None,
             latency: Duration::ZERO,
+            environment: vec![],
+            has_https: false,
         }
     }
 }
@@ -229,6 +238,12 @@ pub fn make_person(dir: &Path, name: &str, role: &str) -> Person {
     Person { ca: dir.join("ca.crt"), certificate: of("certificate"), key: of("key") }
 }
 
+/// Writes a file that only its owner can read.
+pub fn write_secret(file: &Path, text: &str) {
+    fs::write(file, text).expect("the file");
+    fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("its mode");
+}
+
 fn path(path: &Path) -> &str {
     path.to_str().expect("temporary paths are UTF-8")
 }
@@ -274,7 +289,9 @@ impl Cluster {
     pub fn add_node(&mut self, place: Place) -> &mut Node {
         let id = self.nodes.len() as u64 + 1;
         let pki = self.pki();
-        quoratectl(&["pki", "issue", path(&pki), "--node-id", &id.to_string(), "--days", "1"]).ok();
+        let ip = place.ip.to_string();
+        let names: &[&str] = if place.has_https { &["--name", &ip] } else { &[] };
+        quoratectl(&[&["pki", "issue", path(&pki), "--node-id", &id.to_string(), "--days", "1"], names].concat()).ok();
         let home = self.dir.path().join(format!("node-{id}"));
         fs::create_dir(&home).expect("a directory");
         for file in ["ca.crt", &format!("node-{id}.crt"), &format!("node-{id}.key")] {
@@ -499,9 +516,16 @@ impl Node {
 
     fn configure(&self) {
         let (id, site, grpc, http, home) = (self.id, self.site, self.grpc, self.http, self.home.display());
+        let mut https = String::new();
+        if self.place.has_https {
+            write_secret(&self.home.join("tokens"), HTTP_TOKEN);
+            https = format!(
+                "http_certificate = '{home}/node-{id}.crt'\nhttp_key = '{home}/node-{id}.key'\nhttp_token_file = '{home}/tokens'\n"
+            );
+        }
         let text = format!(
             "[node]\ncluster = '{CLUSTER}'\nid = {id}\nsite = '{site}'\ndata = '{home}/data'\nlisten = '{grpc}'\n\
-             advertise = '{grpc}'\nhttp = '{http}'\n[probes]\nallow = ['0.0.0.0/0']\n\
+             advertise = '{grpc}'\nhttp = '{http}'\n{https}[probes]\nallow = ['0.0.0.0/0']\n\
              [tls]\nca = '{home}/ca.crt'\ncertificate = '{home}/node-{id}.crt'\nkey = '{home}/node-{id}.key'\n\
              {}\n{}{}",
             self.place.timing, self.place.provider, self.place.controls
@@ -521,6 +545,7 @@ impl Node {
         }
         let mut command = Command::new(words[0]);
         command.envs(CREDENTIALS).args(&words[1..]).arg(self.home.join("node.toml")).stdin(Stdio::null());
+        command.envs(self.place.environment.clone());
         if let Some((library, offset)) = self.place.clock {
             dns_server::set_clock(&mut command, library, offset);
         }

@@ -185,6 +185,7 @@ fn policy(policy: &Policy) -> Table {
         .with_some("opinion_ttl", policy.opinion_ttl.map(span))
         .with_some("max_replication_lag", policy.max_replication_lag.map(span))
         .with("gate_unknown", gate_unknown)
+        .with_some("max_gate_hold", policy.max_gate_hold.map(span))
         .with("drift", drift)
         .with("reconcile", span(policy.reconcile))
         .with("windows", texts(&policy.windows))

@@ -210,6 +210,16 @@ fn each_mistake_is_one_error() {
             "http_password_file = \"/etc/quorate/ovh-application-key\"",
             &["node: http_password has fewer than 12 characters"],
         ),
+        (
+            "http = \"127.0.0.1:7701\"",
+            "http_token_file = \"/etc/quorate/ovh-application-key\"",
+            &["node: each line of http_token must have 16 or more ASCII characters, and no space"],
+        ),
+        (
+            "http = \"127.0.0.1:7701\"",
+            "http_key = \"/etc/quorate/node-1.key\"",
+            &["node: HTTPS needs both `http_certificate` and `http_key`"],
+        ),
         ("\"100ms\"", "\"0ms\"", &["timing.round_trip: 0s is not between 10ms and 5s"]),
         ("tcp = \"1.1.1.1:53\"", "tpc = \"1.1.1.1:53\"", &["control[0].tpc: unknown key `tpc`"]),
         ("tcp = \"1.1.1.1:53\"", "", &["control[0]: the probe does not say what to ask"]),

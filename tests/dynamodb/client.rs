@@ -85,11 +85,15 @@ async fn every_failure_has_its_own_error_in_time() {
 fn meter(world: &World, term: u64) -> (LagMonitor, ReplicationLink) {
     let began = Instant::now();
     let clock = Arc::new(move || LogTime(u64::try_from(began.elapsed().as_millis()).unwrap()));
-    let author = HeartbeatAuthor { cluster: "prod".parse().unwrap(), term, clock };
+    let author = HeartbeatAuthor { cluster: "prod".parse().unwrap(), term, clock, earliest: Arc::new(|_| None) };
     let mut meters = LagMonitor::new(Arc::new(world.dynamodb()), author, Duration::from_millis(100));
     let link = ReplicationLink { table: SESSIONS.into(), through: PARIS.into(), read: VIRGINIA.into() };
-    meters.follow(&BTreeSet::from([link.clone()]));
+    meters.follow(&BTreeSet::from([link.clone()]), |_| None);
     (meters, link)
+}
+
+fn reading(meters: &LagMonitor, link: &ReplicationLink) -> (Replica, Lag) {
+    meters.reading(link).unwrap_or((Replica::Unknown(String::new()), Lag::Unknown(String::new())))
 }
 
 async fn until(what: &str, mut look: impl FnMut() -> bool) {
@@ -105,39 +109,39 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
     let Some(world) = World::replicated().await else { return };
     world.virginia.set_lag(Duration::from_secs(2));
     let (meters, link) = meter(&world, 5);
-    assert!(matches!(meters.reading(&link), (Replica::Unknown(_), Lag::Unknown(_))), "nothing is known at first");
+    assert_eq!(meters.reading(&link), None, "nothing is known at first");
     let mut first = None;
     until("a heartbeat arrives", || {
-        if let Lag::Seen { seen, failing: None } = meters.reading(&link).1 {
+        if let Lag::Seen { seen, failing: None } = reading(&meters, &link).1 {
             first.get_or_insert((seen, Instant::now()));
         }
         first.is_some()
     })
     .await;
-    assert_eq!(meters.reading(&link).0, Replica::Usable("ACTIVE".into()));
+    assert_eq!(reading(&meters, &link).0, Replica::Usable("ACTIVE".into()));
 
     // Paris is gone: the last result stays, and the outage begins with the first heartbeat that failed.
     world.paris.set_health(Health::Hangs);
-    until("the outage shows", || matches!(meters.reading(&link).1, Lag::Seen { failing: Some(_), .. })).await;
+    until("the outage shows", || matches!(reading(&meters, &link).1, Lag::Seen { failing: Some(_), .. })).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let Lag::Seen { seen, failing: Some(failing) } = meters.reading(&link).1 else { panic!("the bound is gone") };
+    let Lag::Seen { seen, failing: Some(failing) } = reading(&meters, &link).1 else { panic!("the bound is gone") };
     assert!(seen < failing, "nothing that failed can have been seen");
     tokio::time::sleep(Duration::from_secs(1)).await;
     let still = Lag::Seen { seen, failing: Some(failing) };
-    assert_eq!(meters.reading(&link).1, still, "an outage that goes on changes nothing");
+    assert_eq!(reading(&meters, &link).1, still, "an outage that goes on changes nothing");
 
-    // Another leader ignores the heartbeats of the first.
+    // A leader that has never seen the clock of the first cannot date its heartbeats.
     let (second, link) = meter(&world, 6);
     until(
         "the second leader has looked",
-        || matches!(&second.reading(&link).1, Lag::Unknown(why) if why.contains("an earlier leader")),
+        || matches!(&reading(&second, &link).1, Lag::Unknown(why) if why.contains("an earlier leader")),
     )
     .await;
     world.paris.set_health(Health::Well);
-    until("its own arrive", || matches!(second.reading(&link).1, Lag::Seen { failing: None, .. })).await;
+    until("its own arrive", || matches!(reading(&second, &link).1, Lag::Seen { failing: None, .. })).await;
     until(
         "the first caller is denied",
-        || matches!(&meters.reading(&link).1, Lag::Unknown(why) if why.contains("a later term")),
+        || matches!(&reading(&meters, &link).1, Lag::Unknown(why) if why.contains("a later term")),
     )
     .await;
 }
@@ -146,11 +150,11 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
 async fn missing_permissions_are_no_outage() {
     let Some(world) = World::replicated().await else { return };
     let (meters, link) = meter(&world, 5);
-    until("a heartbeat arrives", || matches!(meters.reading(&link).1, Lag::Seen { .. })).await;
+    until("a heartbeat arrives", || matches!(reading(&meters, &link).1, Lag::Seen { .. })).await;
     world.paris.set_health(Health::Denies);
     until(
         "the lag is not known",
-        || matches!(&meters.reading(&link).1, Lag::Unknown(why) if why.contains("AccessDeniedException")),
+        || matches!(&reading(&meters, &link).1, Lag::Unknown(why) if why.contains("AccessDeniedException")),
     )
     .await;
 }
@@ -161,7 +165,7 @@ async fn the_replicas_status_decides() {
     let (meters, link) = meter(&world, 5);
     for (status, usable) in [("CREATING", false), ("UPDATING", true), ("REGION_DISABLED", false), ("NEW_ONE", false)] {
         world.virginia.set_own_status(Some(status));
-        until(status, || match meters.reading(&link).0 {
+        until(status, || match reading(&meters, &link).0 {
             Replica::Usable(text) => usable && text == status,
             Replica::Unusable(text) => !usable && text.starts_with(status),
             Replica::Unknown(_) => false,
@@ -169,5 +173,5 @@ async fn the_replicas_status_decides() {
         .await;
     }
     world.virginia.set_health(Health::Fails);
-    until("not known", || matches!(meters.reading(&link).0, Replica::Unknown(_))).await;
+    until("not known", || matches!(reading(&meters, &link).0, Replica::Unknown(_))).await;
 }

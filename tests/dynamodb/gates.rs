@@ -15,39 +15,48 @@ const HELD: Duration = Duration::from_secs(6);
 
 pub(crate) struct Stage {
     pub(crate) world: World,
-    server: DnsServer,
-    regions: Regions,
+    pub(crate) server: DnsServer,
+    pub(crate) regions: Regions,
     pub(crate) cluster: Cluster,
 }
 
 impl Stage {
     /// A service in Paris (`west`) and Virginia (`east`), adopted in Paris.
     pub(crate) async fn set(world: World, policy: &str) -> Option<Self> {
-        Self::with(world, policy, |file| file).await
+        let section = world.section();
+        Self::with(world, policy, |_, provider| Place::local(format!("{provider}{section}")), |file| file).await
     }
 
     /// The same, and the tables are probed as well.
     pub(crate) async fn probing(world: World) -> Option<Self> {
-        let with_probe = |file: String| {
-            let mut regions = [PARIS, VIRGINIA].into_iter();
-            let line = |line: &str| match line.strip_prefix("probe = ") {
-                Some(http) => {
-                    let at = regions.next().expect("a region for each probe");
-                    let item = format!("table = '{SESSIONS}', region = '{at}', key = {{ pk = 'health' }}");
-                    format!("probe = [{http}, {{ dynamodb = {{ {item} }} }}]\n")
-                }
-                None => format!("{line}\n"),
-            };
-            file.lines().map(line).collect::<String>()
-        };
-        Self::with(world, "", with_probe).await
+        let section = world.section();
+        Self::with(world, "", |_, provider| Place::local(format!("{provider}{section}")), Self::with_table_probes).await
     }
 
-    async fn with(world: World, policy: &str, change: impl Fn(String) -> String) -> Option<Self> {
+    pub(crate) fn with_table_probes(file: String) -> String {
+        let mut regions = [PARIS, VIRGINIA].into_iter();
+        let line = |line: &str| match line.strip_prefix("probe = ") {
+            Some(http) => {
+                let at = regions.next().expect("a region for each probe");
+                let item = format!("table = '{SESSIONS}', region = '{at}', key = {{ pk = 'health' }}");
+                format!("probe = [{http}, {{ dynamodb = {{ {item} }} }}]\n")
+            }
+            None => format!("{line}\n"),
+        };
+        file.lines().map(line).collect()
+    }
+
+    /// `place` gets each node's number and its provider's section; `change` edits the service file.
+    pub(crate) async fn with(
+        world: World,
+        policy: &str,
+        place: impl Fn(u64, &str) -> Place,
+        change: impl Fn(String) -> String,
+    ) -> Option<Self> {
         let server = DnsServer::bind(ZONE, &["app"])?;
         let regions = Regions::start().await;
-        let node = format!("{}{}", rfc2136(server.address(), server.address()), world.section());
-        let cluster = Cluster::start(vec![Place::local(node); 3]);
+        let provider = rfc2136(server.address(), server.address());
+        let cluster = Cluster::start((1..=3).map(|id| place(id, &provider)).collect());
         let mut file = regions.service(&format!("{POLICY}{policy}"));
         for (region, at) in [("west", PARIS), ("east", VIRGINIA)] {
             let table = format!("name = '{region}'\ndynamodb = {{ table = '{SESSIONS}', region = '{at}' }}");
@@ -97,7 +106,7 @@ impl Stage {
         held
     }
 
-    fn lost_writes(&self, epoch: &str) -> Value {
+    pub(crate) fn lost_writes(&self, epoch: &str) -> Value {
         self.cluster.ctl(&["switch", "show", "app", epoch]).ok()["evidence"]["lost_writes"].clone()
     }
 }

@@ -90,6 +90,10 @@ async fn every_nodes_way_to_the_tables_is_looked_at_and_nothing_is_written() {
         "{policy}"
     );
 
+    let for_keys =
+        of_tables.and_then(|of| of["policy"][1]["text"].as_str()).expect("a policy for customer-managed keys");
+    assert_eq!(serde_json::from_str::<Value>(for_keys).unwrap()["Statement"][0]["Action"], "kms:Decrypt");
+
     virginia.set_own_status(None);
     stage.until_lag("the gates pass", |lag| lag["lag"]["outcome"] == "pass" && lag["replica"]["outcome"] == "pass");
     for proxy in [paris, virginia] {

@@ -4,10 +4,12 @@
 #[allow(dead_code, reason = "the tests of the cluster use the rest")]
 mod client;
 mod commands;
+mod credentials;
 mod gates;
 mod inspect;
 mod probe;
-mod proxy;
+mod protection;
+pub mod proxy;
 
 use crate::{common::ministack, common::python};
 use std::{process::Command, sync::Once};
@@ -16,7 +18,8 @@ use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Keys, Settings};
 use quorate::core::Table;
 
-use self::{ministack::Ministack, proxy::Proxy};
+use self::ministack::Ministack;
+use self::proxy::{Kind, Proxy};
 
 /// The regions of the tests' table.
 pub(crate) const PARIS: &str = "eu-west-3";
@@ -47,6 +50,11 @@ impl World {
         Some(world)
     }
 
+    pub(crate) fn set_kind(&self, kind: Kind) {
+        self.paris.set_kind(kind);
+        self.virginia.set_kind(kind);
+    }
+
     /// Reached through the proxies.
     pub(crate) fn dynamodb(&self) -> DynamoDb {
         let endpoints = [(PARIS.to_owned(), self.paris.url()), (VIRGINIA.to_owned(), self.virginia.url())].into();
@@ -57,9 +65,13 @@ impl World {
 
     /// `[dynamodb]` of a node's configuration.
     pub(crate) fn section(&self) -> String {
+        self.section_with("access_key_id_env = 'E2E_AWS'\nsecret_access_key_env = 'E2E_AWS'")
+    }
+
+    /// The same with other credentials.
+    pub(crate) fn section_with(&self, credentials: &str) -> String {
         format!(
-            "[dynamodb]\nheartbeat = '250ms'\naccess_key_id_env = 'E2E_AWS'\nsecret_access_key_env = 'E2E_AWS'\n\
-             endpoints = {{ {PARIS} = '{}', {VIRGINIA} = '{}' }}\n",
+            "[dynamodb]\nheartbeat = '250ms'\n{credentials}\nendpoints = {{ {PARIS} = '{}', {VIRGINIA} = '{}' }}\n",
             self.paris.url(),
             self.virginia.url()
         )

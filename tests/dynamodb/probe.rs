@@ -13,7 +13,7 @@ async fn asked(world: &World, table: Table, key: &str) -> Result<Observation, St
     let check = Check::Dynamodb(DynamodbCheck { table, key });
     let probe = Probe { interval: Duration::from_secs(20), timeout: Duration::from_secs(8), check: check.into() };
     let client = Client::new(Networks::default(), rustls::RootCertStore::empty(), world.dynamodb());
-    probe_once(&client, &probe, None).await
+    probe_once(&client, &probe, &[]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,6 +31,8 @@ async fn a_table_is_up_while_it_answers() {
         let failed = asked(&world, paris(), "pk").await.expect("it is the region's");
         assert!(failed.reason.contains(reason), "{failed:?}");
     }
+    world.paris.set_health(Health::Throttles);
+    assert_eq!(asked(&world, paris(), "pk").await, Ok(Observation::pass()), "a busy table is up");
     for ours in [Health::Denies, Health::Expired] {
         world.paris.set_health(ours);
         assert!(asked(&world, paris(), "pk").await.is_err(), "rights are the node's affair (invariant 4)");

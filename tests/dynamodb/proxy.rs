@@ -15,7 +15,9 @@ use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use crate::dynamodb::{PARIS, SESSIONS, VIRGINIA};
 
 /// How often a known item is read.
 const SAMPLE: Duration = Duration::from_millis(50);
@@ -34,6 +36,20 @@ pub enum Health {
     Denies,
     /// Answers that the caller's credentials are out of date.
     Expired,
+    /// Answers that the table's capacity is used up.
+    Throttles,
+}
+
+/// The kinds of global table. `ministack` has only the first. The others follow the API reference of Amazon DynamoDB:
+/// `TableDescription` and `DescribeGlobalTable`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Usual,
+    StronglyConsistent,
+    /// Version 2017.11.29, and whether the caller may describe it.
+    Legacy {
+        is_allowed: bool,
+    },
 }
 
 struct Shared {
@@ -44,7 +60,11 @@ struct Shared {
 
 struct Settings {
     health: Health,
+    kind: Kind,
     lag: Duration,
+    /// Since when nothing arrives any more, if there is a lag.
+    stalled: Option<Instant>,
+    deleted_keys: BTreeSet<String>,
     /// Replaces the status of the table itself.
     own: Option<String>,
     /// Replaces the status of every replica, with its percentage.
@@ -70,7 +90,10 @@ impl Proxy {
     pub async fn start(upstream: String) -> Self {
         let state = Settings {
             health: Health::Well,
+            kind: Kind::Usual,
             lag: Duration::ZERO,
+            stalled: None,
+            deleted_keys: BTreeSet::new(),
             own: None,
             replicas: None,
             items: HashMap::new(),
@@ -98,6 +121,20 @@ impl Proxy {
 
     pub fn set_lag(&self, lag: Duration) {
         self.shared.settings().lag = lag;
+    }
+
+    /// What is under way stays away too. It needs a lag.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.shared.settings().stalled = is_stalled.then(Instant::now);
+    }
+
+    pub fn set_kind(&self, kind: Kind) {
+        self.shared.settings().kind = kind;
+    }
+
+    /// This access key is refused from now on.
+    pub fn delete_key(&self, key: &str) {
+        self.shared.settings().deleted_keys.insert(key.to_owned());
     }
 
     /// Its answers are dated so far ahead.
@@ -156,7 +193,8 @@ impl Shared {
             tokio::spawn(async move { shared.remember(headers, body).await });
         }
         let settings = self.settings();
-        let then = Instant::now().checked_sub(lag).expect("the machine is up for that long");
+        let then =
+            settings.stalled.unwrap_or_else(Instant::now).checked_sub(lag).expect("the machine is up for that long");
         let samples = settings.items[&body].iter();
         samples.rev().find(|(at, _)| *at <= then).map_or_else(|| b"{}".to_vec(), |(_, answer)| answer.clone())
     }
@@ -167,9 +205,10 @@ impl Shared {
             let at = Instant::now();
             if let Some((200, answer)) = self.forward(&headers, body.clone()).await {
                 let mut settings = self.settings();
+                let is_stalled = settings.stalled.is_some();
                 let samples = settings.items.get_mut(&body).expect("it was made");
                 samples.push_back((at, answer));
-                while samples.front().is_some_and(|(at, _)| at.elapsed() > MEMORY) {
+                while !is_stalled && samples.front().is_some_and(|(at, _)| at.elapsed() > MEMORY) {
                     samples.pop_front();
                 }
             }
@@ -193,6 +232,18 @@ impl Shared {
                 }
             }
         }
+        match (settings.kind, json["Table"].as_object_mut()) {
+            (Kind::StronglyConsistent, Some(table)) => {
+                table.insert("MultiRegionConsistency".into(), "STRONG".into());
+            }
+            (Kind::Legacy { .. }, Some(table)) => {
+                table.remove("Replicas");
+                table.remove("GlobalTableVersion");
+                let stream = json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
+                table.insert("StreamSpecification".into(), stream);
+            }
+            _ => {}
+        }
         json.to_string().into_bytes()
     }
 }
@@ -203,15 +254,16 @@ async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response 
     let target = parts.headers.get("x-amz-target").and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     let signed = parts.headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default();
     let key = signed.split_once("Credential=").and_then(|(_, of)| of.split_once('/')).map(|(key, _)| key.to_owned());
-    let (health, lag, ahead) = {
+    let (health, kind, lag, ahead) = {
         let mut settings = shared.settings();
+        let is_deleted = key.as_ref().is_some_and(|key| settings.deleted_keys.contains(key));
         settings.targets.push(target.clone());
         settings.keys.extend(key);
         let consistent = || serde_json::from_slice::<Value>(&body).is_ok_and(|asked| asked["ConsistentRead"] == true);
         if target.ends_with("GetItem") && !consistent() {
             settings.stale_reads += 1;
         }
-        (settings.health, settings.lag, settings.ahead)
+        (if is_deleted { Health::Expired } else { settings.health }, settings.kind, settings.lag, settings.ahead)
     };
     let now = UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs().cast_signed() + ahead;
     let date = DateTime::from_secs(now).fmt(Format::HttpDate).expect("a date");
@@ -220,7 +272,21 @@ async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response 
         let headers = [("content-type", "application/x-amz-json-1.0"), ("date", &date)];
         (status, headers, Body::from(body)).into_response()
     };
+    let error = |code: &str| {
+        json(400, json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{code}") }).to_string().into())
+    };
     match health {
+        Health::Throttles => error("ProvisionedThroughputExceededException"),
+        Health::Well if target.ends_with("DescribeGlobalTable") => match kind {
+            Kind::Legacy { is_allowed: true } => {
+                let group = [PARIS, VIRGINIA].map(|region| json!({ "RegionName": region }));
+                let table =
+                    json!({ "GlobalTableName": SESSIONS, "GlobalTableStatus": "ACTIVE", "ReplicationGroup": group });
+                json(200, json!({ "GlobalTableDescription": table }).to_string().into())
+            }
+            Kind::Legacy { is_allowed: false } => error("AccessDeniedException"),
+            Kind::Usual | Kind::StronglyConsistent => error("GlobalTableNotFoundException"),
+        },
         Health::Hangs => std::future::pending().await,
         Health::Fails => {
             json(500, br#"{"__type":"com.amazonaws.dynamodb.v20120810#InternalServerError","message":"down"}"#.to_vec())

@@ -22,7 +22,7 @@ const TABLE: &str = "cache";
 
 /// Somebody with a browser.
 #[derive(Default)]
-struct Visitor {
+pub struct Visitor {
     cookie: String,
 }
 
@@ -45,7 +45,7 @@ impl Visitor {
     }
 
     /// Visits the page that counts, and /health, which must agree.
-    async fn count(&mut self, app: &App) -> Option<u64> {
+    pub async fn count(&mut self, app: &App) -> Option<u64> {
         let (page, body) = self.get(app, "/count").await;
         let (health, _) = Self::default().get(app, "/health").await;
         assert_eq!(page == 200, health == 200, "the page answers {page}, /health {health}");

@@ -5,6 +5,7 @@
 
 pub mod app;
 mod aws_relay;
+mod disaster;
 mod failover;
 mod journey;
 mod relay;

@@ -41,8 +41,10 @@ impl Page {
         let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
         let counters = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder().handle();
         let answers = Arc::new(NodeAnswers::new(fake.clone(), counters));
-        let page = page::routes(fake.clone(), access);
-        tokio::spawn(http::serve(Listener::System(listener), 64, answers, page, stop.clone()));
+        let page = page::routes(fake.clone(), tokio::sync::watch::channel(access).1);
+        let routes = http::Routes { answers, page, for_programs: axum::Router::new() };
+        let (_, security) = tokio::sync::watch::channel(http::Security::default());
+        tokio::spawn(http::serve(Listener::System(listener), 64, routes, security, stop.clone()));
         Self { fake, address, _stop: stop.drop_guard() }
     }
 
@@ -174,7 +176,7 @@ type Situation = (&'static str, fn(&Fake));
 #[tokio::test(start_paused = true)]
 async fn all_viewers_share_one_update_a_second_and_without_viewers_there_is_none() {
     let fake = cluster();
-    let routes = page::routes(fake.clone(), Access::Local);
+    let routes = page::routes(fake.clone(), tokio::sync::watch::channel(Access::Local).1);
     let view = async || {
         let request = Request::get("/events").header("host", "localhost").body(Body::empty()).unwrap();
         let body = routes.clone().oneshot(request).await.unwrap().into_body();

@@ -160,7 +160,7 @@ async fn a_failure_after_a_pause_of_the_process_does_not_count() {
     let client = client(rustls::RootCertStore::empty());
     for (pause, counts) in [(Duration::ZERO, true), (Duration::from_secs(1), false)] {
         let probe = probe(Duration::from_millis(100));
-        let mut asked = std::pin::pin!(probe_once(&client, &probe, None));
+        let mut asked = std::pin::pin!(probe_once(&client, &probe, &[]));
         assert!(futures::poll!(&mut asked).is_pending());
         // The runtime has one thread, so this pauses everything.
         std::thread::sleep(pause);

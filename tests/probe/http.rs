@@ -49,7 +49,8 @@ async fn json_bodies_as_of_the_laravel_package() {
     let healthy = r#"{"status":"UP","dependencies":{"db":{"status":"UP"}},"region":"eu-west-3"}"#;
     let failing = r#"{"status":"DOWN","dependencies":{"db":"DOWN","cache":"UP"},"region":"eu-west-3"}"#;
     let elsewhere = r#"{"status":"UP","region":"us-east-1"}"#;
-    let cases: [(Vec<u8>, BTreeMap<String, Scalar>, &str); 12] = [
+    let cases: [(Vec<u8>, BTreeMap<String, Scalar>, &str); 13] = [
+        (json("200 OK", r#"{"status":"UP","region":"unknown"}"#), up(), "pass"),
         (json("200 OK", healthy), up(), "pass"),
         (json("200 OK", failing), up(), r#"JSON: /status is not "UP" [db]"#),
         (json("200 OK", failing), [].into(), "pass [db]"),

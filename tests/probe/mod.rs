@@ -55,6 +55,5 @@ async fn ask(check: Check, timeout: Duration) -> Observation {
 
 async fn ask_with(client: &Client, check: Check, timeout: Duration) -> Observation {
     let probe = Probe { interval: timeout * 2, timeout, check: check.into() };
-    let region = "eu-west-3".parse().unwrap();
-    probe_once(client, &probe, Some(&region)).await.expect("this process did not stand still")
+    probe_once(client, &probe, &["us-east-1".parse().unwrap()]).await.expect("this process did not stand still")
 }

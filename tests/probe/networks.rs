@@ -20,7 +20,7 @@ async fn refusal(check: Check) -> String {
     let dynamodb = DynamoDb::new(Access::new(Settings::default()));
     let client = Client::new(Networks::default(), RootCertStore::empty(), dynamodb);
     let probe = Probe { interval: Duration::from_secs(20), timeout: Duration::from_secs(10), check: check.into() };
-    probe_once(&client, &probe, None).await.expect_err("the probe counts")
+    probe_once(&client, &probe, &[]).await.expect_err("the probe counts")
 }
 
 /// The checks that connect to an address, all with this target.

@@ -17,7 +17,15 @@ fn endpoint(id: u32) -> Endpoint {
     let probe = Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Tcp(check).into() };
     let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
     let confirm_interval = probe.interval;
-    Endpoint { id: EndpointId(id), service, region, probe, confirm_interval, report_threshold: 3 }
+    Endpoint {
+        id: EndpointId(id),
+        service,
+        region,
+        other_regions: vec![],
+        probe,
+        confirm_interval,
+        report_threshold: 3,
+    }
 }
 
 /// A tracker and the time of its next call.

@@ -21,7 +21,15 @@ const PACE: Duration = Duration::from_millis(500);
 fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
     let probe = Probe { interval: INTERVAL, timeout, check: Check::Http(get(server.address)).into() };
     let (service, region) = ("app".parse().unwrap(), "eu-west-3".parse().unwrap());
-    Endpoint { id: EndpointId(id), service, region, probe, confirm_interval: INTERVAL, report_threshold: 3 }
+    Endpoint {
+        id: EndpointId(id),
+        service,
+        region,
+        other_regions: vec![],
+        probe,
+        confirm_interval: INTERVAL,
+        report_threshold: 3,
+    }
 }
 
 struct Running {

@@ -24,12 +24,13 @@ use quorate::tls::{ANY_NODE, Identity, PeerTls, Role};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use tonic_types::StatusExt;
 
 use crate::simulation::clock::TICK;
+use crate::simulation::tables::GlobalTable;
 use crate::simulation::world::{SimulatedNameservers, World};
 
 pub const CLUSTER: &str = "sim";
@@ -151,7 +152,7 @@ fn config(id: NodeId, dir: &Path) -> Config {
         log: quorate::runtime::telemetry::LogSection::default(),
         dynamodb: quorate::config::DynamodbSection::default(),
         history: None,
-        http_password: None,
+        http_access: quorate::config::HttpAccess::default(),
         channels: vec![],
     }
 }
@@ -264,6 +265,7 @@ impl OrderResult {
 pub struct Cluster<'a> {
     pub sim: turmoil::Sim<'a>,
     pub world: World,
+    pub table: GlobalTable,
     pub disks: BTreeMap<NodeId, Disk>,
     pub shifts: BTreeMap<NodeId, ClockShift>,
     orders: mpsc::UnboundedSender<(NodeId, Order)>,
@@ -285,6 +287,7 @@ impl Cluster<'_> {
         quorate::raft::simulated::begin(seed);
         let (dir, operator) = certificates();
         let world = World::new(seed ^ 0x5eed);
+        let table = GlobalTable::default();
         let (mut disks, mut shifts) = (BTreeMap::new(), BTreeMap::new());
         for region in 0..REGIONS.len() {
             let world = world.clone();
@@ -298,13 +301,15 @@ impl Cluster<'_> {
             disks.insert(id, disk);
             let shift = ClockShift::default();
             shifts.insert(id, shift.clone());
-            let (world, dir) = (world.clone(), dir.path().to_owned());
-            sim.host(node_ip(id), move || run(config(id, &dir), world.clone(), shift.clone(), snapshot_every));
+            let (world, table, dir) = (world.clone(), table.clone(), dir.path().to_owned());
+            sim.host(node_ip(id), move || {
+                run(config(id, &dir), world.clone(), table.clone(), shift.clone(), snapshot_every)
+            });
         }
         let (orders, inbox) = mpsc::unbounded_channel();
         let results = Arc::new(Mutex::new(vec![]));
         sim.client(operator_ip(), operate(operator, inbox, results.clone()));
-        Self { sim, world, disks, shifts, orders, results, _dir: dir }
+        Self { sim, world, table, disks, shifts, orders, results, _dir: dir }
     }
 
     /// Sends an order to a node. The answer appears in [`Cluster::take_results`] later.
@@ -317,7 +322,13 @@ impl Cluster<'_> {
     }
 }
 
-async fn run(config: Config, world: World, shift: ClockShift, snapshot_every: u64) -> turmoil::Result {
+async fn run(
+    config: Config,
+    world: World,
+    table: GlobalTable,
+    shift: ClockShift,
+    snapshot_every: u64,
+) -> turmoil::Result {
     let providers = [("a", Grade::A), ("c", Grade::C)]
         .into_iter()
         .map(|(name, grade)| (name.parse().unwrap(), world.provider(config.node.id, grade)));
@@ -329,6 +340,8 @@ async fn run(config: Config, world: World, shift: ClockShift, snapshot_every: u6
         snapshot_every,
         nameserver_timeout: Duration::from_secs(3),
         reload: Arc::default(),
+        reloads: watch::channel(None).1,
+        tables: Some(Arc::new(table)),
         probes: Handle::current(),
     };
     node::run_with(config, deps, std::future::pending()).await.map_err(Into::into)

@@ -32,11 +32,13 @@ compile_error!(
 
 mod clock;
 mod cluster;
+mod disaster;
 mod faults;
 mod hiccups;
 mod invariants;
 mod random;
 mod run;
+mod tables;
 mod truth;
 mod world;
 

@@ -18,8 +18,8 @@ use super::drill::inspect_all;
 use super::providers::{all, inspections};
 use crate::core::{
     Action, AnswerChange, Command, Effect, Hash, LogTime, Position, Probe, Record, RecordValue, Refusal, Region,
-    RegionName, Response, RrSet, Service, ServiceName, ServiceState, Site, State, failback_wait, hash, human_duration,
-    millis,
+    RegionName, Response, RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State, failback_wait, hash,
+    human_duration, millis,
 };
 use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use crate::leader::reconcile::{answered_region, describe_answers};
@@ -116,6 +116,8 @@ pub(super) struct Plan {
     probes: Vec<(RegionName, Probe)>,
     /// The regions that the service did not have in this form.
     new_regions: Vec<Region>,
+    /// A heartbeat that is too slow for `max_replication_lag`.
+    slow_heartbeat: Option<SlowHeartbeat>,
 }
 
 impl Plan {
@@ -159,7 +161,19 @@ impl Plan {
         let old_service = before.map(|before| before.service.clone());
         let old_revision = before.map(|before| before.revision);
         let service = after.services.remove(&name).ok_or(Refusal::NoService(name))?;
-        Ok(Self { result, effect, old_service, old_revision, service, earlier_switch, records, probes, new_regions })
+        let slow_heartbeat = state.slow_heartbeat(&service);
+        Ok(Self {
+            result,
+            effect,
+            old_service,
+            old_revision,
+            service,
+            earlier_switch,
+            records,
+            probes,
+            new_regions,
+            slow_heartbeat,
+        })
     }
 
     /// Identifies all that the findings depend on, besides what the nodes see.
@@ -174,14 +188,17 @@ impl Plan {
 
     /// Has every member read the new records and run the new probes.
     pub async fn ask_nodes(&self, cluster: Arc<dyn Cluster>) -> Vec<NodeAnswer> {
-        if self.records.is_empty() && self.probes.is_empty() {
+        if self.records.is_empty() && self.probes.is_empty() && self.slow_heartbeat.is_none() {
             return vec![];
         }
+        let service = &self.service.service;
         let inspection = InspectionRequest {
-            service: Some(self.service.service.name.clone()),
+            service: Some(service.name.clone()),
             new_records: self.records.clone(),
-            observe_only: self.service.service.observe_only,
+            observe_only: service.observe_only,
             new_probes: self.probes.clone(),
+            new_regions: service.regions.iter().map(|region| region.name.clone()).collect(),
+            tables: if self.slow_heartbeat.is_some() { service.tables().cloned().collect() } else { vec![] },
             ..InspectionRequest::default()
         };
         all(inspect_all(cluster, inspection)).await
@@ -192,6 +209,7 @@ impl Plan {
         let mut changes = Vec::from_iter(self.switch_change());
         changes.extend(self.new_records(answers));
         changes.extend(self.new_probes(answers));
+        changes.extend(self.heartbeat_change(answers));
         let untested = self.new_regions.iter().map(|region| untested_values(region, self.old_region(&region.name)));
         changes.extend(join_all(untested).await.into_iter().flatten());
         changes.extend(answers.iter().filter_map(|answer| {
@@ -257,6 +275,21 @@ impl Plan {
         let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
         let detail = format!("traffic moves: with this file, {name} switches to {to} {when}");
         Some(change("switch", None, detail, "", true))
+    }
+
+    /// A limit that a healthy table would fail. A strongly consistent table needs no heartbeat.
+    fn heartbeat_change(&self, answers: &[NodeAnswer]) -> Option<ServiceChange> {
+        let slow = self.slow_heartbeat?;
+        let is_strong = |table| inspections(answers).any(|(_, found)| found.strong_tables.contains(table));
+        let new = &self.service.service;
+        if new.tables().all(is_strong) {
+            return None;
+        }
+        // A person has confirmed this limit already, or the file is not what changed.
+        let is_as_before = self.old_service.as_ref().is_some_and(|old| {
+            old.policy.max_replication_lag == new.policy.max_replication_lag && old.tables().eq(new.tables())
+        });
+        Some(change("heartbeat", None, slow.to_string(), &slow.advice(), !is_as_before))
     }
 
     /// What the new records answer now, and whether Quorate can take them over.

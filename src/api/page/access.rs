@@ -54,7 +54,7 @@ impl Access {
             Self::Closed => (
                 StatusCode::FORBIDDEN,
                 "Other machines can reach this page, so it needs a password: add http_password_file = \"/path\" to \
-                 [node] in the node file, and restart the node.\n",
+                 [node] in the node file, and reload the node.\n",
             )
                 .into_response(),
         };

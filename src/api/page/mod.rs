@@ -39,7 +39,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The page and its events, for those who have access.
-pub fn routes(cluster: Arc<dyn Cluster>, access: Access) -> Router {
+pub fn routes(cluster: Arc<dyn Cluster>, access: watch::Receiver<Access>) -> Router {
     let file =
         |kind: &'static str, text: &'static str| get(move || async move { ([(header::CONTENT_TYPE, kind)], text) });
     Router::new()
@@ -48,12 +48,13 @@ pub fn routes(cluster: Arc<dyn Cluster>, access: Access) -> Router {
         .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page.js")))
         .route("/events", get(events))
         .with_state(Arc::new(Feed::new(cluster)))
-        .layer(from_fn_with_state(Arc::new(access), guard))
+        .layer(from_fn_with_state(access, guard))
 }
 
 /// Lets a request pass if it may see the page, and adds the headers that protect the page in the browser.
-async fn guard(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
-    let mut response = match access.check(request.headers()) {
+async fn guard(State(access): State<watch::Receiver<Access>>, request: Request, next: Next) -> Response {
+    let checked = access.borrow().check(request.headers());
+    let mut response = match checked {
         Ok(()) => next.run(request).await,
         Err(refusal) => *refusal,
     };

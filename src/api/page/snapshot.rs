@@ -147,7 +147,8 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
         if health != MemberHealth::Ok {
             problems.push(Problem { is_urgent: false, text: format!("Node {id} in {site} is {health}: see Nodes.") });
         } else if !member.write_errors.is_empty() {
-            let text = format!("Node {id} in {site} cannot write all records, so it should not lead: see Nodes.");
+            let text =
+                format!("Node {id} in {site} cannot write all records or tables, so it should not lead: see Nodes.");
             problems.push(Problem { is_urgent: false, text });
         }
     }

@@ -2,26 +2,32 @@
 //!
 //! ```text
 //!   writer, one per table and region written to                       reader, one per link
-//!   Accepted ◀─▶ Throttled ◀─▶ Unavailable { since } ◀─▶ Refused      the newest heartbeat of this term, and the replica's status
+//!   Accepted ◀─▶ Throttled ◀─▶ Unavailable { since } ◀─▶ Refused      the newest heartbeat, and the replica's status
 //! ```
 //! Writers and readers never wait for each other, nor does one link wait for another. The latest results are kept, and
 //! their age is part of the answer.
+
+mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Description, Heartbeat, HeartbeatKey, KeySchema, Tables, status::explain_status};
+use self::writer::{HeartbeatState, write_heartbeats};
+use super::client::ITEM_TIMEOUT;
+use super::{Description, Heartbeat, HeartbeatKey, Tables, status::explain_status};
 use crate::aws::AwsError;
 use crate::core::{ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
 
 /// How often a usable replica is asked for its status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest time between two reads of the heartbeat, so that the last answer stays fresh.
+const LONGEST_READ_INTERVAL: Duration = Duration::from_secs(5);
 /// How often an unusable replica is asked for its status.
 const UNUSABLE_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -44,13 +50,35 @@ pub struct HeartbeatAuthor {
     pub term: u64,
     /// The leader's log time.
     pub clock: Arc<dyn Fn() -> LogTime + Send + Sync>,
+    /// The earliest time on that clock at which another leader can have stamped this heartbeat, if that is known.
+    pub earliest: Arc<dyn Fn(Heartbeat) -> Option<LogTime> + Send + Sync>,
+}
+
+impl HeartbeatAuthor {
+    /// When a heartbeat was written, in this leader's log time.
+    fn date(&self, heartbeat: Heartbeat) -> Result<LogTime, &'static str> {
+        if heartbeat.term == self.term {
+            return Ok(heartbeat.at);
+        }
+        // A heartbeat from the future is one of another cluster with the same name.
+        let earliest = (self.earliest)(heartbeat).filter(|at| *at <= (self.clock)());
+        earliest.ok_or("only heartbeats of an earlier leader have arrived, and this node did not run then")
+    }
+}
+
+/// What the tasks of a monitor share.
+struct Meter {
+    tables: Arc<dyn Tables>,
+    author: HeartbeatAuthor,
+    /// The interval between heartbeats.
+    every: Duration,
+    /// Signals results that should not wait for the next reading.
+    news: Notify,
 }
 
 /// Measures any number of links. Dropping it stops its tasks.
 pub struct LagMonitor {
-    tables: Arc<dyn Tables>,
-    author: HeartbeatAuthor,
-    every: Duration,
+    meter: Arc<Meter>,
     writers: BTreeMap<Table, Background<HeartbeatState>>,
     readers: BTreeMap<ReplicationLink, Background<ReplicaState>>,
 }
@@ -58,44 +86,55 @@ pub struct LagMonitor {
 impl LagMonitor {
     /// Measures nothing yet. `every` is the interval of heartbeats, and of looking for them.
     pub fn new(tables: Arc<dyn Tables>, author: HeartbeatAuthor, every: Duration) -> Self {
-        Self { tables, author, every, writers: BTreeMap::new(), readers: BTreeMap::new() }
+        let meter = Arc::new(Meter { tables, author, every, news: Notify::new() });
+        Self { meter, writers: BTreeMap::new(), readers: BTreeMap::new() }
     }
 
-    /// Measures these links and no others.
-    pub fn follow(&mut self, links: &BTreeSet<ReplicationLink>) {
+    /// Measures these links and no others. For a new link, `known_outage` says since when its source has taken no heartbeats.
+    pub fn follow(
+        &mut self,
+        links: &BTreeSet<ReplicationLink>,
+        known_outage: impl Fn(&ReplicationLink) -> Option<LogTime>,
+    ) {
         let sources: BTreeSet<Table> = links.iter().map(ReplicationLink::source).collect();
         self.writers.retain(|source, _| sources.contains(source));
         self.readers.retain(|link, _| links.contains(link));
-        for source in sources {
-            self.writers.entry(source.clone()).or_insert_with(|| {
-                let (tables, author) = (self.tables.clone(), self.author.clone());
-                Background::spawn(|latest| write_heartbeats(tables, author, self.every, source, latest))
-            });
-        }
         for link in links {
+            self.writers.entry(link.source()).or_insert_with(|| {
+                let first =
+                    known_outage(link).map_or(HeartbeatState::Accepted, |since| HeartbeatState::Unavailable { since });
+                Background::spawn(first, |latest| write_heartbeats(self.meter.clone(), link.source(), latest))
+            });
             self.readers.entry(link.clone()).or_insert_with(|| {
-                let (tables, author) = (self.tables.clone(), self.author.clone());
-                Background::spawn(|latest| observe_replica(tables, author, self.every, link.clone(), latest))
+                let observe = |latest| observe_replica(self.meter.clone(), link.clone(), latest);
+                Background::spawn(ReplicaState::default(), observe)
             });
         }
     }
 
-    /// The latest result for a link.
-    pub fn reading(&self, link: &ReplicationLink) -> (Replica, Lag) {
-        let not_yet = || "not measured yet".to_owned();
-        let Some(reader) = self.readers.get(link) else {
-            return (Replica::Unknown(not_yet()), Lag::Unknown(not_yet()));
-        };
-        let observed = reader.latest();
-        let heartbeats = self.writers.get(&link.source()).map(Background::latest).unwrap_or_default();
-        let lag = observed.lag(&link.read, &heartbeats);
-        (observed.replica.unwrap_or_else(|| Replica::Unknown(not_yet())), lag)
+    /// The latest result for a link. `None` until its region has answered, or has failed to.
+    pub fn reading(&self, link: &ReplicationLink) -> Option<(Replica, Lag)> {
+        let observed = self.readers.get(link)?.latest();
+        let heartbeats = self.writers.get(&link.source())?.latest();
+        let lag = observed.lag(&link.read, &heartbeats, self.meter.every)?;
+        Some((observed.replica?, lag))
+    }
+
+    /// Waits until a link has its first result, or a source begins or ceases to take heartbeats.
+    pub async fn news(&self) {
+        self.meter.news.notified().await;
     }
 }
 
 impl ReplicationLink {
-    fn source(&self) -> Table {
+    /// Where heartbeats are written.
+    pub fn source(&self) -> Table {
         Table { table: self.table.clone(), region: self.through.clone() }
+    }
+
+    /// Whether the source is a replica of the table that the destination describes.
+    fn is_part_of(&self, destination: &Description) -> bool {
+        self.through == self.read || destination.replicas.contains_key(&self.through)
     }
 
     fn destination(&self) -> Table {
@@ -109,9 +148,9 @@ struct Background<T> {
     _task: AbortOnDropHandle<()>,
 }
 
-impl<T: Clone + Default + Send + Sync + 'static> Background<T> {
-    fn spawn<F: Future<Output = ()> + Send + 'static>(task: impl FnOnce(watch::Sender<T>) -> F) -> Self {
-        let (sender, latest) = watch::channel(T::default());
+impl<T: Clone + Send + Sync + 'static> Background<T> {
+    fn spawn<F: Future<Output = ()> + Send + 'static>(first: T, task: impl FnOnce(watch::Sender<T>) -> F) -> Self {
+        let (sender, latest) = watch::channel(first);
         Self { latest, _task: AbortOnDropHandle::new(tokio::spawn(task(sender))) }
     }
 
@@ -120,165 +159,96 @@ impl<T: Clone + Default + Send + Sync + 'static> Background<T> {
     }
 }
 
-/// How the region that receives the writes answers them.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-enum HeartbeatState {
-    /// It accepts them, or none was written yet.
-    #[default]
-    Accepted,
-    /// It limits their number, so it is up.
-    Throttled,
-    /// It does not answer. `since` is when the first unanswered write began.
-    Unavailable { since: LogTime },
-    /// It refuses them, so nothing can be measured.
-    Refused(String),
-}
-
-impl HeartbeatState {
-    /// The state after a write that began at `began`.
-    fn after(&self, began: LogTime, outcome: Result<(), AwsError>) -> Self {
-        let error = match outcome {
-            Ok(()) => return Self::Accepted,
-            Err(error) => error,
-        };
-        match error {
-            AwsError::Unavailable(_) => match self {
-                Self::Unavailable { since } => Self::Unavailable { since: *since },
-                _ => Self::Unavailable { since: began },
-            },
-            AwsError::Refused { code, .. } if is_throttling(&code) => Self::Throttled,
-            AwsError::Refused { code, .. } if code == "ConditionalCheckFailedException" => Self::Refused(
-                "the table has a heartbeat of a later term: if that cluster no longer exists, delete its item"
-                    .to_owned(),
-            ),
-            error => Self::Refused(error.to_string()),
-        }
-    }
-
-    fn log(&self, Table { table, region }: &Table) {
-        match self {
-            Self::Accepted => tracing::info!(table, region, "the region accepts heartbeats"),
-            Self::Throttled => tracing::warn!(table, region, "the region throttles heartbeats"),
-            Self::Unavailable { .. } => tracing::warn!(table, region, "the region does not answer heartbeats"),
-            Self::Refused(reason) => tracing::warn!(table, region, reason, "the region refuses heartbeats"),
-        }
-    }
-}
-
-fn is_throttling(code: &str) -> bool {
-    matches!(code, "ProvisionedThroughputExceededException" | "RequestLimitExceeded" | "ThrottlingException")
-}
-
 /// What a reader found in its region.
 #[derive(Debug, Default, Clone)]
 struct ReplicaState {
-    /// The newest heartbeat of this term, as of the last answer.
-    newest: Option<LogTime>,
-    /// Why `newest` is `None`; empty before the first answer.
-    none_because: String,
+    /// When the newest heartbeat was written, or why that is not known. `None` until the first read has ended.
+    newest: Option<Result<LogTime, String>>,
     /// When the region answered last.
     answered: Option<Instant>,
     replica: Option<Replica>,
+    is_strongly_consistent: bool,
 }
 
 impl ReplicaState {
-    fn record_heartbeat(&mut self, term: u64, answer: Result<Option<Heartbeat>, AwsError>) {
+    fn record_heartbeat(&mut self, author: &HeartbeatAuthor, answer: Result<Option<Heartbeat>, AwsError>) {
         match answer {
             Ok(heartbeat) => {
                 self.answered = Some(Instant::now());
                 // If somebody deletes or overwrites the item, the lag becomes unknown, and not zero.
-                self.newest = heartbeat.filter(|heartbeat| heartbeat.term == term).map(|heartbeat| heartbeat.at);
-                self.none_because = match heartbeat {
-                    Some(heartbeat) if heartbeat.term != term => "only heartbeats of an earlier leader have arrived",
-                    _ => "no heartbeat has arrived",
-                }
-                .to_owned();
+                let newest = heartbeat.map_or(Err("no heartbeat has arrived"), |heartbeat| author.date(heartbeat));
+                self.newest = Some(newest.map_err(str::to_owned));
             }
             // The newest heartbeat stays, and gets older.
-            Err(error) => self.none_because = format!("it cannot be read: {error}"),
+            Err(_) if matches!(self.newest, Some(Ok(_))) => {}
+            Err(error) => self.newest = Some(Err(format!("it cannot be read: {error}"))),
         }
     }
 
-    fn lag(&self, region: &str, heartbeats: &HeartbeatState) -> Lag {
+    fn lag(&self, region: &str, heartbeats: &HeartbeatState, every: Duration) -> Option<Lag> {
+        if self.is_strongly_consistent {
+            return Some(Lag::Strong);
+        }
         let failing = match heartbeats {
-            HeartbeatState::Refused(why) => return Lag::Unknown(format!("no heartbeat can be written: {why}")),
+            HeartbeatState::Refused(why) => return Some(Lag::Unknown(format!("no heartbeat can be written: {why}"))),
             HeartbeatState::Unavailable { since } => Some(*since),
             HeartbeatState::Accepted | HeartbeatState::Throttled => None,
         };
-        let Some(seen) = self.newest else {
-            return Lag::Unknown(if self.none_because.is_empty() {
-                "not measured yet".to_owned()
-            } else if failing.is_some() {
-                format!("{region}: {}, and no more can be written", self.none_because)
-            } else {
-                format!("{region}: {}", self.none_because)
-            });
-        };
-        if self.answered.is_some_and(|at| at.elapsed() <= SAMPLE_TTL) {
-            Lag::Seen { seen, failing }
-        } else {
-            Lag::Unknown(format!("{region} has not answered for more than {} s", SAMPLE_TTL.as_secs()))
-        }
-    }
-}
-
-async fn write_heartbeats(
-    tables: Arc<dyn Tables>,
-    author: HeartbeatAuthor,
-    every: Duration,
-    source: Table,
-    latest: watch::Sender<HeartbeatState>,
-) {
-    let mut ticks = ticks(every);
-    let mut known_keys = None;
-    loop {
-        ticks.tick().await;
-        let began = (author.clock)();
-        let heartbeat = Heartbeat { term: author.term, at: began };
-        let outcome = match keys(&mut known_keys, tables.as_ref(), &source).await {
-            Ok(keys) => {
-                let key = HeartbeatKey::new(keys, &author.cluster, &source.region);
-                tables.write_heartbeat(&source, &key, heartbeat).await
+        Some(match self.newest.as_ref()? {
+            Err(why) if failing.is_some() => Lag::Unknown(format!("{region}: {why}, and no more can be written")),
+            Err(why) => Lag::Unknown(format!("{region}: {why}")),
+            Ok(_) if self.answered.is_none_or(|at| at.elapsed() > SAMPLE_TTL) => {
+                Lag::Unknown(format!("{region} has not answered for more than {} s", SAMPLE_TTL.as_secs()))
             }
-            Err(error) => Err(error),
-        };
-        let state = latest.borrow().after(began, outcome);
-        if state != *latest.borrow() {
-            state.log(&source);
-            latest.send_replace(state);
-        }
+            Ok(seen) => {
+                // A heartbeat can arrive although its write was not answered. The region took writes until the next one then.
+                let next = seen.after(every.max(ITEM_TIMEOUT));
+                Lag::Seen { seen: *seen, failing: failing.map(|since| if since > *seen { since } else { next }) }
+            }
+        })
     }
 }
 
 /// Reads the heartbeats that arrive, and the status of the replica.
-async fn observe_replica(
-    tables: Arc<dyn Tables>,
-    author: HeartbeatAuthor,
-    every: Duration,
-    link: ReplicationLink,
-    latest: watch::Sender<ReplicaState>,
-) {
+async fn observe_replica(meter: Arc<Meter>, link: ReplicationLink, latest: watch::Sender<ReplicaState>) {
+    let Meter { tables, author, every, news } = &*meter;
     let destination = link.destination();
+    let update = |change: &mut dyn FnMut(&mut ReplicaState)| {
+        let is_first = latest.borrow().newest.is_none() || latest.borrow().replica.is_none();
+        latest.send_modify(change);
+        if is_first {
+            news.notify_one();
+        }
+    };
     let read_heartbeats = async {
-        let mut ticks = ticks(every);
-        let mut known_keys = None;
+        let mut ticks = ticks(LONGEST_READ_INTERVAL.min(*every));
+        let mut known = None;
         loop {
             ticks.tick().await;
-            let answer = match keys(&mut known_keys, tables.as_ref(), &destination).await {
-                Ok(keys) => {
-                    let key = HeartbeatKey::new(keys, &author.cluster, &link.through);
+            if latest.borrow().is_strongly_consistent {
+                continue;
+            }
+            let answer = match description(&mut known, tables.as_ref(), &destination).await {
+                Ok(description) => {
+                    let key = HeartbeatKey::new(&description.keys, &author.cluster, &link.through);
                     tables.read_heartbeat(&destination, &key).await
                 }
                 Err(error) => Err(error),
             };
-            latest.send_modify(|state| state.record_heartbeat(author.term, answer));
+            update(&mut |state| state.record_heartbeat(author, answer.clone()));
         }
     };
     let read_status = async {
         loop {
-            let replica = replica(&link, tables.describe(&destination).await);
+            let answer = tables.describe(&destination).await;
+            // A table of its own is strongly consistent with others, but not with the source.
+            let is_strong = answer.as_ref().ok().map(|table| table.is_strongly_consistent && link.is_part_of(table));
+            let replica = replica(&link, answer);
             let pause = if matches!(replica, Replica::Usable(_)) { STATUS_INTERVAL } else { UNUSABLE_STATUS_INTERVAL };
-            latest.send_modify(|state| state.replica = Some(replica));
+            update(&mut |state| {
+                state.replica = Some(replica.clone());
+                state.is_strongly_consistent = is_strong.unwrap_or(state.is_strongly_consistent);
+            });
             sleep(pause).await;
         }
     };
@@ -292,15 +262,15 @@ fn ticks(every: Duration) -> tokio::time::Interval {
     ticks
 }
 
-/// The names of a table's keys, which never change: read once.
-async fn keys<'k>(
-    known: &'k mut Option<KeySchema>,
+/// A table's description, read once: the names of its keys never change.
+async fn description<'k>(
+    known: &'k mut Option<Description>,
     tables: &dyn Tables,
     table: &Table,
-) -> Result<&'k KeySchema, AwsError> {
+) -> Result<&'k Description, AwsError> {
     match known {
-        Some(keys) => Ok(keys),
-        unknown => Ok(unknown.insert(tables.describe(table).await?.keys)),
+        Some(description) => Ok(description),
+        unknown => Ok(unknown.insert(tables.describe(table).await?)),
     }
 }
 
@@ -316,7 +286,12 @@ fn replica(link: &ReplicationLink, answer: Result<Description, AwsError>) -> Rep
         }
         Err(error) => return Replica::Unknown(error.to_string()),
     };
-    if through != read && !description.replicas.contains_key(through) {
+    if !link.is_part_of(&description) && description.may_be_legacy {
+        return Replica::Unusable(format!(
+            "no replica of the table in {through}, unless its version is 2017.11.29: then allow dynamodb:DescribeGlobalTable"
+        ));
+    }
+    if !link.is_part_of(&description) {
         return Replica::Unusable(format!("a table of its own, and no replica of the one in {through}"));
     }
     let status = description.replicas.get(read).map_or(&description.status, |line| &line.status);

@@ -6,8 +6,8 @@
 //!                          └─ which one has arrived? ──────────▶ every other region ◀─────────┘
 //! ```
 //! Quorate measures the lag itself, because AWS's own metric goes missing in an outage, which does not mean "no lag".
-//! It asks the surviving region, never the one that is down. Each heartbeat has the leader's log time and term. So only
-//! the leader's own clock is ever compared, and another leader's heartbeats do not count.
+//! It asks the surviving region, never the one that is down. Each heartbeat has the leader's log time and term. A later
+//! leader works out when that was by its own clock (`leader/term_clocks.rs`), so the lag survives an election.
 //!
 //! The gates in `core::replication` decide whether a replica is good enough.
 
@@ -43,6 +43,10 @@ pub struct Description {
     pub stream: Option<String>,
     /// `2017.11.29` or `2019.11.21`; `None` for a table of one region.
     pub global_version: Option<String>,
+    /// AWS refused to say whether this is a global table of version 2017.11.29.
+    pub may_be_legacy: bool,
+    /// Whether a write is acknowledged only when another region has it too.
+    pub is_strongly_consistent: bool,
 }
 
 /// One replica as AWS describes it.
@@ -67,11 +71,20 @@ pub struct Heartbeat {
 /// The calls that measuring needs. Each ends within a second or two, and is never repeated automatically.
 #[async_trait]
 pub trait Tables: Send + Sync + 'static {
+    /// Waits for credentials. Every other call does so first, and that time does not count towards its limit.
+    async fn sign_in(&self, table: &Table) -> Result<(), AwsError>;
+
+    /// How many seconds AWS's clock was ahead of this machine's at its last answer.
+    fn seconds_ahead(&self) -> Option<i64>;
+
     /// Describes the table as its region sees it.
     async fn describe(&self, table: &Table) -> Result<Description, AwsError>;
 
     /// Writes a heartbeat, unless the table has a later one.
     async fn write_heartbeat(&self, table: &Table, key: &HeartbeatKey, heartbeat: Heartbeat) -> Result<(), AwsError>;
+
+    /// Checks whether this node may write a heartbeat, without writing it.
+    async fn may_write(&self, table: &Table, key: &HeartbeatKey) -> Result<(), AwsError>;
 
     /// Reads the newest heartbeat in the table.
     async fn read_heartbeat(&self, table: &Table, key: &HeartbeatKey) -> Result<Option<Heartbeat>, AwsError>;

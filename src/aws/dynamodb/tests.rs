@@ -10,6 +10,18 @@ pub(crate) struct NoTables;
 
 #[async_trait]
 impl Tables for NoTables {
+    async fn sign_in(&self, _: &Table) -> Result<(), AwsError> {
+        Err(no_tables())
+    }
+
+    fn seconds_ahead(&self) -> Option<i64> {
+        None
+    }
+
+    async fn may_write(&self, _: &Table, _: &HeartbeatKey) -> Result<(), AwsError> {
+        Err(no_tables())
+    }
+
     async fn describe(&self, _: &Table) -> Result<Description, AwsError> {
         Err(no_tables())
     }

@@ -63,7 +63,7 @@ fn endpoint(text: &str) -> Result<String, String> {
 impl At {
     fn open(self) -> (DynamoDb, Table) {
         let Self { table, region, profile, endpoint_url } = self;
-        let settings = Settings { endpoint_url, profile, ..Settings::default() };
+        let settings = Settings { endpoint_url, profile, region: Some(region.clone()), ..Settings::default() };
         (DynamoDb::new(Access::new(settings)), Table { table, region })
     }
 }
@@ -87,7 +87,7 @@ fn failure(dynamodb: &DynamoDb, table: &Table, fault: &AwsError) -> Failure {
                    table with --region",
         ),
         AwsError::NotSent(_) => Failure::new(Exit::Forbidden, said)
-            .hint("set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --profile"),
+            .hint("set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --profile; an SSO profile needs `aws sso login`"),
         AwsError::Refused { .. } if fault.is("ResourceNotFoundException") => {
             Failure::new(Exit::NotFound, format!("there is no table `{table}` in {region}"))
                 .hint("give the region that has it with --region")

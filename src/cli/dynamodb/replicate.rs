@@ -105,9 +105,21 @@ async fn begin(
     }
     // The request may arrive even if the answer is lost.
     asked.set(true);
-    dynamodb.replicate(at, to).await.map_err(|fault| failure(dynamodb, at, &fault))?;
+    dynamodb.replicate(at, to).await.map_err(|fault| {
+        let failure = failure(dynamodb, at, &fault);
+        if fault.is("AccessDeniedException") { failure.hint(needed_permissions(at, to)) } else { failure }
+    })?;
     screen.progress(&format!("{}: a replica in {to} is asked for", at.table))?;
     Ok(())
+}
+
+/// AWS fills the new replica with the caller's permissions (Amazon DynamoDB Developer Guide, "DynamoDB global tables security").
+fn needed_permissions(at: &Table, to: &str) -> String {
+    format!(
+        "you need dynamodb:UpdateTable in {}, and in {to}: CreateTable, CreateTableReplica, Scan, Query, GetItem, PutItem, \
+         UpdateItem, DeleteItem and BatchWriteItem",
+        at.region
+    )
 }
 
 /// Why waiting for the replica is useless.

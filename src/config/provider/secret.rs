@@ -2,7 +2,7 @@
 
 use crate::config::reader::Table;
 use crate::config::{absolute, outdated};
-use crate::secret::{Environment, Secret, SecretSource};
+use crate::secret::{Environment, Secret, SecretError, SecretSource};
 
 /// The keys that may say where a secret is.
 fn places(name: &str) -> [String; 2] {
@@ -20,6 +20,24 @@ pub(in crate::config) fn is_written(table: &Table<'_, '_>, name: &str) -> bool {
 
 /// Loads a secret from the place that the table gives.
 pub(in crate::config) fn secret(table: &Table<'_, '_>, name: &str, environment: Environment<'_>) -> Option<Secret> {
+    load(table, name, environment, SecretSource::load)
+}
+
+/// As [`secret`], with one secret in each line.
+pub(in crate::config) fn secrets(
+    table: &Table<'_, '_>,
+    name: &str,
+    environment: Environment<'_>,
+) -> Option<Vec<Secret>> {
+    load(table, name, environment, SecretSource::load_lines)
+}
+
+fn load<T>(
+    table: &Table<'_, '_>,
+    name: &str,
+    environment: Environment<'_>,
+    read: fn(&SecretSource, Environment<'_>) -> Result<T, SecretError>,
+) -> Option<T> {
     let [file, variable] = &places(name);
     let hint = format!("write {file} = \"/path\" of a file that others cannot read, or {variable}");
     if let Some(value) = table.get(name) {
@@ -40,5 +58,5 @@ pub(in crate::config) fn secret(table: &Table<'_, '_>, name: &str, environment: 
         table.need_one_of(&[name, file, variable], format!("`{name}` is missing"), Some(&hint));
         return None;
     };
-    source?.load(environment).map_err(|error| value.refuse(error.to_string(), None)).ok()
+    read(&source?, environment).map_err(|error| value.refuse(error.to_string(), None)).ok()
 }

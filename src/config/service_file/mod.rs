@@ -194,6 +194,7 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
         opinion_ttl: table.duration("opinion_ttl"),
         max_replication_lag: table.duration("max_replication_lag"),
         gate_unknown: table.text("gate_unknown"),
+        max_gate_hold: table.duration("max_gate_hold"),
         drift: table.text("drift"),
         reconcile: table.duration("reconcile"),
         windows: table.texts("windows"),

@@ -193,6 +193,8 @@ pub struct PolicyDraft {
     pub max_replication_lag: Option<Duration>,
     /// Default: `hold`.
     pub gate_unknown: Option<String>,
+    /// Default: no limit.
+    pub max_gate_hold: Option<Duration>,
     /// Default: `alarm`.
     pub drift: Option<String>,
     /// Default: 30 s.

@@ -35,13 +35,22 @@ pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings
             findings,
         ),
         opinion_ttl: opinion_ttl(&at.key("opinion_ttl"), draft.opinion_ttl, regions, findings),
-        max_replication_lag: max_replication_lag(&at.key("max_replication_lag"), draft, regions, findings),
+        max_replication_lag: draft.max_replication_lag.map(|lag| {
+            let at = at.key("max_replication_lag");
+            require_table(&at, "no region has a dynamodb table whose lag could be measured", regions, findings);
+            findings.span(&at, Some(lag), lag, Duration::from_millis(1), Duration::from_hours(1))
+        }),
         gate_unknown: word(
             &at.key("gate_unknown"),
             draft.gate_unknown.as_deref(),
             &[("hold", GateUnknown::Hold), ("pass", GateUnknown::Pass)],
             findings,
         ),
+        max_gate_hold: draft.max_gate_hold.map(|hold| {
+            let at = at.key("max_gate_hold");
+            require_table(&at, "no region has a dynamodb table, so there is no gate", regions, findings);
+            findings.span(&at, Some(hold), hold, Duration::from_secs(1), DAY)
+        }),
         drift: word(
             &at.key("drift"),
             draft.drift.as_deref(),
@@ -187,21 +196,12 @@ fn windows(at: &Path, written: &[String], findings: &mut Findings) -> Vec<Window
     windows
 }
 
-/// Without any table the limit would be ignored silently.
-fn max_replication_lag(
-    at: &Path,
-    draft: &PolicyDraft,
-    regions: &[Option<Region>],
-    findings: &mut Findings,
-) -> Option<Duration> {
-    let lag = draft.max_replication_lag?;
-    let (low, high) = (Duration::from_millis(1), Duration::from_hours(1));
-    let lag = findings.span(at, Some(lag), low, low, high);
+/// Without any table, a setting for gates would be ignored silently.
+fn require_table(at: &Path, message: &str, regions: &[Option<Region>], findings: &mut Findings) {
     let no_table = regions.iter().all(|region| region.as_ref().is_some_and(|region| region.dynamodb.is_none()));
     if no_table && !regions.is_empty() {
-        let problem = findings.problem(at, "no region has a dynamodb table whose lag could be measured");
+        let problem = findings.problem(at, message);
         problem.hint = Some("add dynamodb = { table = \"…\", region = \"…\" } to the regions".to_owned());
         problem.because = vec![Path::default().key("region")];
     }
-    Some(lag)
 }

@@ -55,6 +55,7 @@ impl State {
                 id: *id,
                 service: endpoint.service.clone(),
                 region: endpoint.region.clone(),
+                other_regions: service.service.regions_beside(&endpoint.region),
                 confirm_interval: policy.confirm_interval(&endpoint.probe),
                 probe: endpoint.probe.clone(),
                 report_threshold: policy.fall.max(policy.rise),
@@ -261,7 +262,7 @@ impl State {
     }
 
     /// Why the outage of a region may not be noticed yet. A region is protected once a quorum of sites has seen its probes pass.
-    pub fn not_protected(&self, service: &ServiceState) -> Option<String> {
+    pub(super) fn why_unnoticed(&self, service: &ServiceState) -> Option<String> {
         let sites = self.sites();
         let mut reasons = vec![];
         reasons.extend(service.target().and_then(|active| self.too_few_sites_warning(service, active)));

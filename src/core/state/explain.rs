@@ -178,7 +178,8 @@ impl State {
             }
         }
         if let Some(lag) = results().find(|result| result.rule == Rule::GateLag && result.permits()) {
-            conclusion.push_str(&format!(" {} passes: {}.", lag.rule, lag.detail));
+            let permits = if lag.overridden { "lets it through" } else { "passes" };
+            conclusion.push_str(&format!(" {} {permits}: {}.", lag.rule, lag.detail));
         }
         conclusion
     }

@@ -1,25 +1,27 @@
 //! The gates of a region with a `DynamoDB` table: whether its replica is active, and how far it lags behind.
 //!
 //! A sample counts only in the term in which it was logged, within [`SAMPLE_TTL`], and while the heartbeats still go through the
-//! active region. Everything else is unknown, and unknown is never zero.
+//! active region. Everything else is unknown, and unknown is never zero. A new leader logs a sample of its own within a moment.
 
 use std::time::Duration;
 
 use super::{ServiceState, State};
 use crate::core::names::{LogTime, RegionName};
 use crate::core::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
-use crate::core::rules::{Rule, RuleResult};
+use crate::core::rules::{Rule, RuleOutcome, RuleResult};
 use crate::core::sentence::Sentence;
-use crate::core::service::{Region, Table};
+use crate::core::service::{GateUnknown, Region, Table};
 use crate::core::switch::{Cause, Intent, LagBound, Stamp};
 
 /// A sample without news is logged again after this long.
 const REFRESH: Duration = Duration::from_secs(5);
 /// A sample with news is logged no sooner than this after the last one.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A region may serve for this long without its table, after the time that detection takes. Heartbeats that failed earlier are not
-/// part of the outage.
-const OUTAGE_SLACK: Duration = Duration::from_secs(10);
+/// How long after the probes' own time a verdict may come: reports are late, and leaders change.
+const VERDICT_SLACK: Duration = Duration::from_secs(10);
+/// A table and its application may die this far apart in one outage. If heartbeats failed earlier, the region has served
+/// without them, and nobody knows what it wrote.
+const OUTAGE_SPREAD: Duration = Duration::from_secs(25);
 
 impl State {
     /// Keeps the samples of tables that some service has.
@@ -38,6 +40,10 @@ impl State {
     pub fn should_log_sample(&self, sample: &ReplicationSample, now: LogTime) -> bool {
         let Some(service) = self.services.get(&sample.service) else { return false };
         let Ok(last) = self.current_sample(service, &sample.region) else { return true };
+        // This leader may die with the table. Its successor would date the outage later, and find a greater lag.
+        if last.misses_outage(sample) {
+            return true;
+        }
         let limit = service.service.policy.max_replication_lag;
         let has_news = last.is_outdated_by(sample, limit, now)
             || service.down_since(&sample.through).is_some_and(|down| last.stamp.at < down);
@@ -76,6 +82,7 @@ impl State {
         };
         let (seen, failing) = match &logged.sample.lag {
             Lag::Unknown(why) => return unknown(why.into()),
+            Lag::Strong => return LagBound { bound: Some(Duration::ZERO), text: Sentence::StronglyConsistent },
             Lag::Seen { seen, failing } => (*seen, *failing),
         };
         let active = &logged.sample.through;
@@ -83,7 +90,7 @@ impl State {
             // The region may have written between this sample and its death.
             (None, Some(down)) if logged.stamp.at < down => (down, Sentence::OlderThanVerdict(active.clone())),
             (None, _) => (logged.stamp.at, Sentence::Old),
-            (Some(failing), Some(down)) if failing.after(detection_time(service, active)) >= down => {
+            (Some(failing), Some(down)) if failing.after(same_outage_span(service, active)) >= down => {
                 (failing, Sentence::OlderThanOutage)
             }
             // The region served on after its table stopped taking heartbeats, so its later writes count too.
@@ -119,6 +126,27 @@ impl State {
         vec![self.replica_gate(service, to, table), self.lag_gate(service, to)]
     }
 
+    /// The gates for a switch, after the policy has had its say on those that do not pass.
+    pub(super) fn gates_for(&self, service: &ServiceState, to: &Region, cause: &Cause) -> Vec<RuleResult> {
+        let mut gates = self.gates(service, to);
+        // The leader is about to say what it finds, and that may be a replica far behind.
+        let sample = self.current_sample(service, &to.name);
+        if matches!(sample, Err(Sentence::NotReadInTerm | Sentence::NotReadSince(_))) {
+            return gates;
+        }
+
+        let policy = &service.service.policy;
+        let down_since = service.target().and_then(|active| service.down_since(active));
+        for gate in gates.iter_mut().filter(|gate| gate.outcome != RuleOutcome::Pass) {
+            if gate.outcome == RuleOutcome::Unknown && policy.gate_unknown == GateUnknown::Pass {
+                gate.overridden = true;
+            } else if let (Cause::Failover, Some(limit), Some(down)) = (cause, policy.max_gate_hold, down_since) {
+                limit_hold(gate, limit, down.after(limit), self.log_time);
+            }
+        }
+        gates
+    }
+
     fn replica_gate(&self, service: &ServiceState, to: &Region, table: &Table) -> RuleResult {
         let (table, region) = (table.table.clone(), table.region.clone());
         let why = match self.current_sample(service, &to.name).map(|logged| &logged.sample.replica) {
@@ -146,12 +174,34 @@ impl State {
     }
 }
 
-/// The longest time from the first failure of a region to its verdict, and some slack.
-fn detection_time(service: &ServiceState, region: &RegionName) -> Duration {
-    let fall = service.service.policy.fall;
-    let slowest = service
-        .probes(region)
-        .map(|(probe, _)| probe.interval.saturating_mul(fall).saturating_add(probe.timeout))
-        .max();
-    slowest.unwrap_or_default().saturating_add(OUTAGE_SLACK)
+/// Lets a gate hold a failover until `end`, and no longer.
+fn limit_hold(result: &mut RuleResult, limit: Duration, end: LogTime, now: LogTime) {
+    let gate = Box::new(result.detail.clone());
+    if now < end {
+        result.clears_at = Some(end);
+        result.detail = Sentence::HoldLimit { gate, limit };
+    } else {
+        result.overridden = true;
+        result.detail = Sentence::HeldLongEnough { gate, limit };
+    }
+}
+
+/// How long before the verdict on a region its table may have failed, in the same outage.
+fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
+    let policy = &service.service.policy;
+    let confirmation = |probe| policy.confirm_interval(probe).saturating_mul(policy.fall.saturating_sub(1));
+    let quickest = service.probes(region).map(|(probe, _)| confirmation(probe)).min().unwrap_or_default();
+    service.detection_time(region).max(quickest.saturating_add(OUTAGE_SPREAD))
+}
+
+impl ServiceState {
+    /// The longest time from the first failure of a region to its verdict.
+    pub fn detection_time(&self, region: &RegionName) -> Duration {
+        let fall = self.service.policy.fall;
+        let slowest = self
+            .probes(region)
+            .map(|(probe, _)| probe.interval.saturating_mul(fall).saturating_add(probe.timeout))
+            .max();
+        slowest.unwrap_or_default().saturating_add(VERDICT_SLACK)
+    }
 }

@@ -13,7 +13,7 @@ const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 impl State {
     /// The node that should lead instead of `leader`, which cannot write to `zone`.
     ///
-    /// `own` has the leader's zones, each with the error of its last check. The new leader must be able to write to `zone`, and to
+    /// A table counts as a zone here. `own` has the leader's zones, each with the error of its last check. The new leader must be able to write to `zone`, and to
     /// every zone that the old one can write to. So no service loses by a handover.
     pub fn handover_target(
         &self,

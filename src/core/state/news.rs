@@ -53,10 +53,7 @@ impl State {
                     Topic::Drift(name.clone()),
                     service.drift.as_ref().map(|drift| format!("the record was changed outside Quorate: {drift}")),
                 ),
-                (
-                    Topic::NotProtected(name.clone()),
-                    self.not_protected(service).map(|why| format!("an outage would not be noticed: {why}")),
-                ),
+                (Topic::NotProtected(name.clone()), self.missing_protection(service)),
                 (Topic::Rollout(name.clone()), self.late_step(service)),
             ];
             news.extend(states.into_iter().filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))));
@@ -80,6 +77,13 @@ impl State {
                 || switch.epoch == last && service.open.as_ref().is_some_and(|open| open.epoch == last)
         };
         service.switches().filter(moves_traffic).filter(is_new)
+    }
+
+    fn missing_protection(&self, service: &ServiceState) -> Option<String> {
+        let why = self.not_protected(service)?;
+        let what =
+            if self.why_unnoticed(service).is_some() { "an outage would not be noticed" } else { "not protected" };
+        Some(format!("{what}: {why}"))
     }
 
     fn blocked_failover(&self, name: &ServiceName, service: &ServiceState) -> Option<String> {

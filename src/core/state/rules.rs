@@ -44,14 +44,14 @@ impl State {
                 self.window(service),
             ]);
         }
-        results.extend(self.gates(service, to));
-        let accepts_unknown = service.service.policy.gate_unknown == GateUnknown::Pass;
-        for result in &mut results {
-            result.overridden = match result.outcome {
-                RuleOutcome::Pass => false,
-                RuleOutcome::Unknown if accepts_unknown => true,
-                RuleOutcome::Fail | RuleOutcome::Unknown => intent.cause.overrides(result.rule),
-            };
+        if service.service.policy.gate_unknown == GateUnknown::Pass {
+            for result in results.iter_mut().filter(|result| result.outcome == RuleOutcome::Unknown) {
+                result.overridden = true;
+            }
+        }
+        results.extend(self.gates_for(service, to, &intent.cause));
+        for result in results.iter_mut().filter(|result| result.outcome != RuleOutcome::Pass) {
+            result.overridden |= intent.cause.overrides(result.rule);
         }
         results
     }

@@ -119,11 +119,11 @@ impl State {
 /// Checks that the nodes can add every time of the service to an instant, and that none is zero that must not be. A service file
 /// has narrower limits, which may change. These never do: all versions of Quorate must answer alike when they apply the log.
 fn check_times(service: &Service) -> Result<(), Refusal> {
-    let Policy { confirm, steady, opinion_ttl, max_replication_lag, reconcile, .. } = &service.policy;
+    let Policy { confirm, steady, opinion_ttl, max_replication_lag, max_gate_hold, reconcile, .. } = &service.policy;
     let probes = service.regions.iter().flat_map(|region| &region.probes);
     let intervals: Vec<_> =
         probes.flat_map(|probe| [probe.interval, probe.timeout]).chain([*reconcile]).chain(*confirm).collect();
-    let others = [Some(*steady), *opinion_ttl, *max_replication_lag].into_iter().flatten();
+    let others = [Some(*steady), *opinion_ttl, *max_replication_lag, *max_gate_hold].into_iter().flatten();
     let zero = intervals.iter().copied().find(Duration::is_zero);
     let too_long = intervals.iter().copied().chain(others).find(|time| *time > LONGEST_TIME);
     zero.or(too_long).map_or(Ok(()), |time| Err(Refusal::ImpossibleTime(time)))

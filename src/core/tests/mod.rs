@@ -59,6 +59,7 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
             opinion_ttl: None,
             max_replication_lag: None,
             gate_unknown: GateUnknown::Hold,
+            max_gate_hold: None,
             drift: DriftPolicy::Alarm,
             reconcile: Duration::from_secs(30),
             windows: vec![],

@@ -6,7 +6,8 @@ use super::{Cluster, service};
 use crate::core::command::{Action, Response};
 use crate::core::names::LogTime;
 use crate::core::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
-use crate::core::report::Outcome::Fail;
+use crate::core::report::Outcome::{Fail, Pass};
+use crate::core::report::{Report, SelfCheck};
 use crate::core::rollout::{RolloutChange, RolloutPlan};
 use crate::core::rules::{Rule, RuleOutcome, RuleResult};
 use crate::core::service::{GateUnknown, Service, Table};
@@ -255,7 +256,7 @@ fn a_sample_is_logged_when_it_has_news() {
     assert!(!should_log_sample(&sample(usable(), seen(60_000, None)), 1000), "newer, and as good");
     assert!(should_log_sample(&sample(usable(), seen(64_900, None)), 5000), "the last grows old");
     assert!(should_log_sample(&sample(usable(), seen(59_500, None)), 1600), "it crosses the limit");
-    assert!(should_log_sample(&sample(usable(), seen(59_500, Some(60_000))), 600), "an outage begins");
+    assert!(should_log_sample(&sample(usable(), seen(59_500, Some(60_000))), 1), "an outage begins: at once");
     assert!(should_log_sample(&sample(usable(), Lag::Unknown("gone".into())), 600));
     assert!(should_log_sample(&sample(Replica::Unusable("DELETING".into()), seen(60_000, None)), 600));
     assert!(!should_log_sample(&sample(Replica::Unusable("DELETING".into()), seen(60_000, None)), 499), "not too fast");
@@ -269,4 +270,81 @@ fn reasons_are_bounded() {
     let logged_sample = cluster.service("app").replication_samples.values().next().unwrap();
     assert_eq!(logged_sample.sample.replica, Replica::Unknown("é".repeat(200)));
     assert_eq!(logged_sample.sample.lag, Lag::Unknown("x".repeat(200)));
+}
+
+#[test]
+fn unknown_passes_only_after_the_new_leader_has_measured() {
+    let mut lenient = with_tables(Some(5000));
+    lenient.policy.gate_unknown = GateUnknown::Pass;
+    let mut cluster = Cluster::serving(&[lenient]);
+    cluster.pass_time(Duration::from_secs(60));
+    measure(&mut cluster, usable(), seen(40_000, None));
+    cluster.elect();
+    for node in 1..=3 {
+        cluster.sees(node, 0, Fail, 3);
+        cluster.sees(node, 1, Pass, 3);
+    }
+    assert!(!switches(&mut cluster), "the replica was 20 s behind a moment ago");
+    measure(&mut cluster, usable(), Lag::Unknown("it cannot be read".into()));
+    assert!(switches(&mut cluster));
+}
+
+#[test]
+fn a_gate_holds_a_failover_no_longer_than_the_policy_allows() {
+    let mut app = with_tables(Some(5000));
+    app.policy.max_gate_hold = Some(Duration::from_secs(10));
+    let mut cluster = Cluster::serving(&[app]);
+    cluster.pass_time(Duration::from_secs(60));
+    west_dies(&mut cluster);
+    measure(&mut cluster, usable(), seen(19_000, Some(20_000)));
+    cluster.pass_time(Duration::from_millis(9_999));
+    assert!(!switches(&mut cluster));
+    let explained = cluster.state.explain(&"app".parse().unwrap(), None).unwrap();
+    assert_eq!(explained.due_at, Some(LogTime(70_000)), "{}", explained.conclusion);
+
+    cluster.pass_time(Duration::from_millis(1));
+    let by_hand = cluster.apply(cluster.manual("app", "east", &[]));
+    assert!(matches!(by_hand, Response::Refused(_)), "a person still names the gate: {by_hand:?}");
+    assert!(switches(&mut cluster));
+    let evidence = evidence(&cluster);
+    assert_eq!(evidence.lost_writes.unwrap().bound, Some(Duration::from_secs(41)));
+    let gate = evidence.rules.last().unwrap();
+    assert_eq!((gate.outcome, gate.overridden), (RuleOutcome::Fail, true));
+    assert!(gate.detail.to_string().ends_with("it has held the failover for max_gate_hold (10 s)"), "{}", gate.detail);
+}
+
+#[test]
+fn a_service_is_protected_while_one_standby_passes_its_gates() {
+    let why = |cluster: &Cluster| cluster.state.not_protected(cluster.service("app"));
+    let mut cluster = Cluster::serving(&[with_tables(Some(5000))]);
+    cluster.pass_time(Duration::from_secs(60));
+    measure(&mut cluster, usable(), seen(59_000, None));
+    assert_eq!(why(&cluster), None);
+    measure(&mut cluster, usable(), seen(0, None));
+    let held =
+        "gate:dynamodb-lag would hold a failover to east: 1 m > 5 s (last heartbeat seen in us-east-1 is 1 m old)";
+    assert_eq!(why(&cluster).as_deref(), Some(held));
+    assert_eq!(cluster.state.news().into_values().collect::<Vec<_>>(), [format!("app: not protected: {held}")]);
+
+    let mut three = with_tables(Some(5000));
+    three.regions.push(service("app", &["west", "east", "north"]).regions.remove(2));
+    assert_eq!(why(&Cluster::serving(&[three])), None, "north has no table, and so no gate");
+}
+
+#[test]
+fn a_heartbeat_that_cannot_meet_the_limit_is_no_protection() {
+    let why = |heartbeat: u64, limit: u64, lag: Lag| {
+        let mut cluster = Cluster::serving(&[with_tables(Some(limit))]);
+        let self_check = SelfCheck { heartbeat: Some(Duration::from_millis(heartbeat)), ..SelfCheck::default() };
+        let report = Report { node: 2, seq: 100, self_check: Some(self_check), ..Report::default() };
+        cluster.apply(Action::Reports(vec![report]));
+        measure(&mut cluster, usable(), lag);
+        cluster.state.not_protected(cluster.service("app"))
+    };
+    let slow = "heartbeat = \"5s\" of node 2 cannot meet max_replication_lag = \"5s\", so a healthy table fails the gate: the smallest \
+                limit that works is \"12s\"; or set heartbeat = \"1s 500ms\" in [dynamodb] of every node";
+    assert_eq!(why(5000, 5000, seen(0, None)).as_deref(), Some(slow), "although the last sample passes");
+    assert_eq!(why(5000, 12_000, seen(0, None)), None);
+    assert_eq!(why(1500, 5000, seen(0, None)), None);
+    assert_eq!(why(5000, 5000, Lag::Strong), None, "such a table needs no heartbeat");
 }

@@ -174,7 +174,9 @@ impl Judge<'_> {
 
     fn may_override(&self, result: &RuleResult) -> bool {
         let waived = result.outcome == RuleOutcome::Unknown && self.service.policy.gate_unknown == GateUnknown::Pass;
-        !result.overridden || waived || self.switch.cause.overrides(result.rule)
+        let is_failover = self.switch.cause == Cause::Failover;
+        let has_hold_limit = is_failover && result.rule.is_gate() && self.service.policy.max_gate_hold.is_some();
+        !result.overridden || waived || has_hold_limit || self.switch.cause.overrides(result.rule)
     }
 
     /// The next epoch, from the region that the last one led to (invariant 1), and not back too soon (invariant 11).

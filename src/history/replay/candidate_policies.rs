@@ -133,7 +133,7 @@ pub(super) fn differences(old: &Policy, new: &Policy) -> Vec<(Setting, Setting)>
     settings(old).into_iter().zip(settings(new)).filter(|(old, new)| old != new).collect()
 }
 
-fn settings(policy: &Policy) -> [Setting; 13] {
+fn settings(policy: &Policy) -> [Setting; 14] {
     // No `..` here, so that a new field causes a compile error.
     let Policy {
         fall,
@@ -145,6 +145,7 @@ fn settings(policy: &Policy) -> [Setting; 13] {
         opinion_ttl,
         max_replication_lag,
         gate_unknown,
+        max_gate_hold,
         drift,
         reconcile,
         windows,
@@ -167,6 +168,7 @@ fn settings(policy: &Policy) -> [Setting; 13] {
         ("opinion_ttl", or(opinion_ttl, "from the probes")),
         ("max_replication_lag", or(max_replication_lag, "none")),
         ("gate_unknown", format!("{gate_unknown:?}").to_lowercase()),
+        ("max_gate_hold", or(max_gate_hold, "none")),
         ("drift", format!("{drift:?}").to_lowercase()),
         ("reconcile", human_duration(*reconcile)),
         ("practice", practice.as_ref().map_or_else(|| "none".to_owned(), |practice| practice.window.to_string())),

@@ -85,6 +85,7 @@ fn seeds() -> Vec<Vec<u8>> {
         new_records,
         nameservers: vec![],
         tables: vec![],
+        strong_tables: [].into(),
         table_policy: vec![],
         channels: vec![],
     };

@@ -84,10 +84,10 @@ fn converse<F: Future>(input: &[u8], ask: impl FnOnce(DuplexStream) -> F) -> F::
 
 fn http_answer(input: &[u8]) {
     let check = http_check();
-    let region = "eu-west-3".parse().ok();
+    let other_regions = ["us-east-1".parse().expect("a name")];
     let answer = converse(input, |stream| async move {
         let request = http::request(&check, &check.path)?;
-        http::exchange(TokioIo::new(stream), request, &check, region.as_ref(), &Progress::default()).await
+        http::exchange(TokioIo::new(stream), request, &check, &other_regions, &Progress::default()).await
     });
     match answer {
         Ok(http::Exchange::Answer(answer)) => check_observation(Ok(answer)),

@@ -25,6 +25,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
     for id in 0..ENDPOINTS {
         let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
         tracker.track(&Endpoint {
+            other_regions: vec![],
             id: EndpointId(id),
             service,
             region,

@@ -1,0 +1,78 @@
+//! The keys of `[node]` that protect the HTTP port: TLS, tokens for programs, and a password for the page.
+
+use std::path::PathBuf;
+
+use super::absolute;
+use super::provider::secret::{is_written, secret, secrets};
+use crate::config::reader::Table;
+use crate::secret::{Environment, Secret};
+
+const PASSWORD: &str = "http_password";
+const TOKEN: &str = "http_token";
+const CERTIFICATE: &str = "http_certificate";
+const KEY: &str = "http_key";
+/// Passwords and tokens must be long, because nothing limits how often a visitor may guess.
+const PASSWORD_LENGTH: usize = 12;
+const TOKEN_LENGTH: usize = 16;
+
+/// Who may use the HTTP port, and how.
+#[derive(Debug, Clone, Default)]
+pub struct HttpAccess {
+    /// What the status page asks for.
+    pub password: Option<Secret>,
+    /// Programs must send one of these. Without any, they need none.
+    pub tokens: Vec<Secret>,
+    /// With it, the port speaks HTTPS only.
+    pub tls: Option<HttpTls>,
+}
+
+/// PEM files, absolute paths.
+#[derive(Debug, Clone)]
+pub struct HttpTls {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> HttpAccess {
+    HttpAccess { password: password(table, environment), tokens: tokens(table, environment), tls: tls(table) }
+}
+
+/// Accepts the keys, and loads no secret.
+pub(super) fn skip(table: &Table<'_, '_>) {
+    is_written(table, PASSWORD);
+    is_written(table, TOKEN);
+    tls(table);
+}
+
+fn password(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Secret> {
+    let password = is_written(table, PASSWORD).then(|| secret(table, PASSWORD, environment)).flatten()?;
+    if password.expose().chars().count() < PASSWORD_LENGTH {
+        let hint = "create one with `openssl rand -base64 18`";
+        table.refuse(format!("{PASSWORD} has fewer than {PASSWORD_LENGTH} characters"), Some(hint));
+    }
+    Some(password)
+}
+
+fn tokens(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Secret> {
+    if !is_written(table, TOKEN) {
+        return vec![];
+    }
+    let tokens = secrets(table, TOKEN, environment).unwrap_or_default();
+    let fits_header = |token: &str| token.len() >= TOKEN_LENGTH && token.bytes().all(|byte| byte.is_ascii_graphic());
+    if !tokens.iter().all(|token| fits_header(token.expose())) {
+        let message = format!("each line of {TOKEN} must have {TOKEN_LENGTH} or more ASCII characters, and no space");
+        table.refuse(message, Some("create one with `openssl rand -hex 24`"));
+    }
+    tokens
+}
+
+fn tls(table: &Table<'_, '_>) -> Option<HttpTls> {
+    let certificate = table.get(CERTIFICATE);
+    let key = table.get(KEY);
+    if certificate.is_some() != key.is_some() {
+        table.refuse(format!("HTTPS needs both `{CERTIFICATE}` and `{KEY}`"), Some("the files of [tls] will do"));
+    }
+    let certificate = certificate.as_ref().and_then(absolute);
+    let key = key.as_ref().and_then(absolute);
+    Some(HttpTls { certificate: certificate?, key: key? })
+}

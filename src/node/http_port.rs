@@ -1,0 +1,103 @@
+//! The node's HTTP port: its routes, and the certificate, tokens and password that protect them, which can change while it runs.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use metrics_exporter_prometheus::PrometheusHandle;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::{error, warn};
+
+use super::certificates::READ_INTERVAL;
+use super::reload::{Reloads, next_reload};
+use super::{Node, RunError};
+use crate::api::http::{self, Routes, Security};
+use crate::api::metrics::{self, NodeAnswers};
+use crate::api::tokens::Tokens;
+use crate::api::{activity, page};
+use crate::config::{HttpAccess, HttpTls};
+use crate::runtime::Listener;
+use crate::tls;
+
+/// A port that is bound, and does not answer yet.
+pub(super) struct HttpPort {
+    listener: Listener,
+    counters: PrometheusHandle,
+    protection: Protection,
+}
+
+/// What the server and the page check requests against.
+struct Protection {
+    address: IpAddr,
+    access: HttpAccess,
+    security: watch::Sender<Security>,
+    page: watch::Sender<page::Access>,
+}
+
+impl HttpPort {
+    /// Also installs the recorder of metrics, so call it before any counter is used.
+    pub async fn bind(address: SocketAddr, access: HttpAccess) -> Result<Self, RunError> {
+        let security = Security { tls: load_certificate(&access)?, tokens: Tokens::new(&access.tokens) };
+        let listener = Listener::bind(address).await.map_err(|error| RunError::Listen { address, error })?;
+        let counters = metrics::install().map_err(|error| RunError::Serve(error.to_string()))?;
+        if !address.ip().to_canonical().is_loopback() && (access.tokens.is_empty() || access.tls.is_none()) {
+            warn!(%address, "other machines can reach the HTTP port: protect it with http_certificate, http_key and http_token_file");
+        }
+        let page = watch::Sender::new(page::Access::new(address.ip(), access.password.as_ref()));
+        let protection = Protection { address: address.ip(), access, security: watch::Sender::new(security), page };
+        Ok(Self { listener, counters, protection })
+    }
+
+    /// Answers on at most `limit` connections until `stop`.
+    pub async fn serve(self, node: Arc<Node>, limit: usize, reloads: Reloads, stop: CancellationToken) {
+        let Self { listener, counters, protection } = self;
+        let routes = Routes {
+            answers: Arc::new(NodeAnswers::new(node.clone(), counters.clone())),
+            page: page::routes(node.clone(), protection.page.subscribe()),
+            for_programs: activity::router(node),
+        };
+        tokio::select! {
+            () = http::serve(listener, limit, routes, protection.security.subscribe(), stop) => {}
+            () = metrics::fold_durations(counters) => {}
+            () = protection.keep_current(reloads) => {}
+        }
+    }
+}
+
+impl Protection {
+    /// Takes new secrets at each reload, and a new certificate also when its files change.
+    async fn keep_current(mut self, mut reloads: Reloads) {
+        let mut problem = None;
+        loop {
+            tokio::select! {
+                config = next_reload(&mut reloads) => {
+                    self.access = config.http_access.clone();
+                    self.page.send_replace(page::Access::new(self.address, self.access.password.as_ref()));
+                    self.security.send_modify(|security| security.tokens = Tokens::new(&self.access.tokens));
+                    problem = None;
+                }
+                () = sleep(READ_INTERVAL), if self.access.tls.is_some() => {}
+            }
+            match load_certificate(&self.access) {
+                Ok(tls) => {
+                    self.security.send_modify(|security| security.tls = tls);
+                    problem = None;
+                }
+                Err(why) => {
+                    let why = why.to_string();
+                    if problem.as_ref() != Some(&why) {
+                        error!("the HTTP port stays as it is: {why}");
+                    }
+                    problem = Some(why);
+                }
+            }
+        }
+    }
+}
+
+/// The settings of TLS, if the port has it.
+pub(super) fn load_certificate(access: &HttpAccess) -> Result<Option<Arc<rustls::ServerConfig>>, RunError> {
+    let load = |HttpTls { certificate, key }: &HttpTls| tls::https_server(certificate, key);
+    access.tls.as_ref().map(load).transpose().map_err(RunError::HttpTls)
+}
