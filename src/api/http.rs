@@ -79,9 +79,9 @@ pub async fn serve(
     security: watch::Receiver<Security>,
     stop: CancellationToken,
 ) {
-    let router = router(routes, security.clone());
+    let app = router(routes, security.clone());
     let places = Places::new(limit, Duration::ZERO);
-    let serve = |stream| connection(stream, security.borrow().tls.clone(), router.clone());
+    let serve = |stream| connection(stream, security.borrow().tls.clone(), app.clone());
     tokio::select! {
         never = accept(listener, LIFETIME, |from| places.take(from), serve) => match never {},
         () = stop.cancelled() => {}

@@ -153,6 +153,10 @@ impl Loaded {
                 half.clamp(LOAD_PAUSE, LONGEST_USE)
             }
             Err(failure) => {
+                // Callers notice nothing until the old credentials expire.
+                if self.failure.is_none() && self.valid().is_some() {
+                    tracing::warn!("the credentials for AWS stay in use, but cannot be renewed: {}", failure.0);
+                }
                 self.failure = Some(failure);
                 LOAD_PAUSE
             }
@@ -228,7 +232,7 @@ impl Source {
     }
 }
 
-/// The regions in which STS is asked, one after the other. There are always two, unless they are in China or GovCloud.
+/// The regions in which STS is asked, one after the other. There are always two, unless they are in China or in `us-gov-…`.
 fn sts_regions(known: impl Iterator<Item = String>) -> Vec<String> {
     let mut regions = Vec::new();
     for region in known {

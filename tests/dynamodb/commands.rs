@@ -99,6 +99,19 @@ async fn replicate_creates_a_replica_and_ctrl_c_stops_only_the_progress() {
     assert_eq!((exit, proxy.asked("UpdateTable")), (0, 1), "what is there is there: {said}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_replica_names_the_permissions_in_the_new_region() {
+    let Some(world) = World::alone().await else { return };
+    stream(&world, StreamViewType::NewAndOldImages).await;
+    world.paris.set_health(Health::DeniesUpdates);
+    let (exit, _, said) = run(&world.paris, &REPLICATE);
+    assert_eq!(exit, 7, "{said}");
+    assert!(
+        said.contains("in us-east-1: CreateTable, CreateTableReplica, Scan") && said.contains("BatchWriteItem"),
+        "{said}"
+    );
+}
+
 fn interrupt(child: &Child) {
     let pid = Pid::from_raw(child.id().try_into().expect("a pid"));
     kill(pid, Signal::SIGINT).expect("to signal our own child");

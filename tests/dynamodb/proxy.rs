@@ -34,6 +34,8 @@ pub enum Health {
     Fails,
     /// Answers that the caller has no right.
     Denies,
+    /// The same, but only for changes of the table.
+    DeniesUpdates,
     /// Answers that the caller's credentials are out of date.
     Expired,
     /// Answers that the table's capacity is used up.
@@ -276,6 +278,7 @@ async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response 
         json(400, json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{code}") }).to_string().into())
     };
     match health {
+        Health::DeniesUpdates if target.ends_with("UpdateTable") => error("AccessDeniedException"),
         Health::Throttles => error("ProvisionedThroughputExceededException"),
         Health::Well if target.ends_with("DescribeGlobalTable") => match kind {
             Kind::Legacy { is_allowed: true } => {
@@ -300,7 +303,7 @@ async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response 
         Health::Well if target.ends_with("GetItem") && !lag.is_zero() => {
             json(200, shared.as_of_then(&parts.headers, body, lag))
         }
-        Health::Well => match shared.forward(&parts.headers, body).await {
+        Health::Well | Health::DeniesUpdates => match shared.forward(&parts.headers, body).await {
             Some((status, answer)) if target.ends_with("DescribeTable") => json(status, shared.rewritten(answer)),
             Some((status, answer)) => json(status, answer),
             None => StatusCode::BAD_GATEWAY.into_response(),

@@ -29,7 +29,7 @@ use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use tonic_types::StatusExt;
 
-use crate::simulation::clock::TICK;
+use crate::simulation::clock::{self, TICK};
 use crate::simulation::tables::GlobalTable;
 use crate::simulation::world::{SimulatedNameservers, World};
 
@@ -310,6 +310,13 @@ impl Cluster<'_> {
         let results = Arc::new(Mutex::new(vec![]));
         sim.client(operator_ip(), operate(operator, inbox, results.clone()));
         Self { sim, world, table, disks, shifts, orders, results, _dir: dir }
+    }
+
+    /// Simulates the [`TICK`] that ends at `now`.
+    pub fn step(&mut self, now: u64) {
+        clock::set(Duration::from_millis(now));
+        self.world.advance(now);
+        self.sim.step().expect("no node stops");
     }
 
     /// Sends an order to a node. The answer appears in [`Cluster::take_results`] later.

@@ -85,9 +85,7 @@ impl Run<'_> {
         let end = self.now + ms;
         while self.now < end {
             self.now += TICK;
-            clock::set(Duration::from_millis(self.now));
-            self.cluster.world.advance(self.now);
-            self.cluster.sim.step().expect("no node stops");
+            self.cluster.step(self.now);
             for disk in self.cluster.disks.values() {
                 while self.replica.apply_next(disk).is_some() {}
             }

@@ -59,9 +59,7 @@ impl Run<'_> {
         let end = self.now + ms;
         while self.now < end {
             self.now += TICK;
-            clock::set(Duration::from_millis(self.now));
-            self.cluster.world.advance(self.now);
-            self.cluster.sim.step().expect("no node stops");
+            self.cluster.step(self.now);
             let disks: Vec<_> = self.cluster.disks.values().cloned().collect();
             for disk in &disks {
                 while let Some(entry) = self.replica.apply_next(disk) {

@@ -13,8 +13,8 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::Builder;
 use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::{
-    AttributeDefinition, AttributeValue, CreateReplicationGroupMemberAction, KeySchemaElement, MultiRegionConsistency,
-    ReplicaDescription, ReplicationGroupUpdate, ScalarAttributeType, TableDescription,
+    AttributeDefinition, AttributeValue, CreateReplicationGroupMemberAction, GlobalTableDescription, KeySchemaElement,
+    MultiRegionConsistency, ReplicaDescription, ReplicationGroupUpdate, ScalarAttributeType, TableDescription,
 };
 
 use super::{Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, KeyValue, ReplicaLine, Tables};
@@ -101,7 +101,7 @@ impl DynamoDb {
             }
             Err(fault) => return Err(fault),
         };
-        let group = global.iter().flat_map(|global| global.replication_group());
+        let group = global.iter().flat_map(GlobalTableDescription::replication_group);
         let mut replicas: BTreeMap<_, _> = group.filter_map(replica).collect();
         // Another region may have a global table of the same name. For this region, the table's own status counts.
         if replicas.remove(&table.region).is_some() {
