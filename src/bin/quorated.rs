@@ -160,11 +160,13 @@ fn init(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn health(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
-    let address =
-        config::load_node(&args.config)?.0.http.context("http is \"off\" in node.toml, so nothing can be asked")?;
-    // It is plain HTTP to this machine, so no authorities are loaded.
-    let client = reqwest::Client::builder().tls_certs_only([]).no_proxy().timeout(Duration::from_secs(3)).build()?;
-    let answer = client.get(format!("http://{address}/livez")).send().await?.error_for_status()?;
+    let (node, _) = config::load_node(&args.config)?;
+    let address = node.http.context("http is \"off\" in node.toml, so nothing can be asked")?;
+    let scheme = if node.has_https { "https" } else { "http" };
+    // The question stays on this machine and has no secret. A certificate need not name the address that the node listens on.
+    let client = reqwest::Client::builder().tls_certs_only([]).tls_danger_accept_invalid_certs(true);
+    let client = client.no_proxy().timeout(Duration::from_secs(3)).build()?;
+    let answer = client.get(format!("{scheme}://{address}/livez")).send().await?.error_for_status()?;
     print!("{}", answer.text().await?);
     Ok(ExitCode::SUCCESS)
 }

@@ -121,7 +121,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
         ("frozen", &service.frozen),
         ("drift", &service.drift),
         ("stalled", &service.stalled),
-        ("not protected yet", &service.not_protected),
+        ("not protected", &service.not_protected),
     ] {
         notes.extend(why.as_ref().map(|why| format!("{what}: {why}")));
     }

@@ -44,6 +44,10 @@ pub(super) fn skip(table: &Table<'_, '_>) {
     tls(table);
 }
 
+pub(super) fn has_certificate(table: &Table<'_, '_>) -> bool {
+    table.get(CERTIFICATE).is_some()
+}
+
 fn password(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Secret> {
     let password = is_written(table, PASSWORD).then(|| secret(table, PASSWORD, environment)).flatten()?;
     if password.expose().chars().count() < PASSWORD_LENGTH {

@@ -87,6 +87,8 @@ pub struct NodeSection {
     pub advertise: Target,
     /// Where metrics and health are served (HTTP); `None` when off.
     pub http: Option<SocketAddr>,
+    /// Whether that port speaks HTTPS.
+    pub has_https: bool,
 }
 
 /// The files of mutual TLS (PEM), absolute paths.
@@ -270,6 +272,7 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
         listen: listen?,
         advertise: advertise?,
         http: http?,
+        has_https: http_access::has_certificate(table),
     })
 }
 

@@ -121,6 +121,9 @@ pub struct LoggedSample {
     pub sample: ReplicationSample,
     /// When it was applied.
     pub stamp: Stamp,
+    /// While the lag is unknown: what it was when it was last known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_known: Option<Duration>,
 }
 
 /// What rules and operators distinguish of a [`Lag`].
@@ -150,6 +153,15 @@ impl Lag {
 }
 
 impl LoggedSample {
+    /// The lag when this sample was logged, or else the last one that was known then.
+    pub(super) fn known_lag(&self) -> Option<Duration> {
+        match self.sample.lag {
+            Lag::Unknown(_) => self.last_known,
+            Lag::Seen { seen, failing } => Some(failing.unwrap_or(self.stamp.at).since(seen)),
+            Lag::Strong => Some(Duration::ZERO),
+        }
+    }
+
     /// Whether the new sample is the first to say that the active region takes no heartbeats.
     pub(super) fn misses_outage(&self, new: &ReplicationSample) -> bool {
         let is_outage = |lag: &Lag| matches!(lag, Lag::Seen { failing: Some(_), .. });

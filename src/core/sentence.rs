@@ -98,6 +98,10 @@ pub enum Sentence {
     OldAndRefused { region: RegionName, silent: Duration },
     #[error("{} ({text})", compare(*.bound, *.limit))]
     Lag { bound: Option<Duration>, limit: Option<Duration>, text: Box<Sentence> },
+    #[error("{why}; it was {} when it was last known", human_duration(*.lag))]
+    LastKnownLag { why: String, lag: Duration },
+    #[error("older than the first that failed, {} before the verdict; writes after that are not counted", human_duration(*.0))]
+    OlderThanTableOutage(Duration),
     #[error("the table is strongly consistent across regions")]
     StronglyConsistent,
     #[error("{gate}; it holds a failover for {} at most", human_duration(*.limit))]

@@ -106,13 +106,9 @@ fn candidates(state: &State) -> Vec<Candidate> {
 }
 
 fn logged_outage(service: &ServiceState, region: &RegionName) -> Option<(u64, LogTime)> {
-    let logged = service.replication_samples.get(region)?;
-    // A sample from before the last switch is about another outage.
-    let is_current = service.switches().next().is_none_or(|last| last.authorised.index < logged.stamp.index);
+    let logged = service.last_sample(region)?;
     match logged.sample.lag {
-        Lag::Seen { failing: Some(failing), .. } if is_current && service.target() == Some(&logged.sample.through) => {
-            Some((logged.stamp.term, failing))
-        }
-        _ => None,
+        Lag::Seen { failing: Some(failing), .. } => Some((logged.stamp.term, failing)),
+        Lag::Seen { failing: None, .. } | Lag::Unknown(_) | Lag::Strong => None,
     }
 }

@@ -55,6 +55,7 @@ async fn programs_need_tls_and_a_token_and_a_reload_replaces_every_secret() {
     }
     assert_eq!(status(&cluster, "https", "/livez", None), Some(200));
     assert_eq!(status(&cluster, "http", "/livez", None), None);
+    assert_eq!(cluster.nodes[0].quorated("health"), (true, "ok\n".to_owned()));
 
     // Both tokens work while the programs change over.
     let node = &cluster.nodes[0];

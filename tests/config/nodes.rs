@@ -148,7 +148,11 @@ fn the_providers_that_the_example_has_as_comments_are_configurations() {
             "12345",
             "provider.accelerator.account_id: this is not the number of an AWS account: 12 digits, in quotes",
         ),
-        ("token_file", "token", "provider.cloudflare-main.token: `token` itself does not belong into a configuration"),
+        (
+            "\ntoken_file",
+            "\ntoken",
+            "provider.cloudflare-main.token: `token` itself does not belong into a configuration",
+        ),
     ] {
         assert!(
             problems(&with(&whole, old, new)).iter().any(|reported| reported.contains(wanted)),

@@ -139,6 +139,7 @@ fn config(id: NodeId, dir: &Path) -> Config {
             listen: ([0, 0, 0, 0], 7700).into(),
             advertise: target(address, 7700),
             http: None,
+            has_https: false,
         },
         tls: quorate::config::TlsSection {
             ca: dir.join("ca.crt"),

@@ -96,6 +96,8 @@ final class NodesTest extends JobTestCase
 
         self::assertStringContainsString('warning  node: QUORATE_NODE names only one node', App::artisan(['quorate:doctor'], self::env($nodes[0], $nodes[0])));
         self::assertStringContainsString('No node answers. Jobs for the active region do not run here', App::artisan(['quorate:doctor'], self::env($nodes[1], $nodes[2])));
+        $mistyped = ['QUORATE_JOBS_WITHOUT_ANSWER' => 'true'] + self::env($nodes[0]);
+        self::assertStringContainsString('is neither `run` nor `skip`', App::artisan(['quorate:doctor'], $mistyped));
     }
 
     /** @dataProvider configurations */
@@ -111,7 +113,7 @@ final class NodesTest extends JobTestCase
             self::assertSame(0, App::run(['config:cache'], $cachedWith)[0]);
         }
         $env = self::env($node) + ['QUORATE_NODE_CA' => $node->authority];
-        file_put_contents($file = "{$env['TMPDIR']}/token", self::TOKEN."\n");
+        file_put_contents($file = "{$env['TMPDIR']}/token", self::TOKEN."\r\nthe-next-token\r\n");
 
         App::artisan(['schedule:run'], $env + ['QUORATE_NODE_TOKEN' => self::TOKEN]);
         App::artisan(['schedule:run'], $env + ['QUORATE_NODE_TOKEN_FILE' => $file]);

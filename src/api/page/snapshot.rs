@@ -299,7 +299,7 @@ fn protection(state: &State, service: &ServiceState, verdict: &v1::ServiceVerdic
         return Err("Not protected: Quorate only observes this service, and writes nothing.".to_owned());
     }
     if let Some(why) = &verdict.not_protected {
-        return Err(format!("Not protected yet: {why}."));
+        return Err(format!("Not protected: {why}."));
     }
     let Some(failover) = state.drill_intent(&service.service.name, None) else {
         return Err("Not protected: there is no second region.".to_owned());

@@ -80,7 +80,7 @@ impl State {
             explanation.conclusion.push_str(&format!(" A switch may fail: {why}."));
         }
         if let Some(why) = self.not_protected(service) {
-            explanation.conclusion.push_str(&format!(" Not protected yet: {why}."));
+            explanation.conclusion.push_str(&format!(" Not protected: {why}."));
         }
         Some(explanation)
     }

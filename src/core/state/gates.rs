@@ -30,7 +30,11 @@ impl State {
             let Some(state) = self.services.get_mut(&sample.service) else { continue };
             let has_table = state.service.region(&sample.region).is_some_and(|region| region.dynamodb.is_some());
             if has_table && state.service.region(&sample.through).is_some() {
-                let logged = LoggedSample { sample: sample.clone().bounded(), stamp };
+                let last_known = match sample.lag {
+                    Lag::Unknown(_) => state.last_sample(&sample.region).and_then(LoggedSample::known_lag),
+                    Lag::Seen { .. } | Lag::Strong => None,
+                };
+                let logged = LoggedSample { sample: sample.clone().bounded(), stamp, last_known };
                 state.replication_samples.insert(sample.region.clone(), logged);
             }
         }
@@ -81,7 +85,10 @@ impl State {
             Err(why) => return unknown(why),
         };
         let (seen, failing) = match &logged.sample.lag {
-            Lag::Unknown(why) => return unknown(why.into()),
+            Lag::Unknown(why) => {
+                let with_last = |lag| Sentence::LastKnownLag { why: why.clone(), lag };
+                return unknown(logged.last_known.map_or_else(|| why.into(), with_last));
+            }
             Lag::Strong => return LagBound { bound: Some(Duration::ZERO), text: Sentence::StronglyConsistent },
             Lag::Seen { seen, failing } => (*seen, *failing),
         };
@@ -90,8 +97,11 @@ impl State {
             // The region may have written between this sample and its death.
             (None, Some(down)) if logged.stamp.at < down => (down, Sentence::OlderThanVerdict(active.clone())),
             (None, _) => (logged.stamp.at, Sentence::Old),
-            (Some(failing), Some(down)) if failing.after(same_outage_span(service, active)) >= down => {
+            (Some(failing), Some(down)) if failing.after(service.detection_time(active)) >= down => {
                 (failing, Sentence::OlderThanOutage)
+            }
+            (Some(failing), Some(down)) if failing.after(same_outage_span(service, active)) >= down => {
+                (failing, Sentence::OlderThanTableOutage(down.since(failing)))
             }
             // The region served on after its table stopped taking heartbeats, so its later writes count too.
             (Some(_), Some(down)) => (down, Sentence::MuchOlderThanOutage),
@@ -165,8 +175,11 @@ impl State {
         let LagBound { bound, text } = self.lag_bound(service, &to.name);
         let limit = service.service.policy.max_replication_lag;
         let detail = Sentence::Lag { bound, limit, text: Box::new(text) };
+        let last_known = self.current_sample(service, &to.name).ok().and_then(|logged| logged.last_known);
         match (bound, limit) {
             (Some(bound), Some(limit)) => RuleResult::new(Rule::GateLag, bound <= limit, detail),
+            // A replica does not catch up by falling silent.
+            (None, Some(limit)) if last_known > Some(limit) => RuleResult::new(Rule::GateLag, false, detail),
             (None, Some(_)) => RuleResult::unknown(Rule::GateLag, detail),
             // Without a limit the gate only measures, for the evidence.
             (_, None) => RuleResult::new(Rule::GateLag, true, detail),
@@ -191,10 +204,18 @@ fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
     let policy = &service.service.policy;
     let confirmation = |probe| policy.confirm_interval(probe).saturating_mul(policy.fall.saturating_sub(1));
     let quickest = service.probes(region).map(|(probe, _)| confirmation(probe)).min().unwrap_or_default();
-    service.detection_time(region).max(quickest.saturating_add(OUTAGE_SPREAD))
+    quickest.saturating_add(OUTAGE_SPREAD)
 }
 
 impl ServiceState {
+    /// The last sample of a region in any term, unless it is about an earlier active region.
+    pub fn last_sample(&self, region: &RegionName) -> Option<&LoggedSample> {
+        let logged = self.replication_samples.get(region)?;
+        let last_move = self.switches().find(|switch| !switch.simulated && switch.from.as_ref() != Some(&switch.to));
+        let is_current = last_move.is_none_or(|last| last.authorised.index < logged.stamp.index);
+        (is_current && self.target() == Some(&logged.sample.through)).then_some(logged)
+    }
+
     /// The longest time from the first failure of a region to its verdict.
     pub fn detection_time(&self, region: &RegionName) -> Duration {
         let fall = self.service.policy.fall;

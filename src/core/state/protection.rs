@@ -2,8 +2,7 @@
 
 use super::{ServiceState, State};
 use crate::core::replication::{Lag, SlowHeartbeat};
-use crate::core::rules::RuleOutcome;
-use crate::core::service::GateUnknown;
+use crate::core::switch::Cause;
 
 impl State {
     /// Why traffic may not move in time if the active region dies now.
@@ -17,7 +16,6 @@ impl State {
         // Nothing is measured before the adoption.
         service.target()?;
         let slow_heartbeat = self.slow_heartbeat(service);
-        let accepts_unknown = service.service.policy.gate_unknown == GateUnknown::Pass;
         let mut reasons = vec![];
         for name in service.others() {
             let region = service.service.region(name).filter(|region| region.dynamodb.is_some())?;
@@ -29,11 +27,8 @@ impl State {
                 reasons.push(format!("{slow}: {}", slow.advice()));
                 continue;
             }
-            let gate = self.gates(service, region).into_iter().find(|gate| match gate.outcome {
-                RuleOutcome::Pass => false,
-                RuleOutcome::Fail => true,
-                RuleOutcome::Unknown => !accepts_unknown,
-            })?;
+            // Not as for a failover: `max_gate_hold` would let it through, but late and with a loss.
+            let gate = self.gates_for(service, region, &Cause::Failback).into_iter().find(|gate| !gate.permits())?;
             reasons.push(format!("{} would hold a failover to {name}: {}", gate.rule, gate.detail));
         }
         reasons.dedup();

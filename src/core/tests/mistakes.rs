@@ -30,7 +30,7 @@ fn a_probe_that_never_passed_takes_no_region_down() {
     assert_eq!(why, "probe 1 of eu has passed from 0 of 3 sites: timeout (the earlier probe still counts)");
     assert_eq!(cluster.state.site_votes(cluster.service("app"), &eu)[0].reason, "1 of 1 probes pass");
     let conclusion = cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion;
-    assert_eq!(conclusion, format!("eu is up at 3 of 3 sites. No switch is planned. Not protected yet: {why}."));
+    assert_eq!(conclusion, format!("eu is up at 3 of 3 sites. No switch is planned. Not protected: {why}."));
     cluster.elect();
     for node in [1, 2, 3] {
         cluster.sees(node, US, Pass, 2);

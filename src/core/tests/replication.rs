@@ -273,20 +273,43 @@ fn reasons_are_bounded() {
 }
 
 #[test]
-fn unknown_passes_only_after_the_new_leader_has_measured() {
-    let mut lenient = with_tables(Some(5000));
-    lenient.policy.gate_unknown = GateUnknown::Pass;
-    let mut cluster = Cluster::serving(&[lenient]);
-    cluster.pass_time(Duration::from_secs(60));
-    measure(&mut cluster, usable(), seen(40_000, None));
-    cluster.elect();
-    for node in 1..=3 {
-        cluster.sees(node, 0, Fail, 3);
-        cluster.sees(node, 1, Pass, 3);
+fn unknown_passes_only_after_a_new_leader_has_tried_and_unless_the_replica_was_far_behind() {
+    for (lag, passes) in [(1_000, true), (20_000, false)] {
+        let mut lenient = with_tables(Some(5000));
+        lenient.policy.gate_unknown = GateUnknown::Pass;
+        let mut cluster = Cluster::serving(&[lenient]);
+        cluster.pass_time(Duration::from_secs(60));
+        measure(&mut cluster, usable(), seen(60_000 - lag, None));
+        cluster.elect();
+        assert!(cluster.state.why_held(cluster.service("app")).is_some(), "an election is no all-clear");
+        for node in 1..=3 {
+            cluster.sees(node, 0, Fail, 3);
+            cluster.sees(node, 1, Pass, 3);
+        }
+        assert!(!switches(&mut cluster), "the new leader has not measured yet");
+        for _ in 0..2 {
+            measure(&mut cluster, usable(), Lag::Unknown("it cannot be read".into()));
+        }
+        let detail = result(&cluster, Rule::GateLag).detail.to_string();
+        assert!(detail.contains(&format!("it was {} s when it was last known", lag / 1000)), "{detail}");
+        assert_eq!(switches(&mut cluster), passes, "{detail}");
     }
-    assert!(!switches(&mut cluster), "the replica was 20 s behind a moment ago");
-    measure(&mut cluster, usable(), Lag::Unknown("it cannot be read".into()));
+}
+
+#[test]
+fn the_evidence_says_if_the_table_failed_well_before_its_region() {
+    let mut cluster = Cluster::serving(&[with_tables(Some(5000))]);
+    cluster.pass_time(Duration::from_secs(60));
+    west_dies(&mut cluster);
+    measure(&mut cluster, usable(), seen(34_000, Some(35_000)));
     assert!(switches(&mut cluster));
+    let text = evidence(&cluster).lost_writes.unwrap().text.to_string();
+    assert!(
+        text.ends_with(
+            "1 s older than the first that failed, 25 s before the verdict; writes after that are not counted"
+        ),
+        "{text}"
+    );
 }
 
 #[test]

@@ -48,7 +48,11 @@ final class Doctor
         foreach ($this->tables() as $table) {
             yield $this->table($table);
         }
-        yield from (new NodeFindings($this->app->make(NodeLease::class), $this->config('quorate.jobs.without_answer') === 'run'))->findings();
+        $withoutAnswer = $this->config('quorate.jobs.without_answer');
+        if (! in_array($withoutAnswer, ['run', 'skip', null], true)) {
+            yield Finding::warning('node', 'QUORATE_JOBS_WITHOUT_ANSWER is neither `run` nor `skip`, and counts as `skip`.');
+        }
+        yield from (new NodeFindings($this->app->make(NodeLease::class), $withoutAnswer === 'run'))->findings();
     }
 
     private function region(): Finding

@@ -39,7 +39,7 @@ final class NodeFindings
 
         if (! $isAnswered) {
             $then = $this->runsWithoutAnswer ? 'run here anyway' : 'do not run here';
-            yield Finding::warning('node', "No node answers. Jobs for the active region $then. Set QUORATE_NODE to the HTTP addresses of Quorate's nodes.");
+            yield Finding::warning('node', "No node answers. Jobs for the active region $then. QUORATE_NODE lists the HTTP addresses of Quorate's nodes.");
         }
         if (count($this->lease->nodes) === 1) {
             $then = $this->runsWithoutAnswer ? 'can run in two regions' : 'stop';
@@ -62,8 +62,11 @@ final class NodeFindings
             if ($error->status === null && $this->lease->client->distrusts($node)) {
                 return Finding::problem('node', "The certificate of $name is not trusted: $why. Set QUORATE_NODE_CA to the cluster's ca.crt, and use a name that the certificate has.");
             }
+            if ($error->status === 404) {
+                return Finding::warning('node', "$name gives no answer: $why. Or apply the service file, if it is new.");
+            }
 
-            return Finding::warning('node', "$name gives no answer: $why. Check the node, and its address in QUORATE_NODE.");
+            return Finding::warning('node', "$name gives no answer: $why. Check the node, and its address in QUORATE_NODE: https:// if it has http_certificate.");
         }
 
         return Finding::ok('node', $answer->role === RegionRole::Active

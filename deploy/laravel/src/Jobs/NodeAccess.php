@@ -28,7 +28,8 @@ final class NodeAccess
     {
         $token = trim($this->token);
         if ($this->tokenFile !== '') {
-            $token = trim((string) @file_get_contents($this->tokenFile));
+            // A copy of the nodes' file has a second line while a token is replaced. Every node knows the first.
+            $token = trim(explode("\n", trim((string) @file_get_contents($this->tokenFile)))[0]);
             if ($token === '') {
                 // Without the path: somebody may have put the token itself there.
                 throw new NoAnswer('the file in QUORATE_NODE_TOKEN_FILE is empty or cannot be read');
