@@ -129,6 +129,7 @@ test_needs=(
     'command -v promtool           |prometheus'
     'command -v haproxy            |haproxy'
     'command -v jq                 |jq'
+    'command -v openssl            |openssl'
     'command -v mmdebstrap         |mmdebstrap'
     'command -v systemd-nspawn     |systemd-container'
     'command -v mkfs.xfs           |xfsprogs'
@@ -340,6 +341,11 @@ run_part() {
     passed=$((passed > skipped ? passed - skipped : 0))
     if ((status == 0 && passed + failed + skipped == 0)) && [[ $part != doc ]]; then
         echo 'no test ran' >> "$log"
+        status=1
+    fi
+    # A test that skips on its own must not get past --no-skip.
+    if [[ -n ${QUORATE_NO_SKIP:-} ]] && ((skipped > 0)); then
+        echo 'tests were skipped in spite of --no-skip' >> "$log"
         status=1
     fi
     ((status == 0 || failed > 0)) || failed=1

@@ -96,7 +96,7 @@ fn no_tls_and_no_certificate(node: SocketAddr, pki: &Path) {
         .stdin(Stdio::null())
         .output();
     let Ok(output) = output else {
-        println!("SKIP: `openssl` is missing: TLS without a certificate is not tried");
+        crate::common::skip("`openssl` is missing: TLS without a certificate is not tried");
         return;
     };
     let said = String::from_utf8_lossy(&output.stderr);

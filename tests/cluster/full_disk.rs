@@ -31,7 +31,7 @@ impl Drop for SmallDisk {
 async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
     if !nix::unistd::geteuid().is_root() {
-        return println!("SKIP: only root can mount a small disk");
+        return crate::common::skip("only root can mount a small disk");
     }
     let regions = Regions::start().await;
     let mut cluster = Cluster::on(&server);

@@ -36,8 +36,7 @@ pub fn run_main(namespace: &str, args: &[&str]) -> Option<Ran> {
     let jar = std::env::var("CLOJURE_JAR").unwrap_or_else(|_| "/usr/share/java/clojure.jar".to_owned());
     if !Path::new(&jar).exists() {
         let needed = format!("{jar} is missing: apt-get install clojure");
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(&needed);
         return None;
     }
     let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen/run-checkers"))

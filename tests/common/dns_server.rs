@@ -77,8 +77,7 @@ pub fn available(program: &str, package: &str) -> bool {
     let found = paths.split(':').any(|dir| Path::new(dir).join(program).is_file());
     if !found {
         let needed = format!("`{program}` is missing: apt-get install {package}");
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(&needed);
     }
     found
 }
@@ -274,8 +273,7 @@ pub fn faketime() -> Option<&'static str> {
     let library = FAKETIME.into_iter().find(|path| Path::new(path).exists());
     if library.is_none() {
         let needed = "libfaketimeMT is missing: apt-get install faketime";
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(needed);
     }
     library
 }

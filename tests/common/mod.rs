@@ -28,6 +28,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// Says why a test does not run. Under `QUORATE_NO_SKIP=1` it fails instead.
+#[track_caller]
+pub fn skip(why: &str) {
+    assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{why}");
+    println!("SKIP: {why}");
+}
+
 /// Waits until `condition` holds; panics with `what` after `limit`.
 pub async fn eventually(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
     let end = Instant::now() + limit;

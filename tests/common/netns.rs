@@ -67,8 +67,7 @@ impl Net {
             Ok(()) => Some(net),
             Err(why) => {
                 let needed = format!("network namespaces cannot be made: {why}");
-                assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-                println!("SKIP: {needed}");
+                crate::common::skip(&needed);
                 None
             }
         }

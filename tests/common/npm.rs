@@ -32,8 +32,7 @@ pub fn install(packages: &[&str]) -> Option<PathBuf> {
     eprintln!("{}", String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
         let needed = format!("{} could not be installed from npm", packages.join(", "));
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(&needed);
         return None;
     }
     fs::write(whole, "").expect("a mark that the packages are there");

@@ -42,8 +42,7 @@ impl PowerDnsServer {
             && available("dig", "bind9-dnsutils");
         if !Path::new(SCHEMA).exists() {
             let needed = format!("{SCHEMA} is missing: apt-get install pdns-backend-sqlite3");
-            assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-            println!("SKIP: {needed}");
+            crate::common::skip(&needed);
             return None;
         }
         here.then(|| Self::launch(zone, records))

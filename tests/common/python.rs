@@ -44,8 +44,7 @@ pub fn environment(packages: &[&str]) -> Option<PathBuf> {
         && fs::write(&whole, "").is_ok();
     if !made {
         let needed = format!("{} could not be installed from PyPI", packages.join(", "));
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(&needed);
     }
     made.then_some(bin)
 }

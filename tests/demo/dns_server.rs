@@ -18,8 +18,7 @@ fn has_bind_clients() -> bool {
     if is_here("nsupdate") && is_here("dig") {
         return true;
     }
-    assert!(std::env::var_os("QUORATE_NO_SKIP").is_none(), "nsupdate and dig (bind9-dnsutils) are missing");
-    println!("SKIP: nsupdate and dig (bind9-dnsutils) are missing");
+    crate::common::skip("nsupdate and dig (bind9-dnsutils) are missing");
     false
 }
 

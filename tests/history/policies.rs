@@ -319,7 +319,7 @@ fn the_plot_is_xml_and_shows_every_switch() {
         .stdout(std::process::Stdio::piped())
         .spawn();
     let Ok(mut parser) = parsed else {
-        println!("SKIP: python3 is missing");
+        crate::common::skip("python3 is missing");
         return;
     };
     std::io::Write::write_all(&mut parser.stdin.take().unwrap(), svg.as_bytes()).unwrap();

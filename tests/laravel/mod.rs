@@ -37,8 +37,7 @@ fn has_extension(extension: &str, package: &str) -> bool {
     let found = Command::new("php").args(["-r", &code]).status().expect("php to run").success();
     if !found {
         let needed = format!("PHP's extension {extension} is missing: apt-get install {package}");
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: {needed}");
+        crate::common::skip(&needed);
     }
     found
 }

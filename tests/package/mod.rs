@@ -26,8 +26,7 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
     let tools = [machine, "mmdebstrap", "dpkg-deb", "jq"];
     let missing = tools.into_iter().find(|tool| !path().split(':').any(|dir| Path::new(dir).join(tool).exists()));
     if let Some(missing) = missing {
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{missing} is missing");
-        println!("SKIP: the package: {missing} is missing");
+        crate::common::skip(&format!("the package: {missing} is missing"));
         return;
     }
     let directory = tempfile::tempdir().unwrap();

@@ -81,8 +81,7 @@ fn can_run() -> bool {
         return true;
     }
     let why = String::from_utf8_lossy(&check.stdout).trim().to_owned();
-    assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{why}");
-    println!("SKIP: the quickstart: {why}");
+    crate::common::skip(&format!("the quickstart: {why}"));
     false
 }
 
@@ -137,8 +136,7 @@ fn knot_accepts_its_example() {
     fs::write(&file, example.replace('…', "c2VjcmV0c2VjcmV0c2VjcmV0")).unwrap();
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
     let Ok(checked) = Command::new("knotc").arg("-c").args([&file]).arg("conf-check").env("PATH", path).output() else {
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "knotc is missing");
-        println!("SKIP: knotc is missing (knot)");
+        crate::common::skip("knotc is missing (knot)");
         return;
     };
     assert!(checked.status.success(), "{checked:?}");

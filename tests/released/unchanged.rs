@@ -26,18 +26,13 @@ fn rewritten(repository: &Path) -> Vec<String> {
     changes.concat().lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }
 
-fn skip(needed: &str) {
-    assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-    println!("SKIP: {needed}");
-}
-
 #[test]
 fn no_fixture_of_a_release_was_ever_changed() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let is_tracked = git(root, &["ls-files", FIXTURES]).is_some_and(|files| !files.is_empty());
     let is_whole = git(root, &["rev-parse", "--is-shallow-repository"]).is_some_and(|answer| answer.trim() == "false");
     if !is_tracked || !is_whole {
-        return skip("the git history is missing: use a whole clone, or git fetch --unshallow");
+        return crate::common::skip("the git history is missing: use a whole clone, or git fetch --unshallow");
     }
     let changes = rewritten(root);
     assert!(changes.is_empty(), "mend the code and leave these files as they were:\n{}", changes.join("\n"));
@@ -46,7 +41,7 @@ fn no_fixture_of_a_release_was_ever_changed() {
 #[test]
 fn a_change_is_found_before_and_after_its_commit() {
     if git(Path::new("/"), &["--version"]).is_none() {
-        return skip("`git` is missing: apt-get install git");
+        return crate::common::skip("`git` is missing: apt-get install git");
     }
     let changes: [fn(&Path) -> std::io::Result<()>; 3] = [
         |file| fs::write(file, "other"),

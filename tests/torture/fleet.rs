@@ -64,8 +64,7 @@ fn faketime() -> Option<PathBuf> {
     let found = dirs.map(|dir| dir.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists());
     if found.is_none() {
         let needed = "libfaketime is missing: apt-get install faketime";
-        assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{needed}");
-        println!("SKIP: clocks are not stepped, {needed}");
+        crate::common::skip(&format!("clocks are not stepped, {needed}"));
     }
     found
 }
@@ -121,8 +120,7 @@ impl Fleet {
         let home = self.dir.path().join(format!("node-{id}"));
         fs::create_dir(&home).expect("a directory");
         let Some(disk) = Disk::make(&home) else {
-            assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "no xfs on a loop device here");
-            println!("SKIP: no xfs on a loop device here (root and xfsprogs are needed)");
+            crate::common::skip("no xfs on a loop device here (root and xfsprogs are needed)");
             return None;
         };
         fs::write(home.join("faketime"), "+0").expect("the clock");
