@@ -62,14 +62,27 @@ fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// The lines of code with their numbers: without comments, and without the tests at the end of the file.
+/// The lines of code with their numbers: without comments, and without the items that only tests have.
 fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
     if name.ends_with("/tests.rs") || name.contains("/tests/") || name.starts_with("tests/") {
         return Vec::new();
     }
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
-    let numbered = lines.enumerate().map(|(i, line)| (i + 1, line));
-    numbered.take_while(|(_, line)| !line.trim_start().starts_with("#[cfg(test)]")).collect()
+    let mut lines = (1..).zip(lines);
+    let mut code = Vec::new();
+    while let Some((number, line)) = lines.next() {
+        let Some(indent) = line.trim_end().strip_suffix("#[cfg(test)]") else {
+            code.push((number, line));
+            continue;
+        };
+        // rustfmt ends an item in a line with the indentation of its attribute.
+        let ends_item = |line: &str| {
+            let own = line.strip_prefix(indent).filter(|rest| !rest.starts_with([' ', '#']));
+            own.is_some_and(|rest| rest.trim_end().ends_with([';', '}', ',']))
+        };
+        lines.find(|(_, line)| ends_item(line));
+    }
+    code
 }
 
 /// Whether `word` stands in the line on its own.
@@ -311,6 +324,13 @@ fn each_rule_finds_what_it_looks_for() {
         (inspections_cannot_write, "src/inspect/a.rs", "use crate::providers::Provider;\nprovider.write(&change);", 2),
         (inspections_cannot_write, "src/inspect/a.rs", "struct ProviderFindings; // Provider", 0),
         (nothing_is_unwrapped, "src/a.rs", "a.unwrap();\n// a.unwrap()\n#[cfg(test)]\nb.unwrap();", 1),
+        (nothing_is_unwrapped, "src/a.rs", "#[cfg(test)]\nmod tests;\nfn a() {\n    a.unwrap();\n}", 1),
+        (
+            nothing_is_unwrapped,
+            "src/a.rs",
+            "#[cfg(test)]\nmod tests {\n    fn a() {}\n    a.unwrap();\n}\nb.unwrap();",
+            1,
+        ),
         (uses_plain_words, "proto/a.proto", concat!("// It sh", "all be to", "ld.\nlet marsh", "alled = 1;"), 2),
         (each_thing_has_one_word, "src/a.rs", concat!("// A white", "list."), 1),
     ];

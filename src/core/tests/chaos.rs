@@ -16,7 +16,9 @@ enum Move {
     Settle,
     Manual(usize, bool),
     Propose(u64, usize),
+    /// Freezes the service, or else the whole cluster.
     Freeze(bool),
+    Unfreeze(bool),
     Abort(usize),
 }
 
@@ -33,6 +35,7 @@ fn moves() -> impl Strategy<Value = Move> {
         1 => (0_usize..3, any::<bool>()).prop_map(|(r, o)| Move::Manual(r, o)),
         2 => (0_u64..6, 0_usize..3).prop_map(|(e, r)| Move::Propose(e, r)),
         1 => any::<bool>().prop_map(Move::Freeze),
+        3 => any::<bool>().prop_map(Move::Unfreeze),
         2 => (0_usize..3).prop_map(Move::Abort),
     ]
 }
@@ -62,12 +65,12 @@ fn play(cluster: &mut Cluster, step: &Move) {
             let intent = Intent { service: app(), epoch: Epoch(*epoch), to, cause: Cause::Failover };
             cluster.apply(Action::Authorise(intent));
         }
-        Move::Freeze(true) => {
+        Move::Freeze(is_service) => {
             let freeze = Freeze { by: "ann".into(), reason: "works".into() };
-            cluster.apply(Action::Freeze { service: Some(app()), freeze });
+            cluster.apply(Action::Freeze { service: is_service.then(app), freeze });
         }
         Move::Abort(region) => drop(cluster.apply(cluster.abort("app", REGIONS[*region]))),
-        Move::Freeze(false) => drop(cluster.apply(Action::Unfreeze { service: None })),
+        Move::Unfreeze(is_service) => drop(cluster.apply(Action::Unfreeze { service: is_service.then(app) })),
     }
 }
 
@@ -127,7 +130,7 @@ proptest! {
                 if switch.cause == Cause::Failover {
                     let from = switch.from.as_ref().unwrap().as_str();
                     prop_assert!(quorum_down(&before, from), "invariant 3: {from} was not down for a quorum");
-                    prop_assert!(was.frozen.is_none(), "frozen");
+                    prop_assert!(was.frozen.is_none() && before.freeze.is_none(), "frozen");
                     let up_since = was.up_since(&switch.to).unwrap();
                     let down_since = was.down_since(switch.from.as_ref().unwrap()).unwrap();
                     let at = switch.authorised.at;
