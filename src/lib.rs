@@ -65,19 +65,20 @@
 //! | [`dns`] | the DNS protocol: messages, TSIG signatures, questions to authoritative nameservers |
 //! | [`aws`] | the AWS client; DynamoDB replicas and their lag |
 //! | [`inspect`] | checks that cannot change anything: credentials, records, drills |
-//! | [`history`] | recordings, evidence as a file, replay under another policy |
+//! | [`recording`] | each node records what it applies, and keeps it for a week |
+//! | [`history`] | evidence as a file, and the replay of a recording under another policy |
 //! | [`api`] | what clients see: gRPC, JSON, metrics, the status page |
 //! | [`cli`] | `quoratectl` |
 //! | [`node`] | starts all parts of a node and connects them |
 //! | [`demo`] | a whole cluster on one machine, and a judge |
 //! | [`config`] | node and service files; reports every mistake at once |
-//! | [`upgrade`] | the formats, frozen rules and names of earlier releases. `raft`, `history`, `config`, `cli` and `api` ask it |
+//! | [`upgrade`] | the formats, frozen rules and names of earlier releases. `raft`, `recording`, `history`, `config`, `cli` and `api` ask it |
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
 //! Dependencies run in one direction: programs (`node`, `cli`, `demo`) use services (`api`, `leader`, `inspect`, `history`), these use
-//! adapters (`raft`, `probe`, `providers`, `dns`, `aws`), and everything uses `core`. `probe` and `providers` never see `raft`, and `core` sees nothing
-//! else. `tests/tidy.rs` checks this.
+//! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only `node` and `cli` use `raft`: services
+//! get the log through traits, and `raft` knows no provider and no configuration. `tests/tidy.rs` checks this.
 //!
 //! # Words
 //!
@@ -166,6 +167,7 @@ pub mod probe;
 pub mod proto;
 pub mod providers;
 pub mod raft;
+pub mod recording;
 pub mod runtime;
 pub mod secret;
 pub mod tls;

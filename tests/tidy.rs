@@ -166,14 +166,24 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
 }
 
 /// The top-level modules: each uses only those before it.
-const LAYERS: &str = "core secret proto upgrade runtime tls aws dns providers notify config history probe leader inspect \
-                      raft api node demo cli";
+const LAYERS: &str = "core secret proto upgrade runtime tls recording raft aws dns providers notify config history probe \
+                      leader inspect api node demo cli";
+/// The modules that may use consensus. The others get the log through traits, so that tests can replace it.
+const USERS_OF_RAFT: [&str; 3] = ["raft", "node", "cli"];
 
 fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
     let module = name.trim_start_matches("src/").split(['/', '.']).next().unwrap_or_default();
     let above = LAYERS.split(' ').skip_while(|layer| *layer != module).skip(1);
-    let used = used_modules(name, text).into_iter().filter(|(_, used)| above.clone().any(|layer| layer == used));
-    used.map(|(i, used)| format!("{name}:{i}: {module} must not use {used}, which is above it in LAYERS")).collect()
+    let is_layer = LAYERS.split(' ').any(|layer| layer == module);
+    let mut wrong = Vec::new();
+    for (i, used) in used_modules(name, text) {
+        if above.clone().any(|layer| layer == used) {
+            wrong.push(format!("{name}:{i}: {module} must not use {used}, which is above it in LAYERS"));
+        } else if used == "raft" && is_layer && !USERS_OF_RAFT.contains(&module) {
+            wrong.push(format!("{name}:{i}: {module} must not use raft: give it a trait"));
+        }
+    }
+    wrong
 }
 
 /// The top-level modules that the code names, as `crate::module` or in `use crate::{…}`, with their lines.
@@ -313,6 +323,7 @@ fn each_rule_finds_what_it_looks_for() {
             0,
         ),
         (dependencies_run_one_way, "src/dns/tsig.rs", "use crate::raft::Node;", 1),
+        (dependencies_run_one_way, "src/raft/mod.rs", "use crate::config::Config;", 1),
         (dependencies_run_one_way, "src/node/mod.rs", "use crate::raft::Node;", 0),
         (
             dependencies_run_one_way,

@@ -30,6 +30,7 @@ use crate::core::draft::{self, ProbeDraft, Problem, Warning, url};
 use crate::core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use crate::notify::Channel;
 use crate::providers::config::ProviderConfig;
+use crate::recording::Retention;
 use crate::runtime::telemetry::{LogFormat, LogSection};
 use crate::secret::Environment;
 
@@ -48,26 +49,11 @@ pub struct Config {
     pub log: LogSection,
     pub dynamodb: DynamodbSection,
     /// `[history]`; `None` when it is off.
-    pub history: Option<HistorySection>,
+    pub history: Option<Retention>,
     /// The keys of `[node]` that protect the HTTP port.
     pub http_access: HttpAccess,
     /// `[notify.NAME]`: how people get notices.
     pub channels: Vec<Channel>,
-}
-
-/// How much of the past this node keeps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HistorySection {
-    /// The age at which records are deleted.
-    pub keep: Duration,
-    /// The most bytes on disk.
-    pub bytes: u64,
-}
-
-impl Default for HistorySection {
-    fn default() -> Self {
-        Self { keep: Duration::from_hours(7 * 24), bytes: 256 * 1024 * 1024 }
-    }
 }
 
 /// Who and where this node is.
@@ -174,7 +160,7 @@ pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Di
         let probes = file.table("probes", networks::read).unwrap_or_else(|| Some(Networks::default()));
         let dynamodb = file.table("dynamodb", |table| dynamodb::read(table, environment));
         let dynamodb = dynamodb.unwrap_or_else(|| Some(DynamodbSection::default()));
-        let history = file.table("history", history).unwrap_or_else(|| Some(HistorySection::default()));
+        let history = file.table("history", history).unwrap_or_else(|| Some(Retention::default()));
         let build = move |controls| {
             let (node, tls, probes, dynamodb) = (node?, tls?, probes?, dynamodb?);
             Some(Config {
@@ -346,8 +332,8 @@ fn log(table: &Table<'_, '_>) -> LogSection {
 }
 
 /// `None` when the history is off.
-fn history(table: &Table<'_, '_>) -> Option<HistorySection> {
-    let default = HistorySection::default();
+fn history(table: &Table<'_, '_>) -> Option<Retention> {
+    let default = Retention::default();
     let enabled = table.boolean("enabled").unwrap_or(true);
     let keep = table.get("keep");
     let (shortest, longest) = (Duration::from_hours(1), Duration::from_hours(400 * 24));
@@ -359,5 +345,5 @@ fn history(table: &Table<'_, '_>) -> Option<HistorySection> {
         }
         mib.map(|mib| mib << 20)
     });
-    Some(HistorySection { keep: keep?, bytes: bytes? }).filter(|_| enabled)
+    Some(Retention { keep: keep?, bytes: bytes? }).filter(|_| enabled)
 }

@@ -16,12 +16,12 @@ use crate::core::{
     Action, AuditOutcome, ClusterVersion, MembershipChange, NodeId, Position, ProviderName, Record, Response, Sabotage,
     Site, State, human_duration, millis,
 };
-use crate::history::recording::Recorder;
 use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
 use crate::proto::raft::EndpointChecks;
 use crate::proto::v1;
 use crate::raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
+use crate::recording::Recorder;
 use crate::runtime::WallClock;
 
 /// How long a linearizable read may take to catch up.

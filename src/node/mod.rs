@@ -47,7 +47,6 @@ use crate::aws;
 use crate::aws::dynamodb::{DynamoDb, Tables};
 use crate::config::Config;
 use crate::core::{Catalogue, Check, EndpointId, NodeId, State, millis};
-use crate::history::recording::Recorder;
 use crate::inspect;
 use crate::leader::{Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog};
 use crate::probe::{self, Control, Phase, Prober};
@@ -56,6 +55,7 @@ use crate::providers::config::{BuildError, build};
 use crate::providers::inspect::read_only;
 use crate::providers::replaceable::Replacer;
 use crate::raft::{Options, Raft, StartError, Upgrade};
+use crate::recording::Recorder;
 use crate::runtime::{self, Listener, WallClock};
 use crate::tls::{Identity, PeerTls, TlsError};
 

@@ -11,8 +11,8 @@ use super::store::format::{self, Kind, Unreadable};
 use super::types::{Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position};
 use super::wire;
 use crate::core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
-use crate::history::recording::{Record, Recorder};
 use crate::proto::raft as pb;
+use crate::recording::{Record, Recorder};
 use crate::upgrade::{EARLIER_FORMAT, EarlierState, UpgradeError};
 
 /// The state after an entry, with what openraft needs to know about it.

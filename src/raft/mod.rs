@@ -62,8 +62,8 @@ pub use self::types::Member;
 use self::types::{CommittedLeaderId, LogId, LoggedCommand, TypeConfig, position};
 pub use self::upgrade::Upgrade;
 use crate::core::{ClusterId, Command, NodeId, Position, Response, State, millis};
-use crate::history::recording::Recorder;
 use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
+use crate::recording::Recorder;
 use crate::tls::{Identity, PeerTls};
 
 /// How long a peer may take to answer or to accept a connection before it counts as unreachable.

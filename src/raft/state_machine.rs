@@ -20,7 +20,7 @@ use super::store::format::Unreadable;
 use super::store::{self, OpenError, files};
 use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position};
 use crate::core::{NodeId, Position, State, StoreMark};
-use crate::history::recording::Recorder;
+use crate::recording::Recorder;
 use crate::upgrade::FORMAT;
 
 /// The longest snapshot that a peer may send, in bytes.

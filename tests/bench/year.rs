@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
-use quorate::config::{HistorySection, Timing};
+use quorate::config::Timing;
 use quorate::core::{Action, Command};
-use quorate::history::recording::Recorder;
 use quorate::proto::v1::Consistency;
 use quorate::raft::{Member, Options, Raft};
+use quorate::recording::{Recorder, Retention};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 
@@ -96,7 +96,7 @@ async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
 async fn lead(cluster: &Cluster) -> (Raft, u64) {
     let node = &cluster.nodes[0];
     let id = CLUSTER.parse().expect("an id");
-    let history = Recorder::start(&node.data().join("history"), HistorySection::default(), id, node.id);
+    let history = Recorder::start(&node.data().join("history"), Retention::default(), id, node.id);
     let options = Options {
         node: node.id,
         data: node.data(),

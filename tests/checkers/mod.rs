@@ -4,7 +4,7 @@ use crate::{common::clojure, common::recording};
 use std::{collections::BTreeSet, fs};
 
 use quorate::core::Action;
-use quorate::history::recording::{Decoder, Item, Record};
+use quorate::recording::{Decoder, Item, Record};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen/test/fixtures");
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use quorate::core::{
     Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report, Response, Run, State,
 };
-use quorate::history::recording::{Record, SegmentHeader, encode};
+use quorate::recording::{Record, SegmentHeader, encode};
 
 /// 2026-11-23 00:00:00 UTC.
 pub const WALL: u64 = 1_795_392_000_000;

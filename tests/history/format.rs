@@ -1,7 +1,7 @@
 //! Damaged bytes: intact records are read, damage is reported, and nothing panics.
 
 use proptest::prelude::*;
-use quorate::history::recording::{Damage, Decoder, Item, Record, Trimmer, encode};
+use quorate::recording::{Damage, Decoder, Item, Record, Trimmer, encode};
 
 use crate::common::recording::{self, WALL, World};
 
@@ -120,8 +120,7 @@ proptest! {
 
 #[test]
 fn a_later_version_is_newer_and_not_damaged() {
-    let header =
-        quorate::history::recording::SegmentHeader { version: 3, cluster: "c".parse().unwrap(), node: 1, wall: 0 };
+    let header = quorate::recording::SegmentHeader { version: 3, cluster: "c".parse().unwrap(), node: 1, wall: 0 };
     let term = Record::Term { position: quorate::core::Position::default() };
     let items = decode(&[encode(&Record::Header(header)), encode(&term)].concat(), 100);
     let [Item::Newer(format)] = &items[..] else { panic!("{items:?}") };

@@ -2,11 +2,10 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use quorate::config::HistorySection;
 use quorate::core::{Action, Command, LogTime, Position, State};
-use quorate::history::recording::{Item, Record, Recorder, segments};
+use quorate::recording::{Item, Record, Recorder, Retention, segments};
 
-fn start(dir: &Path, settings: HistorySection) -> Recorder {
+fn start(dir: &Path, settings: Retention) -> Recorder {
     Recorder::start(dir, settings, "test".parse().unwrap(), 1).unwrap()
 }
 
@@ -48,7 +47,7 @@ fn recorded(dir: &Path) -> (Vec<u64>, Vec<u64>) {
 fn a_restart_leaves_no_gap_and_records_nothing_twice() {
     let dir = tempfile::tempdir().unwrap();
     let mut state = State::default();
-    let recorder = start(dir.path(), HistorySection::default());
+    let recorder = start(dir.path(), Retention::default());
     (1..=20).for_each(|index| apply(&recorder, &mut state, index, "x"));
     drop(recorder);
     // After a restart the node applies the end of the log again.
@@ -57,7 +56,7 @@ fn a_restart_leaves_no_gap_and_records_nothing_twice() {
         let command = Command { at: LogTime(index * 10), wall: 0, action: Action::Tick };
         state.apply(Position { term: 1, index }, &command);
     });
-    let recorder = start(dir.path(), HistorySection::default());
+    let recorder = start(dir.path(), Retention::default());
     (15..=30).for_each(|index| apply(&recorder, &mut state, index, "x"));
     recorder.flush();
     assert_eq!(recorded(dir.path()), ((1..=30).collect(), vec![0, 20]));
@@ -73,7 +72,7 @@ fn a_restart_leaves_no_gap_and_records_nothing_twice() {
 fn recording_goes_on_after_a_cut_off_end_and_after_another_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let mut state = State::default();
-    let recorder = start(dir.path(), HistorySection::default());
+    let recorder = start(dir.path(), Retention::default());
     (1..=9).for_each(|index| apply(&recorder, &mut state, index, "x"));
     drop(recorder);
     let last = &segments::list(dir.path()).unwrap()[0];
@@ -82,7 +81,7 @@ fn recording_goes_on_after_a_cut_off_end_and_after_another_cluster() {
     // Entry 9 is lost. It is recorded again when it is applied again.
     let mut state = State::default();
     state.enter_term(Position { term: 1, index: 8 });
-    let recorder = start(dir.path(), HistorySection::default());
+    let recorder = start(dir.path(), Retention::default());
     (9..=10).for_each(|index| apply(&recorder, &mut state, index, "x"));
     drop(recorder);
     let mut indices = vec![];
@@ -98,7 +97,7 @@ fn recording_goes_on_after_a_cut_off_end_and_after_another_cluster() {
     assert_eq!(indices, (1..=10).collect::<Vec<_>>());
     // Another cluster begins at its own first entry.
     let mut state = State::default();
-    let other = Recorder::start(dir.path(), HistorySection::default(), "other".parse().unwrap(), 1).unwrap();
+    let other = Recorder::start(dir.path(), Retention::default(), "other".parse().unwrap(), 1).unwrap();
     apply(&other, &mut state, 1, "x");
     drop(other);
     assert_eq!(segments::read_header(&segments::list(dir.path()).unwrap()[2].path).unwrap().cluster.as_str(), "other");
@@ -107,7 +106,7 @@ fn recording_goes_on_after_a_cut_off_end_and_after_another_cluster() {
 #[test]
 fn old_segments_are_removed_and_the_others_can_be_read() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = HistorySection { keep: Duration::from_secs(3600), bytes: 8 << 20 };
+    let settings = Retention { keep: Duration::from_secs(3600), bytes: 8 << 20 };
     let recorder = start(dir.path(), settings);
     let (mut state, text) = (State::default(), "x".repeat(1000));
     for index in 1..=20_000 {
@@ -124,7 +123,7 @@ fn old_segments_are_removed_and_the_others_can_be_read() {
     let (entries, states) = recorded(dir.path());
     assert_eq!(entries, (states[0] + 1..=20_000).collect::<Vec<_>>(), "no gap between segments");
     assert_eq!(states.len(), segments.len());
-    let by_age = start(dir.path(), HistorySection { keep: Duration::ZERO, ..settings });
+    let by_age = start(dir.path(), Retention { keep: Duration::ZERO, ..settings });
     apply(&by_age, &mut state, 20_001, "x");
     drop(by_age);
     assert_eq!(recorded(dir.path()), (vec![20_001], vec![20_000]), "older ones are gone");
@@ -135,7 +134,7 @@ fn old_segments_are_removed_and_the_others_can_be_read() {
 fn a_disk_that_refuses_writes_stops_only_the_recording() {
     let dir = tempfile::tempdir().unwrap();
     let history = dir.path().join("history");
-    let recorder = start(&history, HistorySection::default());
+    let recorder = start(&history, Retention::default());
     fs::remove_dir(&history).unwrap();
     fs::write(&history, "in the way").unwrap();
     let mut state = State::default();
@@ -143,9 +142,7 @@ fn a_disk_that_refuses_writes_stops_only_the_recording() {
     recorder.flush();
     assert_eq!(state.position.index, 1000);
     fs::remove_file(&history).unwrap();
-    assert!(
-        Recorder::start(&dir.path().join("history"), HistorySection::default(), "test".parse().unwrap(), 1).is_ok()
-    );
+    assert!(Recorder::start(&dir.path().join("history"), Retention::default(), "test".parse().unwrap(), 1).is_ok());
     drop(recorder);
 }
 
@@ -153,8 +150,8 @@ fn a_disk_that_refuses_writes_stops_only_the_recording() {
 fn segments_that_overlap_a_stretch_are_found() {
     let dir = tempfile::tempdir().unwrap();
     for (number, wall) in [(1, 100), (2, 200), (3, 300)] {
-        let begin = quorate::history::recording::SegmentHeader::new("test".parse().unwrap(), 1, wall);
-        let bytes = quorate::history::recording::encode(&Record::Header(begin));
+        let begin = quorate::recording::SegmentHeader::new("test".parse().unwrap(), 1, wall);
+        let bytes = quorate::recording::encode(&Record::Header(begin));
         fs::write(dir.path().join(format!("segment-{number:08}")), bytes).unwrap();
     }
     fs::write(dir.path().join("segment-x"), "not one").unwrap();

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs};
 
 use quorate::core::Action;
-use quorate::history::recording::{Decoder, Item, Record};
+use quorate::recording::{Decoder, Item, Record};
 
 use crate::torture::clients::Client;
 use crate::torture::edn::{Edn, map, vector};

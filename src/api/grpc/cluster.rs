@@ -8,11 +8,11 @@ use tokio::sync::{mpsc, watch};
 
 use crate::api::reads::compute;
 use crate::core::{Action, Holder, MembershipChange, NodeId, Position, ProviderName, Record, Response, State};
-use crate::history::recording::Recorder;
 use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
 use crate::proto::raft::EndpointChecks;
 use crate::proto::v1::{self, Consistency, ReadInfo};
+use crate::recording::Recorder;
 use crate::tls::Identity;
 
 /// One thing wrong with what a caller sent.

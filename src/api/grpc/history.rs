@@ -16,11 +16,11 @@ use tonic::{Code, Request, Response, Status};
 use super::{cluster::Cluster, convert, errors::status};
 use crate::api::reads::compute;
 use crate::core::NodeId;
-use crate::history::recording::Recorder;
-use crate::history::recording::segments::{self, Segment};
 use crate::proto::v1;
 use crate::proto::v1::history_service_server::HistoryService;
 use crate::proto::{Messages, Reply};
+use crate::recording::Recorder;
+use crate::recording::segments::{self, Segment};
 
 /// Bytes of one message.
 pub(super) const CHUNK: usize = 64 * 1024;

@@ -13,8 +13,8 @@ use crate::cli::connect::{Histories, Session};
 use crate::cli::failure::{Exit, Failure, usage};
 use crate::cli::files;
 use crate::cli::output::Screen;
-use crate::history::recording::{Decoder, Item, Record, Trimmer, encode};
 use crate::proto::v1;
+use crate::recording::{Decoder, Item, Record, Trimmer, encode};
 
 /// How often progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);

@@ -35,7 +35,7 @@ mod svg;
 use std::{io, path::PathBuf, time::Duration};
 
 use crate::core::{Stamp, State};
-use crate::history::recording::Damage;
+use crate::recording::Damage;
 use crate::upgrade::NewerFormat;
 
 pub use candidate_policies::{CandidateError, CandidatePolicies};

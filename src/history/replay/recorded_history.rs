@@ -8,7 +8,7 @@ use crate::core::{
     Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Position, RegionName, Report, Response,
     Service, ServiceName, Stamp, State,
 };
-use crate::history::recording::Damage;
+use crate::recording::Damage;
 
 /// A switch as it was authorised, by the cluster or in a replay.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use std::io::Read;
 
 use super::{Options, ReplayError, Source};
 use crate::core::{Command, NodeId, Position, Site, State};
-use crate::history::recording::{Damage, Decoder, Item, Record, Trimmer};
+use crate::recording::{Damage, Decoder, Item, Record, Trimmer};
 
 /// How much of a file is read at once.
 const CHUNK: usize = 1 << 20;

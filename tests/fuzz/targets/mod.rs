@@ -43,7 +43,7 @@ pub fn targets() -> Vec<Target> {
         crate::api::grpc::fuzz::TARGETS,
         crate::inspect::fuzz::TARGETS,
         crate::cli::fuzz::TARGETS,
-        crate::history::recording::fuzz::TARGETS,
+        crate::recording::fuzz::TARGETS,
         crate::providers::powerdns::fuzz::TARGETS,
         crate::providers::route53::fuzz::TARGETS,
         crate::aws::dynamodb::fuzz::TARGETS,

@@ -1,6 +1,6 @@
 //! Fuzz targets for recordings: any bytes as a file, and valid records with any content, decoded and replayed.
 //!
-//! Included as `quorate::history::recording::fuzz` with the feature `testing`, because it calls private functions.
+//! Included as `quorate::recording::fuzz` with the feature `testing`, because it calls private functions.
 
 use super::{Decoder, Item, Record, SegmentHeader, encode};
 use crate::core::{Command, LogTime, NodeId, Position, State};

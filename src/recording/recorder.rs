@@ -15,7 +15,6 @@ use tracing::warn;
 use super::format::encode;
 use super::record::{Record, SegmentHeader};
 use super::segments;
-use crate::config::HistorySection;
 use crate::core::{ClusterId, NodeId, Position, State, millis};
 use crate::runtime;
 
@@ -35,6 +34,21 @@ const SEGMENT_SPAN: Duration = Duration::from_hours(1);
 const RESERVED_BYTES: u64 = 64 * 1024 * 1024;
 /// How long the recording pauses after the disk refused a write.
 const PAUSE: Duration = Duration::from_mins(1);
+
+/// How much of the past this node keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Retention {
+    /// The age at which records are deleted.
+    pub keep: Duration,
+    /// The most bytes on disk.
+    pub bytes: u64,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self { keep: Duration::from_hours(7 * 24), bytes: 256 * 1024 * 1024 }
+    }
+}
 
 /// Records what a node applies. Dropping it writes what still waits.
 #[derive(Debug)]
@@ -62,7 +76,7 @@ enum Request {
 
 impl Recorder {
     /// Starts recording; creates the directory if it is missing.
-    pub fn start(dir: &Path, settings: HistorySection, cluster: ClusterId, node: NodeId) -> io::Result<Self> {
+    pub fn start(dir: &Path, settings: Retention, cluster: ClusterId, node: NodeId) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let header = SegmentHeader::new(cluster, node, 0);
         let segments = segments::list(dir)?;
@@ -175,7 +189,7 @@ fn describe_metrics() {
 
 struct Writer {
     dir: PathBuf,
-    settings: HistorySection,
+    settings: Retention,
     header: SegmentHeader,
     shared: Arc<Shared>,
     next_number: u64,

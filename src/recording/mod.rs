@@ -12,7 +12,7 @@
 
 mod format;
 #[cfg(feature = "testing")]
-#[path = "../../../tests/fuzz/targets/recording.rs"]
+#[path = "../../tests/fuzz/targets/recording.rs"]
 pub(crate) mod fuzz;
 mod record;
 mod recorder;
@@ -21,5 +21,5 @@ mod trim;
 
 pub use format::{Damage, Decoder, Item, Items, encode};
 pub use record::{Record, SegmentHeader};
-pub use recorder::Recorder;
+pub use recorder::{Recorder, Retention};
 pub use trim::Trimmer;
