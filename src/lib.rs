@@ -152,7 +152,6 @@ pub mod api;
 pub mod aws;
 pub mod cli;
 pub mod config;
-pub mod core;
 pub mod demo;
 pub mod dns;
 #[cfg(feature = "testing")]
@@ -172,3 +171,6 @@ pub mod runtime;
 pub mod secret;
 pub mod tls;
 pub mod upgrade;
+
+#[doc(inline)]
+pub use quorate_core as core;

@@ -131,20 +131,16 @@ fn only_the_store_names_its_engine(name: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// std without the world, serde, `smol_str`, thiserror and itself; and what evidence is sealed with, there alone.
+/// std without the world. The crate's manifest limits what else it can use.
 fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
     // What breaks rules in test builds is the one thing in there that a process shares.
     if !name.starts_with("src/core/") || name == "src/core/sabotage.rs" {
         return Vec::new();
     }
-    let manifest = include_str!("../Cargo.toml");
-    let section =
-        manifest.split("\n[dependencies]\n").nth(1).and_then(|rest| rest.split("\n[").next()).unwrap_or_default();
-    let crates = section.lines().filter_map(|line| line.split([' ', '=']).next());
-    let sealing: &[&str] = if name == "src/core/seal.rs" { &["sha2", "hex", "serde_json"] } else { &[] };
-    let known = |name: &&str| ["serde", "smol_str", "thiserror", "time"].contains(name) || sealing.contains(name);
-    let crates = crates.filter(|name| !name.is_empty() && !known(name));
-    let mut forbidden: Vec<String> = crates.map(|name| format!("{}::", name.replace('-', "_"))).collect();
+    let mut forbidden = Vec::new();
+    if name != "src/core/seal.rs" {
+        forbidden.extend(["sha2::", "hex::", "serde_json::"].map(str::to_owned));
+    }
     let world = ["fs", "env", "thread", "process", "sync", "io", "os", "time::Instant", "time::SystemTime"];
     forbidden.extend(world.map(|module| format!("std::{module}")));
     // `time::` alone is a module of std as well.
@@ -157,9 +153,6 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
         }
         for word in forbidden.iter().filter(|word| has_word(line, word)) {
             wrong.push(format!("{name}:{i}: the core is pure, without `{word}`"));
-        }
-        if line.replace("crate::core", "").contains("crate::") {
-            wrong.push(format!("{name}:{i}: the core sees nothing but itself"));
         }
     }
     wrong
@@ -311,17 +304,10 @@ fn each_rule_finds_what_it_looks_for() {
         (only_the_store_names_its_engine, "src/raft/mod.rs", "use sled::Db;", 1),
         (only_the_store_names_its_engine, "src/raft/store.rs", "use sled::Db;", 0),
         (only_the_store_names_its_engine, "src/raft/mod.rs", "// sled is slow\nlet sledge = 1;", 0),
-        (the_core_is_pure, "src/core/a.rs", "use tokio::time;", 1),
         (the_core_is_pure, "src/core/a.rs", "use serde_json::Value;", 1),
-        (the_core_is_pure, "src/core/seal.rs", "use serde_json::Value;\nuse tokio::time;", 1),
-        (the_core_is_pure, "src/core/a.rs", "use crate::providers::Provider;", 1),
+        (the_core_is_pure, "src/core/seal.rs", "use serde_json::Value;\nuse std::fs::File;", 1),
         (the_core_is_pure, "src/core/a.rs", "use std::{time::Duration};\nlet x = std::env::var(\"A\");", 1),
-        (
-            the_core_is_pure,
-            "src/core/a.rs",
-            "use serde::Serialize;\nuse crate::core::names;\n#[cfg(test)]\nuse proptest::x;",
-            0,
-        ),
+        (the_core_is_pure, "src/core/a.rs", "use serde::Serialize;\n#[cfg(test)]\nuse serde_json::json;", 0),
         (dependencies_run_one_way, "src/dns/tsig.rs", "use crate::raft::Node;", 1),
         (dependencies_run_one_way, "src/raft/mod.rs", "use crate::config::Config;", 1),
         (dependencies_run_one_way, "src/node/mod.rs", "use crate::raft::Node;", 0),
@@ -383,6 +369,14 @@ fn test_exists(root: &Path, test: &str) -> bool {
     texts.any(|text| text.contains(&format!("fn {name}()")))
 }
 
+/// A new dependency of the core must be as pure as these.
+#[test]
+fn the_core_has_only_pure_dependencies() {
+    let manifest: toml::Table = include_str!("../src/core/Cargo.toml").parse().unwrap();
+    let names: Vec<_> = manifest["dependencies"].as_table().unwrap().keys().collect();
+    assert_eq!(names, ["hex", "serde", "serde_json", "sha2", "smol_str", "thiserror", "time"]);
+}
+
 /// The files of the core build on each other, so that a reader can start at the bottom.
 #[test]
 fn the_core_has_no_import_circle() {
@@ -391,9 +385,12 @@ fn the_core_has_no_import_circle() {
     collect(&core, &mut files);
     let mut modules = BTreeMap::new();
     for file in files {
+        if file.extension().is_none_or(|extension| extension != "rs") {
+            continue;
+        }
         let name = file.strip_prefix(&core).unwrap().with_extension("");
         let name = name.to_str().unwrap().replace('/', "::");
-        if name != "mod" && !name.starts_with("tests") {
+        if name != "lib" && !name.starts_with("tests") {
             modules.insert(name.trim_end_matches("::mod").to_owned(), std::fs::read_to_string(&file).unwrap());
         }
     }
@@ -430,7 +427,7 @@ fn import_circle(modules: &BTreeMap<String, String>) -> Vec<String> {
         let absolute = paths.iter().filter_map(|path| match path.split_once("::")? {
             ("super", rest) => Some(format!("{parent}::{rest}").trim_start_matches("::").to_owned()),
             ("self", rest) => Some(format!("{name}::{rest}")),
-            ("crate", rest) => Some(rest.strip_prefix("core::")?.to_owned()),
+            ("crate", rest) => Some(rest.to_owned()),
             _ => None,
         });
         let imported = absolute.filter_map(|path| {

@@ -163,7 +163,7 @@ fn last_gap(service: &ServiceState) -> Option<Range<LogTime>> {
 mod tests {
     use super::*;
     use crate::core::Outcome;
-    use crate::core::tests::{Cluster, service};
+    use crate::core::fixtures::{Cluster, service};
 
     #[test]
     fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {

@@ -11,6 +11,8 @@ use smol_str::SmolStr;
 use super::text::clip;
 
 /// Lets serde store a type as its text.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! stored_as_text {
     ($type:ty, $error:ty) => {
         impl TryFrom<String> for $type {

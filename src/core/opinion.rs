@@ -183,7 +183,7 @@ impl NodeObservations {
 #[cfg(test)]
 mod tests {
     use super::{Opinion::*, *};
-    use crate::core::report::Outcome::*;
+    use crate::report::Outcome::*;
 
     const THRESHOLDS: Thresholds = Thresholds { fall: 3, rise: 2 };
 

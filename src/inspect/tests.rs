@@ -12,7 +12,7 @@ use crate::aws::dynamodb::DynamoDb;
 use crate::aws::{Access, Settings};
 use crate::config::networks::Networks;
 use crate::core::Outcome::Fail;
-use crate::core::tests::{Cluster, service};
+use crate::core::fixtures::{Cluster, service};
 use crate::core::{Action, Check, Epoch, Fence, Freeze, RecordValue, RuleOutcome, Target, TcpCheck};
 use crate::providers::inspect::read_only;
 use crate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt};

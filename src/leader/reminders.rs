@@ -69,7 +69,7 @@ impl Reminder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tests::{Cluster, service};
+    use crate::core::fixtures::{Cluster, service};
 
     #[test]
     fn a_forgotten_switch_is_a_reminder_each_week_whoever_leads() {

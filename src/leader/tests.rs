@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::*;
 use crate::aws::dynamodb::tests::NoTables;
-use crate::core::tests::{Cluster, service};
+use crate::core::fixtures::{Cluster, service};
 use crate::core::{
     Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState, SwitchStatus,
 };

@@ -79,7 +79,7 @@ impl VerdictChange {
 mod tests {
     use super::*;
     use crate::core::Outcome;
-    use crate::core::tests::{Cluster, service};
+    use crate::core::fixtures::{Cluster, service};
 
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();

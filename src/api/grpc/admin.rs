@@ -8,7 +8,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
 use super::cluster::{Cluster, ClusterError, Violation};
-use super::errors::{EPOCH, invalid, invalid_field, status};
+use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{audit, confirmation, convert, drill, preview, providers};
@@ -49,7 +49,7 @@ impl Admin {
     /// Proposes a change, so that the audit log has it even if the state refuses it. A refusal becomes an error.
     async fn propose(&self, by: Actor, action: Action) -> Result<Applied, Status> {
         match self.cluster.propose(Action::Audited { by, action: Box::new(action) }).await? {
-            Applied::Refused(refusal) => Err(refusal.into()),
+            Applied::Refused(refusal) => Err(refused(refusal)),
             done => Ok(done),
         }
     }
@@ -172,7 +172,7 @@ impl AdminService for Admin {
         };
         let ((current, back, is_ordinary_switch), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
         if only_rollout && is_ordinary_switch {
-            return Err(Refusal::NoRollout(service).into());
+            return Err(refused(Refusal::NoRollout(service)));
         }
 
         // `apply` checks again, so that the audit log has every refusal. When there is no region to return to, it refuses
@@ -211,7 +211,7 @@ impl AdminService for Admin {
         }
         // Compute the answer on the copy of the state, so that a dry run and a real start answer alike.
         if let Applied::Refused(refusal) = state.apply(state.position, &Command::stamped(state.log_time, 0, action)) {
-            return Err(refusal.into());
+            return Err(refused(refusal));
         }
         let service = state.services.get(&service);
         let rollout = service.and_then(|it| Some(convert::rollout(&state, it, it.rollout.as_ref()?)));

@@ -9,6 +9,7 @@ use tonic::Status;
 
 use super::cluster::{Cluster, ClusterError};
 use super::convert::{self, rule_outcome};
+use super::errors::refused;
 use crate::core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
 use crate::inspect::drill::{DrillFinding, Rehearsal, conclusion};
 use crate::inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
@@ -82,13 +83,13 @@ pub async fn drill(
 
 /// The failover to rehearse.
 fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Result<Intent, Status> {
-    let current = state.services.get(service).ok_or_else(|| Refusal::NoService(service.clone()))?;
+    let current = state.services.get(service).ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     if let Some(region) = to.filter(|to| current.service.region(to).is_none()) {
-        return Err(Refusal::NoRegion { service: service.clone(), region: region.clone() }.into());
+        return Err(refused(Refusal::NoRegion { service: service.clone(), region: region.clone() }));
     }
-    let intent = state.drill_intent(service, to).ok_or_else(|| Refusal::NoService(service.clone()))?;
+    let intent = state.drill_intent(service, to).ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     if current.target() == Some(&intent.to) {
-        return Err(current.refuse_target(&intent.to).into());
+        return Err(refused(current.refuse_target(&intent.to)));
     }
     Ok(intent)
 }

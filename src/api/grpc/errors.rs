@@ -71,40 +71,39 @@ impl From<ClusterError> for Status {
     }
 }
 
-impl From<Refusal> for Status {
-    fn from(refusal: Refusal) -> Self {
-        let message = refusal.to_string();
-        let forbidden = |reason| status(Code::FailedPrecondition, reason, message.clone(), []);
-        match refusal {
-            Refusal::NoService(_) => status(Code::NotFound, "NO_SERVICE", message, []),
-            Refusal::NoRegion { .. } => status(Code::NotFound, "NO_REGION", message, []),
-            Refusal::Epoch { current, .. } => {
-                status(Code::Aborted, "EPOCH_CHANGED", message, [(EPOCH, current.to_string())])
-            }
-            Refusal::AlreadyActive(_) => forbidden("ALREADY_ACTIVE"),
-            Refusal::UnderWay { .. } => forbidden("UNDER_WAY"),
-            Refusal::Rule { rule, .. } => {
-                status(Code::FailedPrecondition, "RULE", message, [(RULE, rule.as_str().to_owned())])
-            }
-            Refusal::NotOpen(_) => forbidden("NOT_OPEN"),
-            Refusal::SwitchOpen(_) => forbidden("SWITCH_OPEN"),
-            Refusal::ActiveRegionRemoved(_) => forbidden("ACTIVE_REGION_REMOVED"),
-            Refusal::Restored(_) => forbidden("RESTORED"),
-            Refusal::Adopted => forbidden("ADOPTED"),
-            Refusal::TooManyEndpoints(_) => forbidden("TOO_MANY_ENDPOINTS"),
-            Refusal::NothingToAbort(_) => forbidden("NOTHING_TO_ABORT"),
-            Refusal::NothingToGoBackTo(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
-            Refusal::RecordConflict { .. } => forbidden("RECORD_CONFLICT"),
-            Refusal::Unconfirmed(_) => forbidden(UNCONFIRMED),
-            Refusal::ImpossibleTime(_) => forbidden("IMPOSSIBLE_TIME"),
-            Refusal::IsMember(_) => forbidden("IS_MEMBER"),
-            Refusal::TooManyRevocations => forbidden("TOO_MANY_REVOCATIONS"),
-            Refusal::ObserveOnly(_) => forbidden("OBSERVE_ONLY"),
-            Refusal::NoRollout(_) => forbidden("NO_ROLLOUT"),
-            Refusal::RolloutUnderWay(_) => forbidden("ROLLOUT_UNDER_WAY"),
-            Refusal::WouldFailBack(_) => forbidden("WOULD_FAIL_BACK"),
-            Refusal::TooLong { .. } => forbidden("TOO_LONG"),
+/// The status of a call that the state refused.
+pub fn refused(refusal: Refusal) -> Status {
+    let message = refusal.to_string();
+    let forbidden = |reason| status(Code::FailedPrecondition, reason, message.clone(), []);
+    match refusal {
+        Refusal::NoService(_) => status(Code::NotFound, "NO_SERVICE", message, []),
+        Refusal::NoRegion { .. } => status(Code::NotFound, "NO_REGION", message, []),
+        Refusal::Epoch { current, .. } => {
+            status(Code::Aborted, "EPOCH_CHANGED", message, [(EPOCH, current.to_string())])
         }
+        Refusal::AlreadyActive(_) => forbidden("ALREADY_ACTIVE"),
+        Refusal::UnderWay { .. } => forbidden("UNDER_WAY"),
+        Refusal::Rule { rule, .. } => {
+            status(Code::FailedPrecondition, "RULE", message, [(RULE, rule.as_str().to_owned())])
+        }
+        Refusal::NotOpen(_) => forbidden("NOT_OPEN"),
+        Refusal::SwitchOpen(_) => forbidden("SWITCH_OPEN"),
+        Refusal::ActiveRegionRemoved(_) => forbidden("ACTIVE_REGION_REMOVED"),
+        Refusal::Restored(_) => forbidden("RESTORED"),
+        Refusal::Adopted => forbidden("ADOPTED"),
+        Refusal::TooManyEndpoints(_) => forbidden("TOO_MANY_ENDPOINTS"),
+        Refusal::NothingToAbort(_) => forbidden("NOTHING_TO_ABORT"),
+        Refusal::NothingToGoBackTo(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
+        Refusal::RecordConflict { .. } => forbidden("RECORD_CONFLICT"),
+        Refusal::Unconfirmed(_) => forbidden(UNCONFIRMED),
+        Refusal::ImpossibleTime(_) => forbidden("IMPOSSIBLE_TIME"),
+        Refusal::IsMember(_) => forbidden("IS_MEMBER"),
+        Refusal::TooManyRevocations => forbidden("TOO_MANY_REVOCATIONS"),
+        Refusal::ObserveOnly(_) => forbidden("OBSERVE_ONLY"),
+        Refusal::NoRollout(_) => forbidden("NO_ROLLOUT"),
+        Refusal::RolloutUnderWay(_) => forbidden("ROLLOUT_UNDER_WAY"),
+        Refusal::WouldFailBack(_) => forbidden("WOULD_FAIL_BACK"),
+        Refusal::TooLong { .. } => forbidden("TOO_LONG"),
     }
 }
 

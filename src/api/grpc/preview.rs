@@ -15,6 +15,7 @@ use super::cluster::Cluster;
 use super::confirmation::Confirmation;
 use super::convert::text;
 use super::drill::inspect_all;
+use super::errors::refused;
 use super::providers::{all, inspections};
 use crate::core::{
     Action, AnswerChange, Command, Effect, Hash, LogTime, Position, Probe, Record, RecordValue, Refusal, Region,
@@ -40,7 +41,7 @@ pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::Prev
         Ok::<_, Refusal>((plan, blindness))
     };
     let (plan, _) = cluster.read(v1::Consistency::Linearizable, make_plan).await?;
-    let (plan, blindness) = plan?;
+    let (plan, blindness) = plan.map_err(refused)?;
     let answers = plan.ask_nodes(cluster).await;
     let findings = plan.findings(&answers).await;
 
@@ -72,7 +73,7 @@ pub async fn preview_removal(
 ) -> Result<v1::PreviewServiceResponse, Status> {
     let find = |state: &State| state.services.get(&name).map(|service| service.service.clone());
     let (service, _) = cluster.read(v1::Consistency::Linearizable, find).await?;
-    let Some(Service { records, observe_only, .. }) = service else { return Err(Refusal::NoService(name).into()) };
+    let Some(Service { records, observe_only, .. }) = service else { return Err(refused(Refusal::NoService(name))) };
     let request = InspectionRequest {
         service: Some(name.clone()),
         new_records: records.clone(),

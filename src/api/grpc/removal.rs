@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::cluster::Cluster;
-use super::errors::{UNCONFIRMED, forbidden};
+use super::errors::{UNCONFIRMED, forbidden, refused};
 use super::preview::preview_removal;
 use crate::core::{Actor, Refusal, ServiceName, State};
 use crate::proto::v1;
@@ -68,7 +68,7 @@ async fn current_preview(cluster: &dyn Cluster, by: &Actor, service: &ServiceNam
     cluster.redirect_to_leader()?;
     let look = |state: &State| state.services.get(service).map(|service| service.revision);
     let (revision, _) = cluster.read(v1::Consistency::Linearizable, look).await?;
-    let revision = revision.ok_or_else(|| Refusal::NoService(service.clone()))?;
+    let revision = revision.ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     Ok(Preview { person: by.name.clone(), service: service.clone(), revision })
 }
 

@@ -15,7 +15,7 @@ use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
 use super::auth::check_certificate;
 use super::cluster::Cluster;
-use super::errors::status;
+use super::errors::{refused, status};
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::{convert, replication};
 use crate::api::reads::compute;
@@ -64,7 +64,7 @@ impl Verdicts {
         let name: ServiceName = convert::name("service", name)?;
         let look = |state: &State| match state.services.get(&name) {
             Some(service) => look(state, service),
-            None => Err(Box::new(Refusal::NoService(name.clone()).into())),
+            None => Err(Box::new(refused(Refusal::NoService(name.clone())))),
         };
         let (seen, read) = self.cluster.read(convert::consistency(consistency), look).await?;
         Ok((seen.map_err(|status| *status)?, read))
@@ -134,7 +134,7 @@ impl VerdictService for Verdicts {
             let name = &service.service.name;
             if let Some(region) = to.as_ref().filter(|to| service.service.region(to).is_none()) {
                 let refusal = Refusal::NoRegion { service: name.clone(), region: region.clone() };
-                return Err(Box::new(refusal.into()));
+                return Err(Box::new(refused(refusal)));
             }
             let explanation = state.explain(name, to.as_ref()).ok_or_else(|| {
                 let message = format!("service `{name}` has no region to switch to");

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::core::service::Scalar;
+use crate::service::Scalar;
 
 /// How many records a service may have.
 pub const MAX_RECORDS: usize = 64;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::fields::GuardDraft;
 use super::policy::word;
 use super::problem::{Findings, Path};
-use crate::core::guard::{Guard, GuardSource, Limit, Number};
+use crate::guard::{Guard, GuardSource, Limit, Number};
 
 /// The guards in the order of the draft; `None` if one is refused.
 pub(super) fn validate(drafts: &[GuardDraft], findings: &mut Findings) -> Option<Vec<Guard>> {

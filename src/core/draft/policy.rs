@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::fields::{MAX_WINDOWS, PolicyDraft, PracticeDraft, QuorumDraft};
 use super::problem::{Findings, Path};
-use crate::core::service::{DriftPolicy, Failback, GateUnknown, Policy, Practice, Quorum, Region};
-use crate::core::text::{clip, file_duration};
-use crate::core::window::{self, Window};
+use crate::service::{DriftPolicy, Failback, GateUnknown, Policy, Practice, Quorum, Region};
+use crate::text::{clip, file_duration};
+use crate::window::{self, Window};
 
 /// The most sites that a quorum may ask for; no cluster has more.
 const MAX_SITES: i64 = 15;

@@ -7,11 +7,11 @@ use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft, StatusDraft}
 use super::problem::{Findings, Path};
 use super::record::Records;
 use super::{table, url};
-use crate::core::record::{DomainName, RecordType, RecordValue};
-use crate::core::service::{
+use crate::record::{DomainName, RecordType, RecordValue};
+use crate::service::{
     Check, DnsCheck, DynamodbCheck, GrpcCheck, HttpCheck, LONGEST_TIME, Probe, Scalar, Target, TcpCheck, Tls,
 };
-use crate::core::text::{clip, file_duration};
+use crate::text::{clip, file_duration};
 
 /// The default interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr, time::Duration};
 
-use crate::core::text::file_duration;
+use crate::text::file_duration;
 
 /// A field of a draft: `record[0].ttl`. The empty path is the draft as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::fields::{MAX_RECORDS, RecordDraft};
 use super::problem::{Findings, Path};
-use crate::core::names::ProviderName;
-use crate::core::record::{DomainName, FENCE_LABEL, Record, RecordType};
+use crate::names::ProviderName;
+use crate::record::{DomainName, FENCE_LABEL, Record, RecordType};
 
 /// A record as far as it could be read, so that problems between records are reported together with those within one.
 struct Parts {

@@ -7,9 +7,9 @@ use super::fields::{MAX_REGIONS, MAX_VALUES, RegionDraft};
 use super::problem::{Findings, Path};
 use super::record::Records;
 use super::{probe, table};
-use crate::core::names::RegionName;
-use crate::core::record::{RecordType, RecordValue};
-use crate::core::service::{Check, Probe, Region, Table};
+use crate::names::RegionName;
+use crate::record::{RecordType, RecordValue};
+use crate::service::{Check, Probe, Region, Table};
 
 type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
 

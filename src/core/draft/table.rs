@@ -2,7 +2,7 @@
 
 use super::fields::TableDraft;
 use super::problem::{Findings, Path};
-use crate::core::service::Table;
+use crate::service::Table;
 
 /// Names and character sets as in Amazon DynamoDB's "Supported data types and naming rules".
 pub(super) fn validate(at: &Path, draft: &TableDraft, findings: &mut Findings) -> Option<Table> {

@@ -3,7 +3,7 @@
 //! Only the part of RFC 3986 that a probe needs: no user, no fragment, no escapes in hosts. It is written here because `core` takes
 //! no dependencies, and because two parsers could understand one target differently.
 
-use crate::core::{record::DomainName, service::Target, text::clip};
+use crate::{record::DomainName, service::Target, text::clip};
 
 /// An address and the path to request there.
 #[derive(Debug, Clone, PartialEq, Eq)]

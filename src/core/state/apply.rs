@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 
 use super::{ServiceState, State, endpoints::thresholds};
-use crate::core::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::core::names::{Epoch, NodeId, ServiceName, Site};
-use crate::core::report::Report;
-use crate::core::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-use crate::core::rules::Rule;
-use crate::core::sabotage::Sabotage;
-use crate::core::sentence::Sentence;
-use crate::core::service::Policy;
-use crate::core::switch::{Cause, Evidence, Intent, NameserverLine, Stamp, Switch};
-use crate::core::verdict::Verdict;
+use crate::command::{Action, Command, Freeze, Position, Refusal, Response};
+use crate::names::{Epoch, NodeId, ServiceName, Site};
+use crate::report::Report;
+use crate::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+use crate::rules::Rule;
+use crate::sabotage::Sabotage;
+use crate::sentence::Sentence;
+use crate::service::Policy;
+use crate::switch::{Cause, Evidence, Intent, NameserverLine, Stamp, Switch};
+use crate::verdict::Verdict;
 
 impl State {
     /// Applies one committed command.

@@ -1,12 +1,12 @@
 //! What a leader should propose now. A proposal authorises nothing: `apply` checks it again.
 
 use super::{ServiceState, State};
-use crate::core::names::{RegionName, ServiceName};
-use crate::core::rules::{Rule, RuleResult};
-use crate::core::sabotage::Sabotage;
-use crate::core::service::Failback;
-use crate::core::switch::{Cause, Intent, Switch};
-use crate::core::verdict::Verdict;
+use crate::names::{RegionName, ServiceName};
+use crate::rules::{Rule, RuleResult};
+use crate::sabotage::Sabotage;
+use crate::service::Failback;
+use crate::switch::{Cause, Intent, Switch};
+use crate::verdict::Verdict;
 
 impl State {
     /// The switches that are due, at most one per service, in the order of the services' names.

@@ -1,9 +1,9 @@
 //! Finds what a new service file changes in DNS.
 
 use super::State;
-use crate::core::effect::{AnswerChange, Effect};
-use crate::core::names::RegionName;
-use crate::core::service::{Failback, Service};
+use crate::effect::{AnswerChange, Effect};
+use crate::names::RegionName;
+use crate::service::{Failback, Service};
 
 impl State {
     /// What applying `service` would change now.
@@ -48,10 +48,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::core::command::{Action, Refusal, Response};
-    use crate::core::record::{RecordType, RecordValue};
-    use crate::core::seal::Hash;
-    use crate::core::tests::{Cluster, service};
+    use crate::command::{Action, Refusal, Response};
+    use crate::fixtures::{Cluster, service};
+    use crate::record::{RecordType, RecordValue};
+    use crate::seal::Hash;
 
     fn apply(service: &Service, confirmed: Hash) -> Action {
         let (service, source, by) = (Box::new(service.clone()), String::new(), "bob".to_owned());

@@ -7,11 +7,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{EndpointState, ServiceState, State};
-use crate::core::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
-use crate::core::opinion::{Opinion, Thresholds};
-use crate::core::report::{Catalogue, Endpoint, Outcome, Run};
-use crate::core::sabotage::Sabotage;
-use crate::core::service::{Probe, Service};
+use crate::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
+use crate::opinion::{Opinion, Thresholds};
+use crate::report::{Catalogue, Endpoint, Outcome, Run};
+use crate::sabotage::Sabotage;
+use crate::service::{Probe, Service};
 
 /// A node that has not reported for this long counts as silent.
 const SILENT: Duration = Duration::from_secs(10);

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::{EndpointState, ServiceState, State};
-use crate::core::names::{EndpointId, NodeId, RegionName, Site};
-use crate::core::opinion::{LoggedRun, Opinion};
-use crate::core::report::Outcome;
-use crate::core::rules::RuleResult;
-use crate::core::seal::digest;
-use crate::core::sentence::Sentence;
-use crate::core::service::Probe;
-use crate::core::switch::{Evidence, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote};
+use crate::names::{EndpointId, NodeId, RegionName, Site};
+use crate::opinion::{LoggedRun, Opinion};
+use crate::report::Outcome;
+use crate::rules::RuleResult;
+use crate::seal::digest;
+use crate::sentence::Sentence;
+use crate::service::Probe;
+use crate::switch::{Evidence, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote};
 
 /// A site's opinion on a region.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use super::State;
-use crate::core::audit::Audit;
-use crate::core::names::ServiceName;
-use crate::core::notice::Notices;
-use crate::core::opinion::NodeObservations;
+use crate::audit::Audit;
+use crate::names::ServiceName;
+use crate::notice::Notices;
+use crate::opinion::NodeObservations;
 
 impl State {
     /// The state without the other services, audit entries, revocations and notices.

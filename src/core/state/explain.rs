@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::forecast::{all_pass_at, blocked_by};
 use super::{ServiceState, State};
-use crate::core::names::{LogTime, RegionName, ServiceName};
-use crate::core::rules::{Rule, RuleForecast, RuleResult};
-use crate::core::sentence::Sentence;
-use crate::core::switch::{Cause, Intent, Switch};
-use crate::core::text::{earliest, human_duration};
-use crate::core::verdict::Verdict;
+use crate::names::{LogTime, RegionName, ServiceName};
+use crate::rules::{Rule, RuleForecast, RuleResult};
+use crate::sentence::Sentence;
+use crate::switch::{Cause, Intent, Switch};
+use crate::text::{earliest, human_duration};
+use crate::verdict::Verdict;
 
 /// The answer to "why does it not switch?".
 #[derive(Debug, Default, Clone, PartialEq, Eq)]

@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 
 use super::{ServiceState, State, evidence::ProbeRun};
-use crate::core::names::{LogTime, NodeId, RegionName, Site};
-use crate::core::opinion::{LoggedRun, Opinion};
-use crate::core::report::Outcome;
-use crate::core::rules::{Rule, RuleForecast, RuleResult};
-use crate::core::service::Probe;
-use crate::core::switch::Intent;
+use crate::names::{LogTime, NodeId, RegionName, Site};
+use crate::opinion::{LoggedRun, Opinion};
+use crate::report::Outcome;
+use crate::rules::{Rule, RuleForecast, RuleResult};
+use crate::service::Probe;
+use crate::switch::Intent;
 
 impl State {
     /// Adds to a rule's answer when it could let the switch through.

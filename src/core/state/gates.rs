@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use super::{ServiceState, State};
-use crate::core::names::{LogTime, RegionName};
-use crate::core::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
-use crate::core::rules::{Rule, RuleOutcome, RuleResult};
-use crate::core::sentence::Sentence;
-use crate::core::service::{GateUnknown, Region, Table};
-use crate::core::switch::{Cause, Intent, LagBound, Stamp};
+use crate::names::{LogTime, RegionName};
+use crate::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::rules::{Rule, RuleOutcome, RuleResult};
+use crate::sentence::Sentence;
+use crate::service::{GateUnknown, Region, Table};
+use crate::switch::{Cause, Intent, LagBound, Stamp};
 
 /// A sample without news is logged again after this long.
 const REFRESH: Duration = Duration::from_secs(5);

@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::State;
-use crate::core::audit::{Actor, AuditEntry};
-use crate::core::names::NodeId;
-use crate::core::sabotage::Sabotage;
+use crate::audit::{Actor, AuditEntry};
+use crate::names::NodeId;
+use crate::sabotage::Sabotage;
 
 /// The least time between two handovers. Nodes that each lack something else would otherwise pass leadership around.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);

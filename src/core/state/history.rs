@@ -1,8 +1,8 @@
 //! The switches of a service that have ended, and the chain of hashes over them.
 
 use super::{HISTORY, ServiceState};
-use crate::core::seal::{Hash, Sealed};
-use crate::core::switch::{Stamp, Switch};
+use crate::seal::{Hash, Sealed};
+use crate::switch::{Stamp, Switch};
 
 impl ServiceState {
     /// Ends the open switch, because a later epoch replaces it.

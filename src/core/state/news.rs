@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{ServiceState, State};
-use crate::core::names::{RegionName, ServiceName};
-use crate::core::notice::Topic;
-use crate::core::switch::{Cause, Switch, SwitchStatus};
-use crate::core::text::human_duration;
-use crate::core::verdict::Verdict;
+use crate::names::{RegionName, ServiceName};
+use crate::notice::Topic;
+use crate::switch::{Cause, Switch, SwitchStatus};
+use crate::text::human_duration;
+use crate::verdict::Verdict;
 
 /// A switch that was authorised longer ago than this gets no notice.
 const STALE: Duration = Duration::from_mins(10);

@@ -1,10 +1,10 @@
 //! What to do about a record that was changed outside Quorate, by a person or by a program such as Terraform.
 
 use super::{ServiceState, State};
-use crate::core::names::RegionName;
-use crate::core::sabotage::Sabotage;
-use crate::core::switch::{Cause, Intent};
-use crate::core::verdict::Verdict;
+use crate::names::RegionName;
+use crate::sabotage::Sabotage;
+use crate::switch::{Cause, Intent};
+use crate::verdict::Verdict;
 
 impl State {
     /// The switch that answers an outside change. `answered` has the region that each changed record answers.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{ServiceState, State};
-use crate::core::names::{LogTime, RegionName};
-use crate::core::rules::RuleResult;
-use crate::core::switch::{Cause, Intent, Switch};
-use crate::core::verdict::Verdict;
+use crate::names::{LogTime, RegionName};
+use crate::rules::RuleResult;
+use crate::switch::{Cause, Intent, Switch};
+use crate::verdict::Verdict;
 
 /// How long traffic stays in the other region.
 const STAY: Duration = Duration::from_mins(1);

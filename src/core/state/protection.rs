@@ -1,8 +1,8 @@
 //! Why a service is not protected: its outage would not be noticed, or a gate would hold its failover.
 
 use super::{ServiceState, State};
-use crate::core::replication::{Lag, SlowHeartbeat};
-use crate::core::switch::Cause;
+use crate::replication::{Lag, SlowHeartbeat};
+use crate::switch::Cause;
 
 impl State {
     /// Why traffic may not move in time if the active region dies now.

@@ -1,11 +1,11 @@
 //! Restarts a cluster from a backup or from a surviving node's state, after most of its nodes were lost.
 
 use super::State;
-use crate::core::audit::{Actor, AuditAction, AuditOutcome};
-use crate::core::command::Freeze;
-use crate::core::names::{Epoch, Incarnation};
-use crate::core::sentence::Sentence;
-use crate::core::switch::Stamp;
+use crate::audit::{Actor, AuditAction, AuditOutcome};
+use crate::command::Freeze;
+use crate::names::{Epoch, Incarnation};
+use crate::sentence::Sentence;
+use crate::switch::Stamp;
 
 impl State {
     /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.

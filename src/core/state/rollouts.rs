@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::{ServiceState, State};
-use crate::core::command::{Refusal, Response};
-use crate::core::guard::Guard;
-use crate::core::names::{LogTime, ServiceName};
-use crate::core::rollout::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share};
-use crate::core::rules::{Rule, RuleOutcome, RuleResult};
-use crate::core::sentence::Sentence;
-use crate::core::service::Failback;
-use crate::core::switch::{Cause, Intent};
-use crate::core::text::human_duration;
-use crate::core::verdict::Verdict;
+use crate::command::{Refusal, Response};
+use crate::guard::Guard;
+use crate::names::{LogTime, ServiceName};
+use crate::rollout::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share};
+use crate::rules::{Rule, RuleOutcome, RuleResult};
+use crate::sentence::Sentence;
+use crate::service::Failback;
+use crate::switch::{Cause, Intent};
+use crate::text::human_duration;
+use crate::verdict::Verdict;
 
 /// For how many of its intervals the result of a guard counts.
 const GUARD_TTL: u32 = 3;

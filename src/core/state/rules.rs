@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::{ServiceState, State};
-use crate::core::command::Freeze;
-use crate::core::names::LogTime;
-use crate::core::rules::{Rule, RuleOutcome, RuleResult};
-use crate::core::sabotage::Sabotage;
-use crate::core::sentence::Sentence;
-use crate::core::service::{Failback, GateUnknown, Region};
-use crate::core::switch::{Cause, Intent};
-use crate::core::verdict::Verdict;
-use crate::core::window;
+use crate::command::Freeze;
+use crate::names::LogTime;
+use crate::rules::{Rule, RuleOutcome, RuleResult};
+use crate::sabotage::Sabotage;
+use crate::sentence::Sentence;
+use crate::service::{Failback, GateUnknown, Region};
+use crate::switch::{Cause, Intent};
+use crate::verdict::Verdict;
+use crate::window;
 
 impl State {
     /// The answer of every rule that applies to a switch, in the order in which `explain` shows them.
@@ -88,7 +88,7 @@ impl State {
         Some(Sentence::Frozen { is_whole_cluster, by, reason: Box::new(reason) })
     }
 
-    /// Whether the candidate has been up long enough: see [`steady`](crate::core::steady).
+    /// Whether the candidate has been up long enough: see [`steady`](crate::steady).
     fn steady(&self, service: &ServiceState, to: &Region, cause: &Cause) -> RuleResult {
         let Some(up_since) = service.up_since(&to.name) else {
             // The rule `candidate-up` already blocks a region that is not up.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::{RemovedService, ServiceState, State};
-use crate::core::command::{Refusal, Response};
-use crate::core::names::{Epoch, RegionName, ServiceName};
-use crate::core::report::ENDPOINTS_LIMIT;
-use crate::core::sabotage::Sabotage;
-use crate::core::service::{Failback, LONGEST_TIME, Policy, Service};
-use crate::core::steady::RecentSwitches;
-use crate::core::switch::{Cause, Evidence, Stamp, Switch};
+use crate::command::{Refusal, Response};
+use crate::names::{Epoch, RegionName, ServiceName};
+use crate::report::ENDPOINTS_LIMIT;
+use crate::sabotage::Sabotage;
+use crate::service::{Failback, LONGEST_TIME, Policy, Service};
+use crate::steady::RecentSwitches;
+use crate::switch::{Cause, Evidence, Stamp, Switch};
 
 impl State {
     pub(super) fn apply_service(

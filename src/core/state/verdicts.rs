@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{ServiceState, State};
-use crate::core::names::{EndpointId, NodeId, RegionName, Site};
-use crate::core::opinion::{LoggedRun, NodeObservations, Opinion};
-use crate::core::report::Outcome;
-use crate::core::sabotage::Sabotage;
-use crate::core::service::{Probe, Quorum};
-use crate::core::verdict::{CurrentVerdict, Tally};
+use crate::names::{EndpointId, NodeId, RegionName, Site};
+use crate::opinion::{LoggedRun, NodeObservations, Opinion};
+use crate::report::Outcome;
+use crate::sabotage::Sabotage;
+use crate::service::{Probe, Quorum};
+use crate::verdict::{CurrentVerdict, Tally};
 
 impl State {
     /// Counts the sites' opinions on a region.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::{Cluster, service};
-use crate::core::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::core::names::LogTime;
-use crate::core::report::Outcome::{Fail, Pass};
-use crate::core::rules::{Rule, RuleForecast, RuleOutcome};
-use crate::core::service::Failback;
-use crate::core::state::explain::Explanation;
+use crate::command::{Action, Command, Freeze, Position, Refusal, Response};
+use crate::names::LogTime;
+use crate::report::Outcome::{Fail, Pass};
+use crate::rules::{Rule, RuleForecast, RuleOutcome};
+use crate::service::Failback;
+use crate::state::explain::Explanation;
 
 fn explain(cluster: &Cluster) -> Explanation {
     cluster.state.explain(&"app".parse().unwrap(), None).unwrap()
@@ -30,7 +30,7 @@ fn app(steady: u64) -> Cluster {
 fn every_rule_answers() {
     let mut back = service("app", &["west", "east"]);
     back.policy.failback = Failback::Automatic;
-    back.regions[0].dynamodb = Some(crate::core::service::Table { table: "t".into(), region: "eu-west-3".into() });
+    back.regions[0].dynamodb = Some(crate::service::Table { table: "t".into(), region: "eu-west-3".into() });
     back.policy.max_replication_lag = Some(Duration::from_secs(2));
     let mut cluster = Cluster::serving(&[back]);
     cluster.apply(cluster.manual("app", "east", &[]));
@@ -148,7 +148,7 @@ fn a_window_blocks_only_automatic_switches() {
     at(&mut cluster, SATURDAY, Action::Tick);
     assert_eq!(cluster.state.due(), []);
     let manual = cluster.manual("app", "east", &[]);
-    assert_eq!(at(&mut cluster, SATURDAY, manual), Response::Authorised(crate::core::names::Epoch(2)));
+    assert_eq!(at(&mut cluster, SATURDAY, manual), Response::Authorised(crate::names::Epoch(2)));
 }
 
 #[test]

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::{Cluster, service};
-use crate::core::command::{Action, Response};
-use crate::core::names::LogTime;
-use crate::core::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
-use crate::core::report::Outcome::{Fail, Pass};
-use crate::core::report::{Report, SelfCheck};
-use crate::core::rollout::{RolloutChange, RolloutPlan};
-use crate::core::rules::{Rule, RuleOutcome, RuleResult};
-use crate::core::service::{GateUnknown, Service, Table};
-use crate::core::switch::Evidence;
+use crate::command::{Action, Response};
+use crate::names::LogTime;
+use crate::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::report::Outcome::{Fail, Pass};
+use crate::report::{Report, SelfCheck};
+use crate::rollout::{RolloutChange, RolloutPlan};
+use crate::rules::{Rule, RuleOutcome, RuleResult};
+use crate::service::{GateUnknown, Service, Table};
+use crate::switch::Evidence;
 
 fn with_tables(limit: Option<u64>) -> Service {
     let mut app = service("app", &["west", "east"]);

@@ -1,0 +1,104 @@
+//! The failover protocol: pure and deterministic, without I/O, clocks, randomness, async or hash order.
+//!
+//! ```text
+//! reports ─▶ opinions (rise and fall) ─▶ verdicts (a quorum of sites) ─▶ due ─▶ rules ─▶ switch
+//! ```
+//! Start with `state`. `state::State::apply` is the only way in: it takes a committed command with the leader's stamps and
+//! changes the state. `state::State::due` says what a leader should propose, and `apply` checks that proposal again.
+//!
+//! The files build on each other without a circle:
+//!
+//! | | |
+//! |---|---|
+//! | `names`, `text` | what everything else is keyed by; texts for people |
+//! | `record`, `window`, `guard`, `service`, `draft` | what an operator configures, and its validation |
+//! | `report`, `opinion`, `verdict` | what the nodes observe, and what follows |
+//! | `rules`, `steady`, `replication`, `rollout`, `switch`, `seal` | a switch, the rules for it, and its evidence |
+//! | `sentence`, `effect` | why the state is as it is, and what a new service file changes |
+//! | `audit`, `command`, `version` | what the log carries, and the version of the rules that apply it |
+//! | `state` | the replicated state, and all decisions |
+//!
+//! What is absent on purpose: clocks (log time comes with the command) and `HashMap` (hash order differs between nodes). Clippy denies
+//! both. It is a crate of its own, so it cannot use the rest of Quorate, and `cargo test -p quorate-core` needs none of it.
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod audit;
+mod command;
+pub mod draft;
+mod effect;
+#[cfg(any(test, feature = "fixtures"))]
+#[path = "tests/fixtures.rs"]
+pub mod fixtures;
+mod guard;
+mod names;
+mod notice;
+mod opinion;
+mod record;
+mod refusal;
+mod replication;
+mod report;
+mod revocation;
+mod rollout;
+mod rules;
+mod sabotage;
+mod seal;
+mod sentence;
+mod service;
+mod state;
+mod steady;
+mod switch;
+#[cfg(test)]
+mod tests;
+mod text;
+mod verdict;
+mod version;
+mod window;
+
+pub use self::audit::{AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange};
+pub use self::command::{Action, Command, Freeze, Position, Response};
+pub use self::effect::{AnswerChange, Effect};
+pub use self::guard::{Guard, GuardSource, Limit, Number};
+pub use self::names::{
+    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName, RegionName,
+    ServiceName, Site, millis,
+};
+pub use self::notice::{Notice, Notices, Topic};
+pub use self::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
+pub use self::record::{
+    Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError, RecordType, RecordValue,
+    RrSet,
+};
+pub use self::refusal::Refusal;
+pub use self::replication::{
+    FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
+};
+pub use self::report::{
+    Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint, Observation, Outcome, REPORT_LIMIT, Report,
+    Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, ZONES_LIMIT, clean,
+};
+pub use self::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+pub use self::rollout::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share, Steps, StepsError};
+pub use self::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
+pub use self::sabotage::Sabotage;
+#[cfg(feature = "testing")]
+pub use self::sabotage::UnknownSabotage;
+pub use self::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
+pub use self::sentence::Sentence;
+pub use self::service::{
+    Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck, LONGEST_TIME, Policy,
+    Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
+};
+pub use self::state::explain::Explanation;
+pub use self::state::{HISTORY, ServiceState, State};
+pub use self::steady::{FLAPPING, RecentSwitches, failback_wait};
+pub use self::switch::{
+    Cause, Evidence, Inherited, Intent, LagBound, NameserverLine, RULES_VERSION, RegionEvidence, RunEvidence,
+    SelfCheckEvidence, Stamp, Switch, SwitchStatus, Vote,
+};
+pub use self::text::{
+    changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration, innermost,
+    is_host_and_port,
+};
+pub use self::verdict::{CurrentVerdict, Decided, Tally, Verdict};
+pub use self::version::{ClusterVersion, UnknownVersion};
+pub use self::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};
