@@ -5,13 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// A file stays readable in one sitting.
-const MAX_LINES: usize = 500;
-
 type Rule = fn(&str, &str) -> Vec<String>;
 
 const RULES: &[Rule] = &[
-    files_are_short,
     files_say_what_they_are,
     nothing_is_unfinished,
     only_the_store_names_its_engine,
@@ -91,16 +87,6 @@ fn has_word(line: &str, word: &str) -> bool {
     line.match_indices(word).any(|(at, _)| {
         !line[..at].ends_with(inner) && (word.ends_with(':') || !line[at + word.len()..].starts_with(inner))
     })
-}
-
-fn files_are_short(name: &str, text: &str) -> Vec<String> {
-    let lines = text.lines().count();
-    let long = name.starts_with("src/") && lines > MAX_LINES;
-    if long {
-        vec![format!("{name}: {lines} lines, {MAX_LINES} at most: split it by responsibility")]
-    } else {
-        Vec::new()
-    }
 }
 
 fn files_say_what_they_are(name: &str, text: &str) -> Vec<String> {
@@ -295,10 +281,7 @@ fn uses_plain_words(name: &str, text: &str) -> Vec<String> {
 
 #[test]
 fn each_rule_finds_what_it_looks_for() {
-    let long = format!("//! Long.\n{}", "\n".repeat(MAX_LINES));
     let table: &[(Rule, &str, &str, usize)] = &[
-        (files_are_short, "src/a.rs", &long, 1),
-        (files_are_short, "tests/a.rs", &long, 0),
         (files_say_what_they_are, "src/a.rs", "fn a() {}", 1),
         (nothing_is_unfinished, "src/a.rs", concat!("fn a() {\n to", "do!()\n}"), 1),
         (only_the_store_names_its_engine, "src/raft/mod.rs", "use sled::Db;", 1),

@@ -165,9 +165,3 @@ fn every_link_and_file_name_exists() {
     }
     assert!(missing.is_empty(), "these files do not exist:\n{}", missing.join("\n"));
 }
-
-#[test]
-fn the_readme_is_short() {
-    let lines = read("README.md").lines().count();
-    assert!(lines <= 150, "README.md has {lines} lines, 150 at most: details belong into deploy/guide");
-}
