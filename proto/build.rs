@@ -4,7 +4,11 @@ use std::{collections::BTreeSet, env, error::Error, path::PathBuf};
 
 use tonic_prost_build::{Config, FileDescriptorSet};
 
-const PUBLIC: [&str; 3] = ["quorate/v1/verdict.proto", "quorate/v1/admin.proto", "quorate/v1/history.proto"];
+const PUBLIC: [&str; 3] = [
+    "quorate/v1/verdict.proto",
+    "quorate/v1/admin.proto",
+    "quorate/v1/history.proto",
+];
 const PEERS: [&str; 2] = ["quorate/raft/v1/peer.proto", "quorate/raft/v1/store.proto"];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -13,7 +17,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = protox::compile(PUBLIC.iter().chain(&PEERS), ["proto"])?;
     // The reflection service of the daemon publishes the API, not the peers' protocol.
     let public = protox::compile(PUBLIC, ["proto"])?;
-    std::fs::write(out.join("quorate_v1.bin"), prost::Message::encode_to_vec(&public))?;
+    std::fs::write(
+        out.join("quorate_v1.bin"),
+        prost::Message::encode_to_vec(&public),
+    )?;
     let mut config = Config::new();
     config.bytes(["."]).btree_map([".quorate.v1"]);
     derive_serialize(&mut config, &public);
@@ -28,8 +35,16 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
     config.field_attribute(".quorate.v1.ExportHistoryResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.ExportEvidenceResponse.data", "#[serde(skip)]");
     config.field_attribute(".quorate.v1.BackupResponse.data", "#[serde(skip)]");
-    config.field_attribute(".quorate.v1.PreviewServiceResponse.confirmation", "#[serde(skip)]");
-    let files = || public.file.iter().filter(|file| file.package() == "quorate.v1");
+    config.field_attribute(
+        ".quorate.v1.PreviewServiceResponse.confirmation",
+        "#[serde(skip)]",
+    );
+    let files = || {
+        public
+            .file
+            .iter()
+            .filter(|file| file.package() == "quorate.v1")
+    };
     let enums: BTreeSet<&str> = files()
         .flat_map(|file| &file.enum_type)
         .map(protox::prost_reflect::prost_types::EnumDescriptorProto::name)
@@ -42,7 +57,10 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
                 _ => continue,
             };
             let attribute = format!("#[serde(serialize_with = \"crate::proto::{function}\")]");
-            config.field_attribute(format!(".quorate.v1.{}.{}", message.name(), field.name()), attribute);
+            config.field_attribute(
+                format!(".quorate.v1.{}.{}", message.name(), field.name()),
+                attribute,
+            );
         }
     }
 }

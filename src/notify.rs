@@ -45,7 +45,15 @@ impl Message {
         let subject = format!("test-{node}-{at_ms}");
         let text = format!("a test message from node {node}: this channel works");
         // Nothing is wrong, so no pager must keep ringing.
-        Self { key: subject.clone(), subject, is_over: true, topic: "test", service: None, text, at_ms }
+        Self {
+            key: subject.clone(),
+            subject,
+            is_over: true,
+            topic: "test",
+            service: None,
+            text,
+            at_ms,
+        }
     }
 }
 
@@ -73,7 +81,10 @@ pub enum Target {
         secret: Secret,
     },
     /// A program that gets the text on standard input, such as `apprise`.
-    Exec { program: PathBuf, arguments: Vec<String> },
+    Exec {
+        program: PathBuf,
+        arguments: Vec<String>,
+    },
     /// A dead man's switch: it is called every minute, and raises the alarm when the calls stop.
     Heartbeat(SecretUrl),
 }
@@ -88,7 +99,11 @@ impl SecretUrl {
     /// # Errors
     /// What is wrong with it, without the text.
     pub fn new(secret: Secret) -> Result<Self, String> {
-        secret.expose().parse::<BaseUrl>().map(|_| Self(secret)).map_err(|error| error.to_string())
+        secret
+            .expose()
+            .parse::<BaseUrl>()
+            .map(|_| Self(secret))
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -123,7 +138,11 @@ impl Channel {
             _ => {}
         }
         let config = Arc::new(Mutex::new(Arc::new(config)));
-        Ok(Self { name: name.to_owned(), config, http: http::client(TIMEOUT)? })
+        Ok(Self {
+            name: name.to_owned(),
+            config,
+            http: http::client(TIMEOUT)?,
+        })
     }
 
     /// Takes over the secrets and settings of another channel.
@@ -133,7 +152,10 @@ impl Channel {
     }
 
     fn config(&self) -> Arc<ChannelConfig> {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.config
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Its type in the configuration.
@@ -155,7 +177,12 @@ impl Channel {
 
     /// Whether it wants notices about this.
     pub fn wants(&self, topic: &Topic) -> bool {
-        !self.is_heartbeat() && self.config().topics.as_ref().is_none_or(|topics| topics.contains(topic.word()))
+        !self.is_heartbeat()
+            && self
+                .config()
+                .topics
+                .as_ref()
+                .is_none_or(|topics| topics.contains(topic.word()))
     }
 
     /// The size of a batch. People get several messages as one; programs get each separately.
@@ -173,49 +200,95 @@ impl Channel {
     pub async fn send(&self, cluster: &ClusterId, messages: &[Message]) -> Result<(), String> {
         let lines: Vec<String> = messages.iter().map(ToString::to_string).collect();
         let text = lines.join("\n");
-        let Some(first) = messages.first() else { return Ok(()) };
+        let Some(first) = messages.first() else {
+            return Ok(());
+        };
         let config = self.config();
         let request = match &config.target {
-            Target::Slack(url) => {
-                self.http.post(url.0.expose()).json(&json!({ "text": format!("[{cluster}] {text}") }))
-            }
-            Target::PagerDuty { routing_key, base_url } => {
+            Target::Slack(url) => self
+                .http
+                .post(url.0.expose())
+                .json(&json!({ "text": format!("[{cluster}] {text}") })),
+            Target::PagerDuty {
+                routing_key,
+                base_url,
+            } => {
                 let event = pagerduty_event(routing_key, cluster, first);
-                self.http.post(format!("{base_url}/v2/enqueue")).json(&event)
+                self.http
+                    .post(format!("{base_url}/v2/enqueue"))
+                    .json(&event)
             }
             Target::Ntfy { url, token } => {
-                let request = self.http.post(url.0.expose()).header("Title", format!("Quorate {cluster}"));
-                let priority = if messages.iter().all(|message| message.is_over) { "default" } else { "high" };
-                authorise(request, token.as_ref())?.header("Priority", priority).body(text)
+                let request = self
+                    .http
+                    .post(url.0.expose())
+                    .header("Title", format!("Quorate {cluster}"));
+                let priority = if messages.iter().all(|message| message.is_over) {
+                    "default"
+                } else {
+                    "high"
+                };
+                authorise(request, token.as_ref())?
+                    .header("Priority", priority)
+                    .body(text)
             }
             Target::Webhook { url, secret } => {
                 let body = json!({ "cluster": cluster, "notice": first }).to_string();
                 let signature = webhook::signature(secret.expose(), http::now(), &body);
-                let request = self.http.post(url.to_string()).header("Quorate-Signature", signature);
-                request.header("Idempotency-Key", &first.key).header("Content-Type", "application/json").body(body)
+                let request = self
+                    .http
+                    .post(url.to_string())
+                    .header("Quorate-Signature", signature);
+                request
+                    .header("Idempotency-Key", &first.key)
+                    .header("Content-Type", "application/json")
+                    .body(body)
             }
             Target::Exec { program, arguments } => {
-                let ended = exec::run(program, arguments, TIMEOUT, &format!("[{cluster}] {text}\n")).await;
+                let ended = exec::run(
+                    program,
+                    arguments,
+                    TIMEOUT,
+                    &format!("[{cluster}] {text}\n"),
+                )
+                .await;
                 let ended = ended.map_err(|error| error.to_string())?;
-                return if ended.code == Some(0) { Ok(()) } else { Err(ended.describe(program)) };
+                return if ended.code == Some(0) {
+                    Ok(())
+                } else {
+                    Err(ended.describe(program))
+                };
             }
             Target::Heartbeat(url) => self.http.get(url.0.expose()),
         };
-        let answer = http::send(self.kind(), request).await.map_err(|error| error.to_string())?;
+        let answer = http::send(self.kind(), request)
+            .await
+            .map_err(|error| error.to_string())?;
         if (200..300).contains(&answer.status) {
             return Ok(());
         }
-        Err(format!("it answered {}: {}", answer.status, excerpt(&String::from_utf8_lossy(&answer.body))))
+        Err(format!(
+            "it answered {}: {}",
+            answer.status,
+            excerpt(&String::from_utf8_lossy(&answer.body))
+        ))
     }
 }
 
 fn authorise(request: RequestBuilder, token: Option<&Secret>) -> Result<RequestBuilder, String> {
-    let Some(token) = token else { return Ok(request) };
-    let value = http::sensitive(&format!("Bearer {}", token.expose())).map_err(|error| error.to_string())?;
+    let Some(token) = token else {
+        return Ok(request);
+    };
+    let value = http::sensitive(&format!("Bearer {}", token.expose()))
+        .map_err(|error| error.to_string())?;
     Ok(request.header(reqwest::header::AUTHORIZATION, value))
 }
 
-fn pagerduty_event(routing_key: &Secret, cluster: &ClusterId, message: &Message) -> serde_json::Value {
+fn pagerduty_event(
+    routing_key: &Secret,
+    cluster: &ClusterId,
+    message: &Message,
+) -> serde_json::Value {
     let severity = match message.topic {
         "stuck" | "blocked" => "critical",
         "switch" | "frozen" | "certificate" | "test" => "warning",

@@ -18,7 +18,8 @@ pub mod v1 {
     tonic::include_proto!("quorate.v1");
 
     /// The descriptors of `quorate.v1`, for server reflection.
-    pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate_v1.bin"));
+    pub const FILE_DESCRIPTOR_SET: &[u8] =
+        include_bytes!(concat!(env!("OUT_DIR"), "/quorate_v1.bin"));
 }
 
 /// `quorate.raft.v1`: between nodes.
@@ -52,8 +53,14 @@ display_as_in_json!(
 );
 
 /// An enum field as its word. A value that this version does not know is `unspecified`.
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn enum_word<E: TryFrom<i32> + Default + Serialize, S: Serializer>(value: &i32, to: S) -> Result<S::Ok, S::Error> {
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn enum_word<E: TryFrom<i32> + Default + Serialize, S: Serializer>(
+    value: &i32,
+    to: S,
+) -> Result<S::Ok, S::Error> {
     E::try_from(*value).unwrap_or_default().serialize(to)
 }
 
@@ -65,7 +72,10 @@ fn timestamp<S: Serializer>(value: &Option<Timestamp>, to: S) -> Result<S::Ok, S
 /// RFC 3339; `None` for a time that no calendar has.
 pub fn rfc3339(at: &Timestamp) -> Option<String> {
     let nanos = i128::from(at.seconds) * 1_000_000_000 + i128::from(at.nanos);
-    OffsetDateTime::from_unix_timestamp_nanos(nanos).ok()?.format(&Rfc3339).ok()
+    OffsetDateTime::from_unix_timestamp_nanos(nanos)
+        .ok()?
+        .format(&Rfc3339)
+        .ok()
 }
 
 #[cfg(test)]
@@ -74,16 +84,33 @@ mod tests {
 
     #[test]
     fn enums_are_words_and_unset_fields_null() {
-        let switch = v1::Switch { status: v1::SwitchStatus::Observed.into(), ..Default::default() };
+        let switch = v1::Switch {
+            status: v1::SwitchStatus::Observed.into(),
+            ..Default::default()
+        };
         let json = serde_json::to_value(switch).unwrap();
-        assert_eq!((&json["status"], &json["from"]), (&"observed".into(), &serde_json::Value::Null));
+        assert_eq!(
+            (&json["status"], &json["from"]),
+            (&"observed".into(), &serde_json::Value::Null)
+        );
         assert_eq!(v1::Verdict::Undecided.to_string(), "undecided");
     }
 
     #[test]
     fn nothing_on_the_wire_can_panic() {
-        let authorised_at = Some(Timestamp { seconds: i64::MAX, nanos: -1 });
-        let json = serde_json::to_value(v1::Switch { authorised_at, status: 99, ..Default::default() }).unwrap();
-        assert_eq!((&json["authorised_at"], &json["status"]), (&serde_json::Value::Null, &"unspecified".into()));
+        let authorised_at = Some(Timestamp {
+            seconds: i64::MAX,
+            nanos: -1,
+        });
+        let json = serde_json::to_value(v1::Switch {
+            authorised_at,
+            status: 99,
+            ..Default::default()
+        })
+        .unwrap();
+        assert_eq!(
+            (&json["authorised_at"], &json["status"]),
+            (&serde_json::Value::Null, &"unspecified".into())
+        );
     }
 }

@@ -16,7 +16,9 @@ const MAX_BYTES: u64 = 64 * 1024;
 /// before any file is opened.
 pub fn protect_process() -> io::Result<()> {
     let open = std::fs::read_dir("/proc/self/fd")?;
-    let open: Vec<RawFd> = open.filter_map(|file| file.ok()?.file_name().to_str()?.parse().ok()).collect();
+    let open: Vec<RawFd> = open
+        .filter_map(|file| file.ok()?.file_name().to_str()?.parse().ok())
+        .collect();
     for file in open.into_iter().filter(|file| *file > 2) {
         // The list contains the directory itself, which is closed already.
         let _ = nix::unistd::close(file);
@@ -100,8 +102,16 @@ impl SecretSource {
     /// Loads one secret from each line that is not empty. There is at least one.
     pub fn load_lines(&self, environment: Environment<'_>) -> Result<Vec<Secret>, SecretError> {
         let (text, place) = self.read(environment)?;
-        let secrets: Vec<_> = text.lines().map(Secret::new).filter(|secret| !secret.0.is_empty()).collect();
-        if secrets.is_empty() { Err(SecretError::Empty { place }) } else { Ok(secrets) }
+        let secrets: Vec<_> = text
+            .lines()
+            .map(Secret::new)
+            .filter(|secret| !secret.0.is_empty())
+            .collect();
+        if secrets.is_empty() {
+            Err(SecretError::Empty { place })
+        } else {
+            Ok(secrets)
+        }
     }
 
     /// The whole text, and the name of its place.
@@ -123,7 +133,10 @@ impl SecretSource {
 /// Reads a file that other users must not be able to access. Checks the permissions of the open file, so that it cannot be
 /// exchanged in between.
 pub fn read_private(path: &Path) -> Result<String, SecretError> {
-    let failed = |error| SecretError::File { path: path.to_owned(), error };
+    let failed = |error| SecretError::File {
+        path: path.to_owned(),
+        error,
+    };
     let file = std::fs::File::open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() {
@@ -131,10 +144,15 @@ pub fn read_private(path: &Path) -> Result<String, SecretError> {
     }
     let mode = metadata.mode() & 0o7777;
     if mode & 0o007 != 0 {
-        return Err(SecretError::WorldReadable { path: path.to_owned(), mode });
+        return Err(SecretError::WorldReadable {
+            path: path.to_owned(),
+            mode,
+        });
     }
     let mut text = String::new();
-    file.take(MAX_BYTES + 1).read_to_string(&mut text).map_err(failed)?;
+    file.take(MAX_BYTES + 1)
+        .read_to_string(&mut text)
+        .map_err(failed)?;
     if text.len() as u64 > MAX_BYTES {
         return Err(failed(io::Error::other("it is longer than 64 KiB")));
     }
@@ -156,22 +174,34 @@ mod tests {
 
     fn load(source: &SecretSource) -> Result<String, String> {
         let environment = |name: &str| (name == "KEY").then(|| "from-env".to_owned());
-        source.load(&environment).map(|secret| secret.expose().to_owned()).map_err(|error| error.to_string())
+        source
+            .load(&environment)
+            .map(|secret| secret.expose().to_owned())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn a_secret_is_never_printed() {
-        assert_eq!(format!("{:?}", Some(Secret::from("hunter2".to_owned()))), "Some(Secret(…))");
+        assert_eq!(
+            format!("{:?}", Some(Secret::from("hunter2".to_owned()))),
+            "Some(Secret(…))"
+        );
     }
 
     #[test]
     fn a_file_that_all_users_can_access_is_refused() {
         let private = file(0o640, "s3cret\n");
-        assert_eq!(load(&SecretSource::File(private.path().into())), Ok("s3cret".into()));
+        assert_eq!(
+            load(&SecretSource::File(private.path().into())),
+            Ok("s3cret".into())
+        );
         for mode in [0o644, 0o604, 0o602, 0o601] {
             let open = file(mode, "s3cret\n");
             let error = load(&SecretSource::File(open.path().into())).unwrap_err();
-            assert!(error.contains("chmod 600") && !error.contains("s3cret"), "{error}");
+            assert!(
+                error.contains("chmod 600") && !error.contains("s3cret"),
+                "{error}"
+            );
         }
     }
 
@@ -184,14 +214,33 @@ mod tests {
             assert!(!error.contains("s3cret"), "{error}");
         }
         let long = file(0o600, &"x".repeat(64 * 1024 + 1));
-        assert!(load(&SecretSource::File(long.path().into())).unwrap_err().contains("64 KiB"));
-        assert!(load(&SecretSource::File("/".into())).unwrap_err().contains("not a file"));
+        assert!(
+            load(&SecretSource::File(long.path().into()))
+                .unwrap_err()
+                .contains("64 KiB")
+        );
+        assert!(
+            load(&SecretSource::File("/".into()))
+                .unwrap_err()
+                .contains("not a file")
+        );
     }
 
     #[test]
     fn errors_name_missing_variables_but_not_possible_secrets() {
-        assert_eq!(load(&SecretSource::Variable("KEY".into())), Ok("from-env".into()));
-        assert!(load(&SecretSource::Variable("OTHER".into())).unwrap_err().contains("OTHER"));
-        assert!(!load(&SecretSource::Variable("hunter2".into())).unwrap_err().contains("hunter2"));
+        assert_eq!(
+            load(&SecretSource::Variable("KEY".into())),
+            Ok("from-env".into())
+        );
+        assert!(
+            load(&SecretSource::Variable("OTHER".into()))
+                .unwrap_err()
+                .contains("OTHER")
+        );
+        assert!(
+            !load(&SecretSource::Variable("hunter2".into()))
+                .unwrap_err()
+                .contains("hunter2")
+        );
     }
 }

@@ -18,7 +18,10 @@ fn channels(text: &str, url: &str) -> Vec<Channel> {
         "KEY" => Some("0123456789abcdef".to_owned()),
         _ => None,
     };
-    config::parse(&format!("{NODE}{text}"), &environment).expect("a correct configuration").0.channels
+    config::parse(&format!("{NODE}{text}"), &environment)
+        .expect("a correct configuration")
+        .0
+        .channels
 }
 
 fn message(is_over: bool) -> Message {
@@ -53,14 +56,20 @@ async fn each_type_says_it_as_its_receiver_expects() {
     let cluster = "prod".parse().unwrap();
     for channel in channels(&text, &url) {
         let messages = [message(false), message(true)];
-        channel.send(&cluster, &messages[..channel.batch_size().min(2)]).await.unwrap();
+        channel
+            .send(&cluster, &messages[..channel.batch_size().min(2)])
+            .await
+            .unwrap();
         let call = calls.lock().unwrap().pop().unwrap();
         let both = "⚠ app: region west is down\n✔ app: region west is down";
         match channel.name.as_str() {
             "chat" => assert_eq!(call.json(), json!({ "text": format!("[prod] {both}") })),
             "pager" => {
                 let event = call.json();
-                assert_eq!((&*call.path, &event["event_action"]), ("/v2/enqueue", &json!("trigger")));
+                assert_eq!(
+                    (&*call.path, &event["event_action"]),
+                    ("/v2/enqueue", &json!("trigger"))
+                );
                 assert_eq!(
                     (&event["dedup_key"], &event["routing_key"]),
                     (&json!("prod-0-7"), &json!("0123456789abcdef"))
@@ -75,44 +84,86 @@ async fn each_type_says_it_as_its_receiver_expects() {
             }
             "phone" => {
                 assert_eq!(String::from_utf8(call.body.clone()).unwrap(), both);
-                assert_eq!((call.header("title"), call.header("priority")), ("Quorate prod", "high"));
+                assert_eq!(
+                    (call.header("title"), call.header("priority")),
+                    ("Quorate prod", "high")
+                );
                 assert_eq!(call.header("authorization"), "Bearer 0123456789abcdef");
             }
             "dead-man" => assert_eq!((&*call.method, &*call.path), ("GET", "/hook")),
             other => panic!("{other}"),
         }
-        fake.fail_next("*", "/", Fault::Refuse(Reply::json(403, &json!({ "message": "no such topic" }))));
+        fake.fail_next(
+            "*",
+            "/",
+            Fault::Refuse(Reply::json(403, &json!({ "message": "no such topic" }))),
+        );
         let refused = channel.send(&cluster, &messages[..1]).await.unwrap_err();
-        assert_eq!(refused, "it answered 403: {\"message\":\"no such topic\"}", "{}", channel.name);
+        assert_eq!(
+            refused, "it answered 403: {\"message\":\"no such topic\"}",
+            "{}",
+            channel.name
+        );
     }
 }
 
 #[tokio::test]
 async fn a_program_gets_the_text() {
-    let dir = tempfile::tempdir_in("/root").or_else(|_| tempfile::tempdir()).unwrap();
+    let dir = tempfile::tempdir_in("/root")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap();
     let (program, out) = (dir.path().join("tell"), dir.path().join("out"));
-    std::fs::write(&program, "#!/bin/sh\ncat > \"$1\"\n[ -z \"$2\" ] || { echo no phone >&2; exit 3; }\n").unwrap();
+    std::fs::write(
+        &program,
+        "#!/bin/sh\ncat > \"$1\"\n[ -z \"$2\" ] || { echo no phone >&2; exit 3; }\n",
+    )
+    .unwrap();
     std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
     let config = |more: &str| {
         let arguments = format!("['{}'{more}]", out.display());
-        format!("[notify.program]\ntype = 'exec'\nprogram = '{}'\narguments = {arguments}\n", program.display())
+        format!(
+            "[notify.program]\ntype = 'exec'\nprogram = '{}'\narguments = {arguments}\n",
+            program.display()
+        )
     };
     let cluster = "prod".parse().unwrap();
-    channels(&config(""), "")[0].send(&cluster, &[message(false)]).await.unwrap();
-    assert_eq!(std::fs::read_to_string(&out).unwrap(), "[prod] ⚠ app: region west is down\n");
-    let failed = channels(&config(", 'fail'"), "")[0].send(&cluster, &[message(false)]).await.unwrap_err();
+    channels(&config(""), "")[0]
+        .send(&cluster, &[message(false)])
+        .await
+        .unwrap();
+    assert_eq!(
+        std::fs::read_to_string(&out).unwrap(),
+        "[prod] ⚠ app: region west is down\n"
+    );
+    let failed = channels(&config(", 'fail'"), "")[0]
+        .send(&cluster, &[message(false)])
+        .await
+        .unwrap_err();
     assert!(failed.ends_with("tell ended with 3: no phone"), "{failed}");
 }
 
 #[test]
 fn mistakes_in_the_configuration_are_explained_without_the_url() {
     let problems = |text: &str| {
-        let environment = |name: &str| (name == "URL").then(|| "http://chat.example.com/secret".to_owned());
-        config::parse(&format!("{NODE}{text}"), &environment).unwrap_err().to_string()
+        let environment =
+            |name: &str| (name == "URL").then(|| "http://chat.example.com/secret".to_owned());
+        config::parse(&format!("{NODE}{text}"), &environment)
+            .unwrap_err()
+            .to_string()
     };
     let clear = problems("[notify.chat]\ntype = 'slack'\nurl_env = 'URL'\n");
-    assert!(clear.contains("use https") && !clear.contains("secret"), "{clear}");
-    assert!(problems("[notify.chat]\ntype = 'icq'\n").contains("the types are slack, pagerduty, ntfy, webhook, exec"));
-    let topic = problems("[notify.chat]\ntype = 'exec'\nprogram = '/bin/true'\ntopics = ['down']\n");
-    assert!(topic.contains("the topics are region-down, switch"), "{topic}");
+    assert!(
+        clear.contains("use https") && !clear.contains("secret"),
+        "{clear}"
+    );
+    assert!(
+        problems("[notify.chat]\ntype = 'icq'\n")
+            .contains("the types are slack, pagerduty, ntfy, webhook, exec")
+    );
+    let topic =
+        problems("[notify.chat]\ntype = 'exec'\nprogram = '/bin/true'\ntopics = ['down']\n");
+    assert!(
+        topic.contains("the topics are region-down, switch"),
+        "{topic}"
+    );
 }

@@ -21,7 +21,10 @@ const RULES: &[Rule] = &[
 #[test]
 fn the_sources_are_tidy() {
     check(|name, text| {
-        if Path::new(name).extension().is_none_or(|extension| extension != "rs") {
+        if Path::new(name)
+            .extension()
+            .is_none_or(|extension| extension != "rs")
+        {
             return Vec::new();
         }
         RULES.iter().flat_map(|rule| rule(name, text)).collect()
@@ -45,16 +48,30 @@ fn check(rule: Rule) {
     assert!(files.len() > 20, "the sources were not found");
     let mut found = Vec::new();
     for file in files {
-        let Ok(text) = std::fs::read_to_string(&file) else { continue };
-        found.extend(rule(file.strip_prefix(root).unwrap().to_str().unwrap(), &text));
+        let Ok(text) = std::fs::read_to_string(&file) else {
+            continue;
+        };
+        found.extend(rule(
+            file.strip_prefix(root).unwrap().to_str().unwrap(),
+            &text,
+        ));
     }
-    assert!(found.is_empty(), "{} findings\n{}", found.len(), found.join("\n"));
+    assert!(
+        found.is_empty(),
+        "{} findings\n{}",
+        found.len(),
+        found.join("\n")
+    );
 }
 
 fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() { collect(&path, files) } else { files.push(path) }
+        if path.is_dir() {
+            collect(&path, files)
+        } else {
+            files.push(path)
+        }
     }
 }
 
@@ -63,7 +80,9 @@ fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
     if name.ends_with("/tests.rs") || name.contains("/tests/") || name.starts_with("tests/") {
         return Vec::new();
     }
-    let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
+    let lines = text
+        .lines()
+        .map(|line| line.split("//").next().unwrap_or_default());
     let mut lines = (1..).zip(lines);
     let mut code = Vec::new();
     while let Some((number, line)) = lines.next() {
@@ -73,7 +92,9 @@ fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
         };
         // rustfmt ends an item in a line with the indentation of its attribute.
         let ends_item = |line: &str| {
-            let own = line.strip_prefix(indent).filter(|rest| !rest.starts_with([' ', '#']));
+            let own = line
+                .strip_prefix(indent)
+                .filter(|rest| !rest.starts_with([' ', '#']));
             own.is_some_and(|rest| rest.trim_end().ends_with([';', '}', ',']))
         };
         lines.find(|(_, line)| ends_item(line));
@@ -85,12 +106,17 @@ fn code<'t>(name: &str, text: &'t str) -> Vec<(usize, &'t str)> {
 fn has_word(line: &str, word: &str) -> bool {
     let inner = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(at, _)| {
-        !line[..at].ends_with(inner) && (word.ends_with(':') || !line[at + word.len()..].starts_with(inner))
+        !line[..at].ends_with(inner)
+            && (word.ends_with(':') || !line[at + word.len()..].starts_with(inner))
     })
 }
 
 fn files_say_what_they_are(name: &str, text: &str) -> Vec<String> {
-    if text.starts_with("//!") { Vec::new() } else { vec![format!("{name}:1: begin with //! and what this is")] }
+    if text.starts_with("//!") {
+        Vec::new()
+    } else {
+        vec![format!("{name}:1: begin with //! and what this is")]
+    }
 }
 
 fn nothing_is_unfinished(name: &str, text: &str) -> Vec<String> {
@@ -103,15 +129,20 @@ fn nothing_is_unfinished(name: &str, text: &str) -> Vec<String> {
         concat!("db", "g!"),
     ];
     let lines = text.lines().enumerate();
-    let wrong = lines.filter_map(|(i, line)| Some((i, words.iter().find(|word| line.contains(**word))?)));
-    wrong.map(|(i, word)| format!("{name}:{}: {word} is not finished work", i + 1)).collect()
+    let wrong =
+        lines.filter_map(|(i, line)| Some((i, words.iter().find(|word| line.contains(**word))?)));
+    wrong
+        .map(|(i, word)| format!("{name}:{}: {word} is not finished work", i + 1))
+        .collect()
 }
 
 fn only_the_store_names_its_engine(name: &str, text: &str) -> Vec<String> {
     if name.starts_with("src/raft/store") {
         return Vec::new();
     }
-    let lines = code(name, text).into_iter().filter(|(_, line)| has_word(line, "sled"));
+    let lines = code(name, text)
+        .into_iter()
+        .filter(|(_, line)| has_word(line, "sled"));
     lines
         .map(|(i, _)| format!("{name}:{i}: only src/raft/store names sled, so that another engine can take its place"))
         .collect()
@@ -127,10 +158,30 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
     if name != "src/core/seal.rs" {
         forbidden.extend(["sha2::", "hex::", "serde_json::"].map(str::to_owned));
     }
-    let world = ["fs", "env", "thread", "process", "sync", "io", "os", "time::Instant", "time::SystemTime"];
+    let world = [
+        "fs",
+        "env",
+        "thread",
+        "process",
+        "sync",
+        "io",
+        "os",
+        "time::Instant",
+        "time::SystemTime",
+    ];
     forbidden.extend(world.map(|module| format!("std::{module}")));
     // `time::` alone is a module of std as well.
-    forbidden.extend(["use time::", "OffsetDateTime", "HashMap", "HashSet", "async", "await"].map(str::to_owned));
+    forbidden.extend(
+        [
+            "use time::",
+            "OffsetDateTime",
+            "HashMap",
+            "HashSet",
+            "async",
+            "await",
+        ]
+        .map(str::to_owned),
+    );
     let mut wrong = Vec::new();
     for (i, line) in code(name, text) {
         // Without locks and atomics, a shared value never changes.
@@ -151,15 +202,26 @@ const LAYERS: &str = "core secret proto upgrade runtime tls recording raft aws d
 const USERS_OF_RAFT: [&str; 3] = ["raft", "node", "cli"];
 
 fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
-    let module = name.trim_start_matches("src/").split(['/', '.']).next().unwrap_or_default();
-    let above = LAYERS.split(' ').skip_while(|layer| *layer != module).skip(1);
+    let module = name
+        .trim_start_matches("src/")
+        .split(['/', '.'])
+        .next()
+        .unwrap_or_default();
+    let above = LAYERS
+        .split(' ')
+        .skip_while(|layer| *layer != module)
+        .skip(1);
     let is_layer = LAYERS.split(' ').any(|layer| layer == module);
     let mut wrong = Vec::new();
     for (i, used) in used_modules(name, text) {
         if above.clone().any(|layer| layer == used) {
-            wrong.push(format!("{name}:{i}: {module} must not use {used}, which is above it in LAYERS"));
+            wrong.push(format!(
+                "{name}:{i}: {module} must not use {used}, which is above it in LAYERS"
+            ));
         } else if used == "raft" && is_layer && !USERS_OF_RAFT.contains(&module) {
-            wrong.push(format!("{name}:{i}: {module} must not use raft: give it a trait"));
+            wrong.push(format!(
+                "{name}:{i}: {module} must not use raft: give it a trait"
+            ));
         }
     }
     wrong
@@ -211,7 +273,9 @@ fn used_modules(name: &str, text: &str) -> Vec<(usize, String)> {
 }
 
 fn first_word(text: &str) -> String {
-    text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+    text.chars()
+        .take_while(|c| c.is_alphanumeric() || *c == '_')
+        .collect()
 }
 
 /// What looks has no way to write: not a provider, only what can be asked of one, and no proposal.
@@ -221,8 +285,13 @@ fn inspections_cannot_write(name: &str, text: &str) -> Vec<String> {
     }
     let words = ["Provider", "Providers", "Leader", "propose", "write("];
     let lines = code(name, text).into_iter();
-    let wrong = lines.filter_map(|(i, line)| Some((i, words.iter().find(|word| names_it(line, word))?)));
-    wrong.map(|(i, word)| format!("{name}:{i}: an inspection must not be able to write, and names `{word}`")).collect()
+    let wrong =
+        lines.filter_map(|(i, line)| Some((i, words.iter().find(|word| names_it(line, word))?)));
+    wrong
+        .map(|(i, word)| {
+            format!("{name}:{i}: an inspection must not be able to write, and names `{word}`")
+        })
+        .collect()
 }
 
 /// A call of that method, or the word on its own.
@@ -234,8 +303,14 @@ fn names_it(line: &str, word: &str) -> bool {
 }
 
 fn nothing_is_unwrapped(name: &str, text: &str) -> Vec<String> {
-    let lines = code(name, text).into_iter().filter(|(_, line)| line.contains(".unwrap()"));
-    lines.map(|(i, _)| format!("{name}:{i}: return the error, or say with expect() why there is none")).collect()
+    let lines = code(name, text)
+        .into_iter()
+        .filter(|(_, line)| line.contains(".unwrap()"));
+    lines
+        .map(|(i, _)| {
+            format!("{name}:{i}: return the error, or say with expect() why there is none")
+        })
+        .collect()
 }
 
 /// The words of the design, not their synonyms.
@@ -249,7 +324,10 @@ fn each_thing_has_one_word(name: &str, text: &str) -> Vec<String> {
     let mut wrong = Vec::new();
     for (i, line) in text.lines().enumerate() {
         let line = line.to_lowercase();
-        for (synonym, word) in synonyms.iter().filter(|(synonym, _)| line.contains(synonym)) {
+        for (synonym, word) in synonyms
+            .iter()
+            .filter(|(synonym, _)| line.contains(synonym))
+        {
             wrong.push(format!("{name}:{}: say `{word}`, not `{synonym}`", i + 1));
         }
     }
@@ -283,39 +361,134 @@ fn uses_plain_words(name: &str, text: &str) -> Vec<String> {
 fn each_rule_finds_what_it_looks_for() {
     let table: &[(Rule, &str, &str, usize)] = &[
         (files_say_what_they_are, "src/a.rs", "fn a() {}", 1),
-        (nothing_is_unfinished, "src/a.rs", concat!("fn a() {\n to", "do!()\n}"), 1),
-        (only_the_store_names_its_engine, "src/raft/mod.rs", "use sled::Db;", 1),
-        (only_the_store_names_its_engine, "src/raft/store.rs", "use sled::Db;", 0),
-        (only_the_store_names_its_engine, "src/raft/mod.rs", "// sled is slow\nlet sledge = 1;", 0),
-        (the_core_is_pure, "src/core/a.rs", "use serde_json::Value;", 1),
-        (the_core_is_pure, "src/core/seal.rs", "use serde_json::Value;\nuse std::fs::File;", 1),
-        (the_core_is_pure, "src/core/a.rs", "use std::{time::Duration};\nlet x = std::env::var(\"A\");", 1),
-        (the_core_is_pure, "src/core/a.rs", "use serde::Serialize;\n#[cfg(test)]\nuse serde_json::json;", 0),
-        (dependencies_run_one_way, "src/dns/tsig.rs", "use crate::raft::Node;", 1),
-        (dependencies_run_one_way, "src/raft/mod.rs", "use crate::config::Config;", 1),
-        (dependencies_run_one_way, "src/node/mod.rs", "use crate::raft::Node;", 0),
+        (
+            nothing_is_unfinished,
+            "src/a.rs",
+            concat!("fn a() {\n to", "do!()\n}"),
+            1,
+        ),
+        (
+            only_the_store_names_its_engine,
+            "src/raft/mod.rs",
+            "use sled::Db;",
+            1,
+        ),
+        (
+            only_the_store_names_its_engine,
+            "src/raft/store.rs",
+            "use sled::Db;",
+            0,
+        ),
+        (
+            only_the_store_names_its_engine,
+            "src/raft/mod.rs",
+            "// sled is slow\nlet sledge = 1;",
+            0,
+        ),
+        (
+            the_core_is_pure,
+            "src/core/a.rs",
+            "use serde_json::Value;",
+            1,
+        ),
+        (
+            the_core_is_pure,
+            "src/core/seal.rs",
+            "use serde_json::Value;\nuse std::fs::File;",
+            1,
+        ),
+        (
+            the_core_is_pure,
+            "src/core/a.rs",
+            "use std::{time::Duration};\nlet x = std::env::var(\"A\");",
+            1,
+        ),
+        (
+            the_core_is_pure,
+            "src/core/a.rs",
+            "use serde::Serialize;\n#[cfg(test)]\nuse serde_json::json;",
+            0,
+        ),
+        (
+            dependencies_run_one_way,
+            "src/dns/tsig.rs",
+            "use crate::raft::Node;",
+            1,
+        ),
+        (
+            dependencies_run_one_way,
+            "src/raft/mod.rs",
+            "use crate::config::Config;",
+            1,
+        ),
+        (
+            dependencies_run_one_way,
+            "src/node/mod.rs",
+            "use crate::raft::Node;",
+            0,
+        ),
         (
             dependencies_run_one_way,
             "src/raft/mod.rs",
             "use crate::{\n    core::node::{a, node},\n    node::Node,\n};",
             1,
         ),
-        (dependencies_run_one_way, "src/proto.rs", "use crate::{core::node, cli::run};\nlet cli = 1;", 1),
-        (inspections_cannot_write, "src/inspect/a.rs", "use crate::providers::Provider;\nprovider.write(&change);", 2),
-        (inspections_cannot_write, "src/inspect/a.rs", "struct ProviderFindings; // Provider", 0),
-        (nothing_is_unwrapped, "src/a.rs", "a.unwrap();\n// a.unwrap()\n#[cfg(test)]\nb.unwrap();", 1),
-        (nothing_is_unwrapped, "src/a.rs", "#[cfg(test)]\nmod tests;\nfn a() {\n    a.unwrap();\n}", 1),
+        (
+            dependencies_run_one_way,
+            "src/proto.rs",
+            "use crate::{core::node, cli::run};\nlet cli = 1;",
+            1,
+        ),
+        (
+            inspections_cannot_write,
+            "src/inspect/a.rs",
+            "use crate::providers::Provider;\nprovider.write(&change);",
+            2,
+        ),
+        (
+            inspections_cannot_write,
+            "src/inspect/a.rs",
+            "struct ProviderFindings; // Provider",
+            0,
+        ),
+        (
+            nothing_is_unwrapped,
+            "src/a.rs",
+            "a.unwrap();\n// a.unwrap()\n#[cfg(test)]\nb.unwrap();",
+            1,
+        ),
+        (
+            nothing_is_unwrapped,
+            "src/a.rs",
+            "#[cfg(test)]\nmod tests;\nfn a() {\n    a.unwrap();\n}",
+            1,
+        ),
         (
             nothing_is_unwrapped,
             "src/a.rs",
             "#[cfg(test)]\nmod tests {\n    fn a() {}\n    a.unwrap();\n}\nb.unwrap();",
             1,
         ),
-        (uses_plain_words, "proto/a.proto", concat!("// It sh", "all be to", "ld.\nlet marsh", "alled = 1;"), 2),
-        (each_thing_has_one_word, "src/a.rs", concat!("// A white", "list."), 1),
+        (
+            uses_plain_words,
+            "proto/a.proto",
+            concat!("// It sh", "all be to", "ld.\nlet marsh", "alled = 1;"),
+            2,
+        ),
+        (
+            each_thing_has_one_word,
+            "src/a.rs",
+            concat!("// A white", "list."),
+            1,
+        ),
     ];
     for (i, (rule, name, text, wanted)) in table.iter().enumerate() {
-        assert_eq!(rule(name, text).len(), *wanted, "row {i}: {:?}", rule(name, text));
+        assert_eq!(
+            rule(name, text).len(),
+            *wanted,
+            "row {i}: {:?}",
+            rule(name, text)
+        );
     }
 }
 
@@ -324,22 +497,43 @@ fn each_rule_finds_what_it_looks_for() {
 fn each_threat_has_a_test() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guide = std::fs::read_to_string(root.join("deploy/guide/security.md")).unwrap();
-    let table = guide.split("## Who can do what").nth(1).expect("the table").split("\n##").next().unwrap();
-    let attackers = table.lines().filter_map(|line| line.strip_prefix("| **")?.split_once("**"));
-    let attackers: Vec<String> = attackers.map(|(name, _)| name.to_lowercase().replace(' ', "-")).collect();
+    let table = guide
+        .split("## Who can do what")
+        .nth(1)
+        .expect("the table")
+        .split("\n##")
+        .next()
+        .unwrap();
+    let attackers = table
+        .lines()
+        .filter_map(|line| line.strip_prefix("| **")?.split_once("**"));
+    let attackers: Vec<String> = attackers
+        .map(|(name, _)| name.to_lowercase().replace(' ', "-"))
+        .collect();
     assert_eq!(attackers.len(), 11, "{attackers:?}");
-    let cells = attackers.iter().flat_map(|who| ["reads", "moves", "stops"].map(|what| format!("{who} {what}")));
+    let cells = attackers
+        .iter()
+        .flat_map(|who| ["reads", "moves", "stops"].map(|what| format!("{who} {what}")));
     let mut untested: BTreeSet<String> = cells.collect();
     let known = untested.clone();
     let threats = std::fs::read_to_string(root.join("tests/threats.txt")).unwrap();
-    for line in threats.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let [who, what, test] = line.split_whitespace().collect::<Vec<_>>()[..] else { panic!("not a threat: {line}") };
+    for line in threats
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
+        let [who, what, test] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            panic!("not a threat: {line}")
+        };
         let cell = format!("{who} {what}");
         assert!(known.contains(&cell), "the guide has no cell for: {line}");
         assert!(test_exists(root, test), "there is no such test: {line}");
         untested.remove(&cell);
     }
-    assert_eq!(untested, BTreeSet::new(), "name a test for each of these in tests/threats.txt");
+    assert_eq!(
+        untested,
+        BTreeSet::new(),
+        "name a test for each of these in tests/threats.txt"
+    );
 }
 
 /// Whether `a::b::test` is a function in the file of its module, in `tests` or in `src`.
@@ -347,7 +541,9 @@ fn test_exists(root: &Path, test: &str) -> bool {
     let (module, name) = test.rsplit_once("::").expect("a module and a function");
     let module = module.replace("::", "/");
     let files = ["tests", "src"].map(|directory| root.join(directory).join(&module));
-    let files = files.iter().flat_map(|file| [file.with_extension("rs"), file.join("mod.rs")]);
+    let files = files
+        .iter()
+        .flat_map(|file| [file.with_extension("rs"), file.join("mod.rs")]);
     let mut texts = files.filter_map(|file| std::fs::read_to_string(file).ok());
     texts.any(|text| text.contains(&format!("fn {name}()")))
 }
@@ -356,8 +552,23 @@ fn test_exists(root: &Path, test: &str) -> bool {
 #[test]
 fn the_core_has_only_pure_dependencies() {
     let manifest: toml::Table = include_str!("../src/core/Cargo.toml").parse().unwrap();
-    let names: Vec<_> = manifest["dependencies"].as_table().unwrap().keys().collect();
-    assert_eq!(names, ["hex", "serde", "serde_json", "sha2", "smol_str", "thiserror", "time"]);
+    let names: Vec<_> = manifest["dependencies"]
+        .as_table()
+        .unwrap()
+        .keys()
+        .collect();
+    assert_eq!(
+        names,
+        [
+            "hex",
+            "serde",
+            "serde_json",
+            "sha2",
+            "smol_str",
+            "thiserror",
+            "time"
+        ]
+    );
 }
 
 /// The files of the core build on each other, so that a reader can start at the bottom.
@@ -374,14 +585,24 @@ fn the_core_has_no_import_circle() {
         let name = file.strip_prefix(&core).unwrap().with_extension("");
         let name = name.to_str().unwrap().replace('/', "::");
         if name != "lib" && !name.starts_with("tests") {
-            modules.insert(name.trim_end_matches("::mod").to_owned(), std::fs::read_to_string(&file).unwrap());
+            modules.insert(
+                name.trim_end_matches("::mod").to_owned(),
+                std::fs::read_to_string(&file).unwrap(),
+            );
         }
     }
     assert!(modules.len() > 20, "the core was not found");
-    assert_eq!(import_circle(&modules), Vec::<String>::new(), "these files of src/core import each other in a circle");
+    assert_eq!(
+        import_circle(&modules),
+        Vec::<String>::new(),
+        "these files of src/core import each other in a circle"
+    );
 
     // The rule notices a circle.
-    modules.get_mut("text").unwrap().insert_str(0, "use super::{names::Epoch, record::Record};\n");
+    modules
+        .get_mut("text")
+        .unwrap()
+        .insert_str(0, "use super::{names::Epoch, record::Record};\n");
     assert_eq!(import_circle(&modules), ["names", "record", "text"]);
 }
 
@@ -389,7 +610,10 @@ fn the_core_has_no_import_circle() {
 fn import_circle(modules: &BTreeMap<String, String>) -> Vec<String> {
     let mut imports: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, text) in modules {
-        let code: String = code(name, text).into_iter().flat_map(|(_, line)| ["\n", line.trim()]).collect();
+        let code: String = code(name, text)
+            .into_iter()
+            .flat_map(|(_, line)| ["\n", line.trim()])
+            .collect();
         let mut paths = vec![];
         for import in code.replace("\npub use ", "\nuse ").split("\nuse ").skip(1) {
             expand_import(import.split(';').next().unwrap_or_default(), "", &mut paths);
@@ -407,17 +631,33 @@ fn import_circle(modules: &BTreeMap<String, String>) -> Vec<String> {
             }
         }
         let parent = name.rsplit_once("::").map_or("", |(parent, _)| parent);
-        let absolute = paths.iter().filter_map(|path| match path.split_once("::")? {
-            ("super", rest) => Some(format!("{parent}::{rest}").trim_start_matches("::").to_owned()),
-            ("self", rest) => Some(format!("{name}::{rest}")),
-            ("crate", rest) => Some(rest.to_owned()),
-            _ => None,
-        });
+        let absolute = paths
+            .iter()
+            .filter_map(|path| match path.split_once("::")? {
+                ("super", rest) => Some(
+                    format!("{parent}::{rest}")
+                        .trim_start_matches("::")
+                        .to_owned(),
+                ),
+                ("self", rest) => Some(format!("{name}::{rest}")),
+                ("crate", rest) => Some(rest.to_owned()),
+                _ => None,
+            });
         let imported = absolute.filter_map(|path| {
-            let contains = |module: &&String| path == **module || path.starts_with(&format!("{module}::"));
-            modules.keys().filter(contains).max_by_key(|module| module.len())
+            let contains =
+                |module: &&String| path == **module || path.starts_with(&format!("{module}::"));
+            modules
+                .keys()
+                .filter(contains)
+                .max_by_key(|module| module.len())
         });
-        imports.insert(name, imported.map(String::as_str).filter(|module| module != name).collect());
+        imports.insert(
+            name,
+            imported
+                .map(String::as_str)
+                .filter(|module| module != name)
+                .collect(),
+        );
     }
     // What imports nothing, or is imported by nothing, is in no circle.
     loop {
@@ -448,7 +688,11 @@ fn expand_import(tree: &str, prefix: &str, paths: &mut Vec<String>) {
             '}' => depth -= 1,
             ',' if depth == 0 => {
                 if !inner[start..at].trim().is_empty() {
-                    expand_import(&inner[start..at], &format!("{prefix}{}", head.trim()), paths);
+                    expand_import(
+                        &inner[start..at],
+                        &format!("{prefix}{}", head.trim()),
+                        paths,
+                    );
                 }
                 start = at + 1;
             }

@@ -58,18 +58,26 @@ impl IntoResponse for Refusal {
 /// The two routes.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {
     Router::new()
-        .route("/v1/services/{service}/regions/{region}/active", get(active))
+        .route(
+            "/v1/services/{service}/regions/{region}/active",
+            get(active),
+        )
         .route("/v1/services/{service}/regions/{region}/lease", get(lease))
         .with_state(cluster)
 }
 
 type Names = Path<(String, String)>;
 
-async fn active(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) -> Result<Json<Value>, Refusal> {
+async fn active(
+    Shared(cluster): Shared<Arc<dyn Cluster>>,
+    Path(names): Names,
+) -> Result<Json<Value>, Refusal> {
     let mut answer = Err(Refusal::Unknown("the state was not shown".into()));
     cluster.with_state(&mut |state, read| {
         answer = find(state, &names).and_then(|(service, region)| match service.target() {
-            Some(active) if *active == region => Ok(json!({ "epoch": service.epoch, "age_ms": read.age_ms })),
+            Some(active) if *active == region => {
+                Ok(json!({ "epoch": service.epoch, "age_ms": read.age_ms }))
+            }
             Some(active) => Err(Refusal::Standby(format!("{active} is active"))),
             None => Err(Refusal::Unknown("no region is active yet".into())),
         });
@@ -77,16 +85,22 @@ async fn active(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) -
     answer.map(Json)
 }
 
-async fn lease(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) -> Result<Json<Value>, Refusal> {
+async fn lease(
+    Shared(cluster): Shared<Arc<dyn Cluster>>,
+    Path(names): Names,
+) -> Result<Json<Value>, Refusal> {
     let began = Instant::now();
     let read = cluster.read(Consistency::Linearizable, |state| {
         let (service, region) = find(state, &names)?;
         let epoch = hold(state, service, &region)?;
         let ago = |at: LogTime| millis(state.log_time.since(at));
-        let gap = last_gap(service).map(|gap| json!({ "began_ms_ago": ago(gap.start), "ended_ms_ago": ago(gap.end) }));
+        let gap = last_gap(service)
+            .map(|gap| json!({ "began_ms_ago": ago(gap.start), "ended_ms_ago": ago(gap.end) }));
         Ok::<_, Refusal>((epoch, gap))
     });
-    let (held, _) = read.await.map_err(|why| Refusal::Unknown(why.to_string()))?;
+    let (held, _) = read
+        .await
+        .map_err(|why| Refusal::Unknown(why.to_string()))?;
     let (epoch, gap) = held?;
     // The lease counts from the start of the request, so subtract the time that has passed.
     let left = LEASE.saturating_sub(began.elapsed());
@@ -97,16 +111,48 @@ async fn lease(Shared(cluster): Shared<Arc<dyn Cluster>>, Path(names): Names) ->
     Ok(Json(answer))
 }
 
-fn find<'s>(state: &'s State, names: &(String, String)) -> Result<(&'s ServiceState, RegionName), Refusal> {
-    let list = |names: Vec<String>| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    let service = names.0.parse::<ServiceName>().ok().and_then(|name| state.services.get(&name)).ok_or_else(|| {
-        let known = list(state.services.keys().map(ToString::to_string).collect());
-        Refusal::NotFound(format!("there is no service {:?}; the services are: {known}", names.0))
-    })?;
-    let region = service.service.regions.iter().map(|region| &region.name).find(|name| name.as_str() == names.1);
+fn find<'s>(
+    state: &'s State,
+    names: &(String, String),
+) -> Result<(&'s ServiceState, RegionName), Refusal> {
+    let list = |names: Vec<String>| {
+        if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        }
+    };
+    let service = names
+        .0
+        .parse::<ServiceName>()
+        .ok()
+        .and_then(|name| state.services.get(&name))
+        .ok_or_else(|| {
+            let known = list(state.services.keys().map(ToString::to_string).collect());
+            Refusal::NotFound(format!(
+                "there is no service {:?}; the services are: {known}",
+                names.0
+            ))
+        })?;
+    let region = service
+        .service
+        .regions
+        .iter()
+        .map(|region| &region.name)
+        .find(|name| name.as_str() == names.1);
     let region = region.ok_or_else(|| {
-        let known = list(service.service.regions.iter().map(|region| region.name.to_string()).collect());
-        Refusal::NotFound(format!("{} has no region {:?}; its regions are: {known}", names.0, names.1))
+        let known = list(
+            service
+                .service
+                .regions
+                .iter()
+                .map(|region| region.name.to_string())
+                .collect(),
+        );
+        Refusal::NotFound(format!(
+            "{} has no region {:?}; its regions are: {known}",
+            names.0, names.1
+        ))
     })?;
     Ok((service, region.clone()))
 }
@@ -114,10 +160,15 @@ fn find<'s>(state: &'s State, names: &(String, String)) -> Result<(&'s ServiceSt
 /// The epoch of the region's lease, if it may have one now.
 fn hold(state: &State, service: &ServiceState, region: &RegionName) -> Result<u64, Refusal> {
     if let Some(open) = &service.open {
-        return Err(Refusal::Standby(format!("a switch to {} is under way", open.to)));
+        return Err(Refusal::Standby(format!(
+            "a switch to {} is under way",
+            open.to
+        )));
     }
     if service.unconfirmed {
-        return Err(Refusal::Standby("the cluster was restored, and nobody has confirmed it yet".into()));
+        return Err(Refusal::Standby(
+            "the cluster was restored, and nobody has confirmed it yet".into(),
+        ));
     }
     match &service.active {
         Some(active) if active == region => {}
@@ -130,28 +181,42 @@ fn hold(state: &State, service: &ServiceState, region: &RegionName) -> Result<u6
         Ok(service.epoch.0)
     } else {
         let wait = crate::core::human_duration(wait);
-        Err(Refusal::Standby(format!("{region} is active, and gets its first lease in {wait}")))
+        Err(Refusal::Standby(format!(
+            "{region} is active, and gets its first lease in {wait}"
+        )))
     }
 }
 
 /// When the first lease after a switch is given.
 fn first_lease(switch: &Switch) -> Option<LogTime> {
-    switch.observed.or(switch.superseded).map(|complete| complete.at.after(LEASE + DRIFT))
+    switch
+        .observed
+        .or(switch.superseded)
+        .map(|complete| complete.at.after(LEASE + DRIFT))
 }
 
 /// The last time in which no region had a lease, or the region that had it may have been dead.
 fn last_gap(service: &ServiceState) -> Option<Range<LogTime>> {
     let mut gap: Option<Range<LogTime>> = None;
     // Nobody had a lease before the adoption. Switches in quick succession have one gap.
-    for switch in service.history.iter().rev().filter(|switch| !switch.simulated) {
-        let Some((from, end)) = switch.from.as_ref().zip(first_lease(switch)) else { break };
+    for switch in service
+        .history
+        .iter()
+        .rev()
+        .filter(|switch| !switch.simulated)
+    {
+        let Some((from, end)) = switch.from.as_ref().zip(first_lease(switch)) else {
+            break;
+        };
         if gap.as_ref().is_some_and(|later| end < later.start) {
             break;
         }
         let mut start = switch.authorised.at;
         if switch.cause == Cause::Failover {
             // A gate or a freeze may have held the switch for long.
-            let down = service.down_since(from).map_or(start, |down| down.min(start));
+            let down = service
+                .down_since(from)
+                .map_or(start, |down| down.min(start));
             start = LogTime(down.0.saturating_sub(millis(service.detection_time(from))));
         }
         gap = Some(gap.map_or(start..end, |later| start.min(later.start)..later.end));
@@ -168,7 +233,8 @@ mod tests {
     #[test]
     fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {
         let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
-        let gap = |cluster: &Cluster| last_gap(cluster.service("app")).map(|gap| gap.start.0..gap.end.0);
+        let gap =
+            |cluster: &Cluster| last_gap(cluster.service("app")).map(|gap| gap.start.0..gap.end.0);
         let switch = |cluster: &mut Cluster, after: u64, to: &str| {
             cluster.pass_time(Duration::from_secs(after));
             cluster.apply(cluster.manual("app", to, &[]));
@@ -178,7 +244,11 @@ mod tests {
         switch(&mut cluster, 100, "east");
         assert_eq!(gap(&cluster), Some(100_000..131_000));
         switch(&mut cluster, 20, "west");
-        assert_eq!(gap(&cluster), Some(100_000..151_000), "east never got a lease");
+        assert_eq!(
+            gap(&cluster),
+            Some(100_000..151_000),
+            "east never got a lease"
+        );
 
         cluster.pass_time(Duration::from_secs(180));
         for node in 1..=3 {
@@ -187,6 +257,10 @@ mod tests {
         cluster.pass_time(Duration::from_secs(60));
         cluster.step();
         cluster.settle("app");
-        assert_eq!(gap(&cluster), Some(283_000..391_000), "from before the verdict at 300 s");
+        assert_eq!(
+            gap(&cluster),
+            Some(283_000..391_000),
+            "from before the verdict at 300 s"
+        );
     }
 }

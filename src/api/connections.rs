@@ -63,8 +63,16 @@ impl Limits {
     /// for providers.
     #[must_use]
     pub fn for_descriptors(descriptors: u64) -> Self {
-        let share = |part: u64, most: usize| usize::try_from(descriptors / part).unwrap_or(most).clamp(4, most);
-        Self { handshakes: share(8, 256), callers: share(4, 256), http: share(16, 256) }
+        let share = |part: u64, most: usize| {
+            usize::try_from(descriptors / part)
+                .unwrap_or(most)
+                .clamp(4, most)
+        };
+        Self {
+            handshakes: share(8, 256),
+            callers: share(4, 256),
+            http: share(16, 256),
+        }
     }
 }
 
@@ -98,7 +106,14 @@ impl<K: Ord + Clone> Places<K> {
     /// For at most `limit` connections. Each keeps its place for the time `undisturbed` at least.
     #[must_use]
     pub fn new(limit: usize, undisturbed: Duration) -> Self {
-        Self { limit, undisturbed, taken: Arc::new(Mutex::new(Taken { next: 0, by_owner: BTreeMap::new() })) }
+        Self {
+            limit,
+            undisturbed,
+            taken: Arc::new(Mutex::new(Taken {
+                next: 0,
+                by_owner: BTreeMap::new(),
+            })),
+        }
     }
 
     /// Takes a place. If none is free, the owner with the most connections loses one. In a flood that is the newest one, so the place
@@ -107,12 +122,24 @@ impl<K: Ord + Clone> Places<K> {
         let mut taken = lock(&self.taken);
         let (number, lost) = (taken.next, CancellationToken::new());
         taken.next += 1;
-        let connection = OpenConnection { since: Instant::now(), lost: lost.clone() };
-        taken.by_owner.entry(owner.clone()).or_default().insert(number, connection);
+        let connection = OpenConnection {
+            since: Instant::now(),
+            lost: lost.clone(),
+        };
+        taken
+            .by_owner
+            .entry(owner.clone())
+            .or_default()
+            .insert(number, connection);
         if taken.by_owner.values().map(BTreeMap::len).sum::<usize>() > self.limit {
             taken.end_one(self.undisturbed);
         }
-        Place { owner, number, lost, taken: self.taken.clone() }
+        Place {
+            owner,
+            number,
+            lost,
+            taken: self.taken.clone(),
+        }
     }
 }
 
@@ -121,10 +148,21 @@ impl<K: Ord> Taken<K> {
     fn end_one(&mut self, undisturbed: Duration) {
         let oldest = |own: &BTreeMap<u64, _>| own.keys().next().copied();
         let newest = |own: &BTreeMap<u64, _>| own.keys().next_back().copied();
-        let most = self.by_owner.values_mut().max_by_key(|own| (own.len(), Reverse(oldest(own))));
+        let most = self
+            .by_owner
+            .values_mut()
+            .max_by_key(|own| (own.len(), Reverse(oldest(own))));
         let ended = match most {
-            Some(own) if own.values().next().is_some_and(|connection| connection.since.elapsed() < undisturbed) => {
-                let most = self.by_owner.values_mut().max_by_key(|own| (own.len(), newest(own)));
+            Some(own)
+                if own
+                    .values()
+                    .next()
+                    .is_some_and(|connection| connection.since.elapsed() < undisturbed) =>
+            {
+                let most = self
+                    .by_owner
+                    .values_mut()
+                    .max_by_key(|own| (own.len(), newest(own)));
                 most.and_then(BTreeMap::pop_last)
             }
             most => most.and_then(BTreeMap::pop_first),
@@ -221,13 +259,26 @@ pub fn verified(
 ) -> impl Stream<Item = io::Result<VerifiedConnection>> {
     let (sender, connections) = mpsc::channel(1);
     let callers = Arc::new(Places::new(limits.callers, Duration::ZERO));
-    let (strangers, peers) = (Places::new(limits.handshakes, UNDISTURBED), Places::new(PEER_HANDSHAKES, UNDISTURBED));
+    let (strangers, peers) = (
+        Places::new(limits.handshakes, UNDISTURBED),
+        Places::new(PEER_HANDSHAKES, UNDISTURBED),
+    );
     let peer_addresses: Arc<Mutex<BTreeSet<IpAddr>>> = Arc::default();
     let known = peer_addresses.clone();
-    let take_place = move |from| if lock(&known).contains(&from) { peers.take(from) } else { strangers.take(from) };
+    let take_place = move |from| {
+        if lock(&known).contains(&from) {
+            peers.take(from)
+        } else {
+            strangers.take(from)
+        }
+    };
     let accepting = accept(listener, HANDSHAKE, take_place, move |connection| {
-        let (sender, callers, tls, peer_addresses) =
-            (sender.clone(), callers.clone(), tls.clone(), peer_addresses.clone());
+        let (sender, callers, tls, peer_addresses) = (
+            sender.clone(),
+            callers.clone(),
+            tls.clone(),
+            peer_addresses.clone(),
+        );
         async move {
             let from = network(connection.from.ip());
             match VerifiedConnection::accept(connection, &callers, tls).await {
@@ -242,7 +293,10 @@ pub fn verified(
             }
         }
     });
-    stream::select(ReceiverStream::new(connections), stream::once(accepting).map(|never| match never {}))
+    stream::select(
+        ReceiverStream::new(connections),
+        stream::once(accepting).map(|never| match never {}),
+    )
 }
 
 /// Remembers the address of a peer. Nodes rarely move, so too many addresses are a mistake or an attack.
@@ -271,8 +325,15 @@ impl VerifiedConnection {
     ) -> io::Result<Self> {
         let acceptor = TlsAcceptor::from(tls.borrow_and_update().server());
         let stream = acceptor.accept(connection).await?;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-        let leaf = chain.first().ok_or_else(|| io::Error::other("no certificate"))?;
+        let chain = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .unwrap_or_default()
+            .to_vec();
+        let leaf = chain
+            .first()
+            .ok_or_else(|| io::Error::other("no certificate"))?;
         // Without a valid identity each call is refused, with the reason.
         let identity = Identity::from_certificate(leaf).ok();
         let is_peer = matches!(identity, Some(Identity::Node { .. }));
@@ -284,7 +345,11 @@ impl VerifiedConnection {
             };
             debug!(?identity, "closed a connection: {reason}");
         };
-        Ok(Self { stream, is_peer, ending: Some(Box::pin(ending)) })
+        Ok(Self {
+            stream,
+            is_peer,
+            ending: Some(Box::pin(ending)),
+        })
     }
 }
 
@@ -308,8 +373,16 @@ impl Connected for VerifiedConnection {
 }
 
 impl AsyncRead for VerifiedConnection {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.ending.as_mut().is_none_or(|ending| ending.as_mut().poll(cx).is_ready()) {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self
+            .ending
+            .as_mut()
+            .is_none_or(|ending| ending.as_mut().poll(cx).is_ready())
+        {
             self.ending = None;
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -318,7 +391,11 @@ impl AsyncRead for VerifiedConnection {
 }
 
 impl AsyncWrite for VerifiedConnection {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 
@@ -361,19 +438,47 @@ mod tests {
     async fn in_a_flood_the_handshakes_under_way_can_end() {
         let places = Places::new(4, UNDISTURBED);
         let flood: Vec<_> = (0..100).map(|_| places.take("flood")).collect();
-        assert!(flood.iter().map(Place::is_lost).eq((0..100).map(|i| i >= 4)), "the first ones stay");
+        assert!(
+            flood
+                .iter()
+                .map(Place::is_lost)
+                .eq((0..100).map(|i| i >= 4)),
+            "the first ones stay"
+        );
         let person = places.take("person");
-        assert!(!person.is_lost() && flood[3].is_lost(), "others still get in");
+        assert!(
+            !person.is_lost() && flood[3].is_lost(),
+            "others still get in"
+        );
         // From as many addresses as there are connections, too.
         let places = Places::new(4, UNDISTURBED);
         let flood: Vec<_> = (0..100).map(|i| places.take(i)).collect();
-        assert!(flood.iter().map(Place::is_lost).eq((0..100).map(|i| i >= 4)));
+        assert!(
+            flood
+                .iter()
+                .map(Place::is_lost)
+                .eq((0..100).map(|i| i >= 4))
+        );
     }
 
     #[test]
     fn most_descriptors_stay_free() {
-        assert_eq!(Limits::for_descriptors(1_024), Limits { handshakes: 128, callers: 256, http: 64 });
-        assert_eq!(Limits::for_descriptors(u64::MAX), Limits { handshakes: 256, callers: 256, http: 256 });
+        assert_eq!(
+            Limits::for_descriptors(1_024),
+            Limits {
+                handshakes: 128,
+                callers: 256,
+                http: 64
+            }
+        );
+        assert_eq!(
+            Limits::for_descriptors(u64::MAX),
+            Limits {
+                handshakes: 256,
+                callers: 256,
+                http: 256
+            }
+        );
     }
 
     #[test]

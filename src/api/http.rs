@@ -89,7 +89,9 @@ pub async fn serve(
 }
 
 async fn connection(stream: AcceptedConnection, tls: Option<Arc<ServerConfig>>, router: Router) {
-    let Some(tls) = tls else { return requests(stream, router).await };
+    let Some(tls) = tls else {
+        return requests(stream, router).await;
+    };
     match timeout(HEAD_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await {
         Ok(Ok(stream)) => requests(stream, router).await,
         Ok(Err(error)) => debug!(%error, "TLS handshake on the HTTP port"),
@@ -111,7 +113,14 @@ async fn requests(stream: impl AsyncRead + AsyncWrite + Unpin, router: Router) {
     }
 }
 
-fn router(Routes { answers, page, for_programs }: Routes, security: watch::Receiver<Security>) -> Router {
+fn router(
+    Routes {
+        answers,
+        page,
+        for_programs,
+    }: Routes,
+    security: watch::Receiver<Security>,
+) -> Router {
     let with_token = Router::new()
         .route("/metrics", get(metrics))
         .route("/v1/verdicts", get(verdicts))
@@ -119,7 +128,9 @@ fn router(Routes { answers, page, for_programs }: Routes, security: watch::Recei
         .merge(for_programs)
         .route_layer(from_fn_with_state(security, require_token));
     // Supervisors ask these, and learn nothing about a service.
-    let open = Router::new().route("/livez", get(|| async { "ok\n" })).route("/readyz", get(readyz));
+    let open = Router::new()
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz));
     open.with_state(answers).merge(with_token).merge(page)
 }
 
@@ -136,7 +147,11 @@ async fn require_token(
 }
 
 async fn metrics(State(answers): State<Arc<dyn Answers>>) -> Response {
-    ([(header::CONTENT_TYPE, PROMETHEUS)], compute(|| answers.metrics()).await).into_response()
+    (
+        [(header::CONTENT_TYPE, PROMETHEUS)],
+        compute(|| answers.metrics()).await,
+    )
+        .into_response()
 }
 
 async fn readyz(State(answers): State<Arc<dyn Answers>>) -> Response {
@@ -178,9 +193,19 @@ mod tests {
     async fn started(ready: Result<(), String>) -> (SocketAddr, CancellationToken) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
-        let routes = Routes { answers: Arc::new(Fake(ready)), page: Router::new(), for_programs: Router::new() };
+        let routes = Routes {
+            answers: Arc::new(Fake(ready)),
+            page: Router::new(),
+            for_programs: Router::new(),
+        };
         let (_, security) = watch::channel(Security::default());
-        tokio::spawn(serve(Listener::System(listener), 64, routes, security, stop.clone()));
+        tokio::spawn(serve(
+            Listener::System(listener),
+            64,
+            routes,
+            security,
+            stop.clone(),
+        ));
         (address, stop)
     }
 
@@ -204,13 +229,24 @@ mod tests {
         let answer = async |path: &str| request(address, &get(path)).await;
         assert!(answer("/livez").await.starts_with("HTTP/1.1 200"));
         let unready = answer("/readyz").await;
-        assert!(unready.starts_with("HTTP/1.1 503") && unready.ends_with("no leader\n"), "{unready}");
+        assert!(
+            unready.starts_with("HTTP/1.1 503") && unready.ends_with("no leader\n"),
+            "{unready}"
+        );
         let metrics = answer("/metrics").await;
-        assert!(metrics.contains("version=0.0.4") && metrics.ends_with("quorate_term 3\n"), "{metrics}");
+        assert!(
+            metrics.contains("version=0.0.4") && metrics.ends_with("quorate_term 3\n"),
+            "{metrics}"
+        );
         assert!(answer("/v1/verdicts").await.ends_with(r#"{"verdicts":[]}"#));
         assert!(answer("/").await.starts_with("HTTP/1.1 404"));
         assert!(
-            request(address, "POST /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.contains(" 405 ")
+            request(
+                address,
+                "POST /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+            )
+            .await
+            .contains(" 405 ")
         );
         stop.cancel();
     }
@@ -218,10 +254,16 @@ mod tests {
     #[tokio::test]
     async fn a_large_head_is_refused() {
         let (address, stop) = started(Ok(())).await;
-        let flood = format!("GET /livez HTTP/1.1\r\nHost: x\r\nX-Flood: {}\r\n\r\n", "x".repeat(HEAD_LIMIT));
+        let flood = format!(
+            "GET /livez HTTP/1.1\r\nHost: x\r\nX-Flood: {}\r\n\r\n",
+            "x".repeat(HEAD_LIMIT)
+        );
         let answer = request(address, &flood).await;
         assert!(!answer.contains(" 200 "), "{answer}");
-        assert!(request(address, &get("/readyz")).await.contains(" 200 "), "and it goes on serving others");
+        assert!(
+            request(address, &get("/readyz")).await.contains(" 200 "),
+            "and it goes on serving others"
+        );
         stop.cancel();
     }
 
@@ -234,7 +276,8 @@ mod tests {
             stream.write_all(b"GET /livez HTTP/1.1\r\n").await.unwrap();
             slow.push(stream);
         }
-        let answer = tokio::time::timeout(HEAD_TIMEOUT / 2, request(address, &get("/readyz"))).await;
+        let answer =
+            tokio::time::timeout(HEAD_TIMEOUT / 2, request(address, &get("/readyz"))).await;
         assert!(answer.is_ok_and(|answer| answer.contains(" 200 ")));
         stop.cancel();
     }

@@ -14,7 +14,9 @@ use crate::proto::v1::{MemberHealth, MemberStatus};
 use crate::upgrade::names::metrics::publish_earlier_name;
 
 /// The upper ends of the buckets of durations, in seconds.
-const BUCKETS: [f64; 13] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
+const BUCKETS: [f64; 13] = [
+    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
+];
 
 const FOLD_EVERY: Duration = Duration::from_secs(5);
 
@@ -26,16 +28,33 @@ pub struct NodeAnswers {
 
 /// Starts counting. Call it once in a process.
 pub fn install() -> Result<PrometheusHandle, BuildError> {
-    let counters = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
-    describe_counter!("quorate_switches_total", "Switches that this node wrote as the leader");
-    describe_counter!("quorate_leaderships_total", "How often this node became the leader");
+    let counters = PrometheusBuilder::new()
+        .set_buckets(&BUCKETS)?
+        .install_recorder()?;
+    describe_counter!(
+        "quorate_switches_total",
+        "Switches that this node wrote as the leader"
+    );
+    describe_counter!(
+        "quorate_leaderships_total",
+        "How often this node became the leader"
+    );
     describe_histogram!(
         "quorate_outage_seconds",
         "From the first failed probe until the verdict, and until DNS was written"
     );
-    describe_histogram!("quorate_probe_seconds", "Duration of the probes from this site");
-    describe_histogram!("quorate_provider_call_seconds", "Duration of the calls to DNS providers");
-    describe_histogram!("quorate_log_sync_seconds", "How long the disk took to store log entries");
+    describe_histogram!(
+        "quorate_probe_seconds",
+        "Duration of the probes from this site"
+    );
+    describe_histogram!(
+        "quorate_provider_call_seconds",
+        "Duration of the calls to DNS providers"
+    );
+    describe_histogram!(
+        "quorate_log_sync_seconds",
+        "How long the disk took to store log entries"
+    );
     Ok(counters)
 }
 
@@ -69,14 +88,22 @@ impl Answers for NodeAnswers {
         self.counters.run_upkeep();
         let recorder = PrometheusBuilder::new().build_recorder();
         with_local_recorder(&recorder, || {
-            self.cluster.with_state(&mut |state, read| gauges(state, read));
-            self.cluster.membership().members.iter().for_each(member_gauges);
+            self.cluster
+                .with_state(&mut |state, read| gauges(state, read));
+            self.cluster
+                .membership()
+                .members
+                .iter()
+                .for_each(member_gauges);
         });
         format!("{}{}", self.counters.render(), recorder.handle().render())
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "indices and epochs stay far below 2^53")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "indices and epochs stay far below 2^53"
+)]
 fn count(n: u64) -> f64 {
     n as f64
 }
@@ -86,21 +113,45 @@ fn flag(set: bool) -> f64 {
 }
 
 fn gauges(state: &State, read: ReadInfo) {
-    describe_gauge!("quorate_applied_index", "The last log entry in this node's state");
+    describe_gauge!(
+        "quorate_applied_index",
+        "The last log entry in this node's state"
+    );
     describe_gauge!("quorate_term", "The term of that entry");
-    describe_gauge!("quorate_log_time_seconds", "The cluster's clock, which stops without a leader");
-    describe_gauge!("quorate_state_age_seconds", "How long ago this node last heard from a leader");
+    describe_gauge!(
+        "quorate_log_time_seconds",
+        "The cluster's clock, which stops without a leader"
+    );
+    describe_gauge!(
+        "quorate_state_age_seconds",
+        "How long ago this node last heard from a leader"
+    );
     describe_gauge!("quorate_region_verdict", "1 up, 0 undecided, -1 down");
-    describe_gauge!("quorate_region_sites", "Sites of the electorate by their opinion");
+    describe_gauge!(
+        "quorate_region_sites",
+        "Sites of the electorate by their opinion"
+    );
     describe_gauge!(
         "quorate_region_active",
         "1 for the region that the record answers, or will answer after the open switch"
     );
-    describe_gauge!("quorate_service_epoch", "The number of the service's last switch");
+    describe_gauge!(
+        "quorate_service_epoch",
+        "The number of the service's last switch"
+    );
     describe_gauge!("quorate_service_switch_open", "1 while a switch is open");
-    describe_gauge!("quorate_service_frozen", "1 while automatic switches are frozen");
-    describe_gauge!("quorate_service_blocked", "1 while the active region is down and a rule blocks the failover");
-    describe_gauge!("quorate_service_drift", "1 while the record was changed outside Quorate");
+    describe_gauge!(
+        "quorate_service_frozen",
+        "1 while automatic switches are frozen"
+    );
+    describe_gauge!(
+        "quorate_service_blocked",
+        "1 while the active region is down and a rule blocks the failover"
+    );
+    describe_gauge!(
+        "quorate_service_drift",
+        "1 while the record was changed outside Quorate"
+    );
     describe_gauge!(
         "quorate_service_protected",
         "1 if there is a leader, a quorum of sites sees the probes, and no gate would hold a failover"
@@ -109,7 +160,10 @@ fn gauges(state: &State, read: ReadInfo) {
         "quorate_service_away_seconds",
         "How long traffic has been elsewhere although the preferred region is up; 0 if it is there"
     );
-    describe_gauge!("quorate_service_flapping", "1 after three automatic switches within an hour");
+    describe_gauge!(
+        "quorate_service_flapping",
+        "1 after three automatic switches within an hour"
+    );
     describe_gauge!(
         "quorate_service_stalled",
         "1 while something keeps the open switch or the adoption from finishing"
@@ -122,7 +176,10 @@ fn gauges(state: &State, read: ReadInfo) {
         "quorate_replication_lag_seconds",
         "How far a region's table is behind the active region at most; absent while that is not known"
     );
-    describe_gauge!("quorate_replication_lag_limit_seconds", "The policy's max_replication_lag");
+    describe_gauge!(
+        "quorate_replication_lag_limit_seconds",
+        "The policy's max_replication_lag"
+    );
     gauge!("quorate_applied_index").set(count(read.applied_index));
     gauge!("quorate_term").set(count(read.term));
     gauge!("quorate_log_time_seconds").set(count(read.log_time_ms) / 1000.0);
@@ -130,19 +187,37 @@ fn gauges(state: &State, read: ReadInfo) {
         gauge!("quorate_state_age_seconds").set(count(age) / 1000.0);
     }
     // Without a leader nothing can switch, whatever this node knew last.
-    let has_leader = read.age_ms.is_some_and(|age| Duration::from_millis(age) <= MAX_STATE_AGE);
+    let has_leader = read
+        .age_ms
+        .is_some_and(|age| Duration::from_millis(age) <= MAX_STATE_AGE);
     for service in state.services.values() {
         service_gauges(state, service, has_leader);
     }
 }
 
 fn member_gauges(member: &MemberStatus) {
-    describe_gauge!("quorate_member_refused", "1 while the member takes no part and must be replaced");
-    describe_gauge!("quorate_member_silent_seconds", "How long ago this node last heard from the member");
-    describe_gauge!("quorate_member_write_errors", "Zones and tables in which the member cannot write");
-    describe_gauge!("quorate_member_applied_index", "The last log entry in the member's state");
-    let labels = [("member", member.id.to_string()), ("site", member.site.clone())];
-    gauge!("quorate_member_applied_index", &labels).set(count(member.applied_index.unwrap_or_default()));
+    describe_gauge!(
+        "quorate_member_refused",
+        "1 while the member takes no part and must be replaced"
+    );
+    describe_gauge!(
+        "quorate_member_silent_seconds",
+        "How long ago this node last heard from the member"
+    );
+    describe_gauge!(
+        "quorate_member_write_errors",
+        "Zones and tables in which the member cannot write"
+    );
+    describe_gauge!(
+        "quorate_member_applied_index",
+        "The last log entry in the member's state"
+    );
+    let labels = [
+        ("member", member.id.to_string()),
+        ("site", member.site.clone()),
+    ];
+    gauge!("quorate_member_applied_index", &labels)
+        .set(count(member.applied_index.unwrap_or_default()));
     gauge!("quorate_member_refused", &labels).set(flag(member.health() == MemberHealth::Refused));
     gauge!("quorate_member_write_errors", &labels).set(count(member.write_errors.len() as u64));
     // A node says nothing about itself, or it would hide that the others do not hear it.
@@ -158,20 +233,34 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
     for (metric, set) in [
         ("quorate_service_switch_open", service.open.is_some()),
         ("quorate_service_frozen", frozen),
-        ("quorate_service_blocked", has_leader && state.failover_blocked_by(service).is_some()),
+        (
+            "quorate_service_blocked",
+            has_leader && state.failover_blocked_by(service).is_some(),
+        ),
         ("quorate_service_observe_only", service.is_only_observed()),
         ("quorate_service_drift", service.drift.is_some()),
         ("quorate_service_stalled", service.stalled.is_some()),
-        ("quorate_service_protected", has_leader && service.active.is_some() && state.not_protected(service).is_none()),
-        ("quorate_service_flapping", service.recent.in_last_hour(state.log_time) >= FLAPPING),
+        (
+            "quorate_service_protected",
+            has_leader && service.active.is_some() && state.not_protected(service).is_none(),
+        ),
+        (
+            "quorate_service_flapping",
+            service.recent.in_last_hour(state.log_time) >= FLAPPING,
+        ),
     ] {
         gauge!(metric, "service" => name.clone()).set(flag(set));
         publish_earlier_name(metric, &name, flag(set));
     }
-    let away = service.away_since().map_or(0.0, |since| state.log_time.since(since).as_secs_f64());
+    let away = service
+        .away_since()
+        .map_or(0.0, |since| state.log_time.since(since).as_secs_f64());
     gauge!("quorate_service_away_seconds", "service" => name.clone()).set(away);
     for region in &service.service.regions {
-        let labels = [("service", name.clone()), ("region", region.name.to_string())];
+        let labels = [
+            ("service", name.clone()),
+            ("region", region.name.to_string()),
+        ];
         let verdict = match service.verdict(&region.name) {
             _ if !has_leader => 0.0,
             Verdict::Up => 1.0,
@@ -189,10 +278,17 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
             }
         }
         let tally = state.tally(service, &region.name);
-        let unknown = tally.sites.saturating_sub(tally.up).saturating_sub(tally.down);
+        let unknown = tally
+            .sites
+            .saturating_sub(tally.up)
+            .saturating_sub(tally.down);
         for (opinion, sites) in [("up", tally.up), ("down", tally.down), ("unknown", unknown)] {
             let [service, region] = labels.clone();
-            gauge!("quorate_region_sites", &[service, region, ("opinion", opinion.into())]).set(f64::from(sites));
+            gauge!(
+                "quorate_region_sites",
+                &[service, region, ("opinion", opinion.into())]
+            )
+            .set(f64::from(sites));
         }
     }
 }

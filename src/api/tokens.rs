@@ -15,7 +15,12 @@ pub struct Tokens(Vec<[u8; 32]>);
 
 impl Tokens {
     pub fn new(tokens: &[Secret]) -> Self {
-        Self(tokens.iter().map(|token| Sha256::digest(token.expose()).into()).collect())
+        Self(
+            tokens
+                .iter()
+                .map(|token| Sha256::digest(token.expose()).into())
+                .collect(),
+        )
     }
 
     /// The answer to a request without a valid token.
@@ -30,12 +35,25 @@ impl Tokens {
         };
         // The body is that of a lease which this node cannot tell, so that a client asks the next node.
         let body = Json(json!({ "why": why, "is_known": false }));
-        Some((StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer realm=\"Quorate\"")], body).into_response())
+        Some(
+            (
+                StatusCode::UNAUTHORIZED,
+                [(header::WWW_AUTHENTICATE, "Bearer realm=\"Quorate\"")],
+                body,
+            )
+                .into_response(),
+        )
     }
 }
 
 /// The SHA-256 of the token in the request.
 fn sent_token(headers: &HeaderMap) -> Option<[u8; 32]> {
-    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| Sha256::digest(token.trim()).into())
+    let (scheme, token) = headers
+        .get(header::AUTHORIZATION)?
+        .to_str()
+        .ok()?
+        .split_once(' ')?;
+    scheme
+        .eq_ignore_ascii_case("bearer")
+        .then(|| Sha256::digest(token.trim()).into())
 }

@@ -83,7 +83,10 @@ struct Loaded {
 
 impl CredentialCache {
     pub fn new(settings: Settings) -> Self {
-        Self { source: Arc::new(Mutex::new(Source::new(settings))), regions: Arc::default() }
+        Self {
+            source: Arc::new(Mutex::new(Source::new(settings))),
+            regions: Arc::default(),
+        }
     }
 
     /// Forgets the present credentials, and takes the next ones from these settings.
@@ -101,20 +104,41 @@ impl CredentialCache {
 
     /// Answers at once while there are valid credentials. Otherwise it waits for the load.
     pub async fn get(&self) -> Result<Credentials, NoCredentials> {
-        let source = self.source.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let source = self
+            .source
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         if let Some(Keys { id, secret, token }) = &source.settings.keys {
             let token = token.as_ref().map(|token| token.expose().to_owned());
-            return Ok(Credentials::new(id.expose(), secret.expose(), token, None, "quorate"));
+            return Ok(Credentials::new(
+                id.expose(),
+                secret.expose(),
+                token,
+                None,
+                "quorate",
+            ));
         }
 
         if source.loaded.send_if_modified(Loaded::begin_if_due) {
-            let regions = self.regions.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let regions = self
+                .regions
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
             tokio::spawn(source.clone().renew(regions));
         }
         let mut loaded = source.loaded.subscribe();
-        let loaded = loaded.wait_for(|loaded| !loaded.is_loading || loaded.valid().is_some()).await;
+        let loaded = loaded
+            .wait_for(|loaded| !loaded.is_loading || loaded.valid().is_some())
+            .await;
         let loaded = loaded.expect("the source has the sender");
-        loaded.valid().cloned().ok_or_else(|| loaded.failure.clone().unwrap_or_else(NoCredentials::expired))
+        loaded.valid().cloned().ok_or_else(|| {
+            loaded
+                .failure
+                .clone()
+                .unwrap_or_else(NoCredentials::expired)
+        })
     }
 }
 
@@ -123,27 +147,38 @@ impl ProvideCredentials for CredentialCache {
     where
         Self: 'a,
     {
-        future::ProvideCredentials::new(async { self.get().await.map_err(CredentialsError::provider_error) })
+        future::ProvideCredentials::new(async {
+            self.get().await.map_err(CredentialsError::provider_error)
+        })
     }
 }
 
 impl Loaded {
     fn valid(&self) -> Option<&Credentials> {
-        self.credentials.as_ref().filter(|credentials| is_valid(credentials))
+        self.credentials
+            .as_ref()
+            .filter(|credentials| is_valid(credentials))
     }
 
     /// Whether the caller must load.
     fn begin_if_due(&mut self) -> bool {
         // The monotonic clock stands still while a machine sleeps, and the expiry comes all the same.
         let has_expired = self.failure.is_none() && self.valid().is_none();
-        let is_due = !self.is_loading && (has_expired || self.next_load.is_none_or(|at| at <= Instant::now()));
+        let is_due = !self.is_loading
+            && (has_expired || self.next_load.is_none_or(|at| at <= Instant::now()));
         self.is_loading |= is_due;
         is_due
     }
 
     fn finish(&mut self, result: Result<Credentials, NoCredentials>) {
         self.is_loading = false;
-        let result = result.and_then(|found| if is_valid(&found) { Ok(found) } else { Err(NoCredentials::expired()) });
+        let result = result.and_then(|found| {
+            if is_valid(&found) {
+                Ok(found)
+            } else {
+                Err(NoCredentials::expired())
+            }
+        });
         let pause = match result {
             Ok(credentials) => {
                 // Half of their life is left to outlast an outage of their source.
@@ -155,7 +190,10 @@ impl Loaded {
             Err(failure) => {
                 // Callers notice nothing until the old credentials expire.
                 if self.failure.is_none() && self.valid().is_some() {
-                    tracing::warn!("the credentials for AWS stay in use, but cannot be renewed: {}", failure.0);
+                    tracing::warn!(
+                        "the credentials for AWS stay in use, but cannot be renewed: {}",
+                        failure.0
+                    );
                 }
                 self.failure = Some(failure);
                 LOAD_PAUSE
@@ -171,23 +209,40 @@ fn is_valid(credentials: &Credentials) -> bool {
 
 /// `None` for credentials that do not expire.
 fn time_left(credentials: &Credentials) -> Option<Duration> {
-    credentials.expiry().map(|expiry| expiry.duration_since(SystemTime::now()).unwrap_or_default())
+    credentials
+        .expiry()
+        .map(|expiry| expiry.duration_since(SystemTime::now()).unwrap_or_default())
 }
 
 impl Source {
     fn new(settings: Settings) -> Arc<Self> {
-        Arc::new(Self { settings, loaded: watch::Sender::default() })
+        Arc::new(Self {
+            settings,
+            loaded: watch::Sender::default(),
+        })
     }
 
     async fn renew(self: Arc<Self>, used_regions: Vec<String>) {
-        let too_slow = |_| Err(NoCredentials(format!("their source gave none within {} s", LOAD_TIMEOUT.as_secs())));
-        let result = timeout(LOAD_TIMEOUT, Box::pin(self.load(used_regions))).await.unwrap_or_else(too_slow);
+        let too_slow = |_| {
+            Err(NoCredentials(format!(
+                "their source gave none within {} s",
+                LOAD_TIMEOUT.as_secs()
+            )))
+        };
+        let result = timeout(LOAD_TIMEOUT, Box::pin(self.load(used_regions)))
+            .await
+            .unwrap_or_else(too_slow);
         self.loaded.send_modify(|loaded| loaded.finish(result));
     }
 
     /// Asks the source. If that needs STS and its region is down, asks again with the next region.
     async fn load(&self, used_regions: Vec<String>) -> Result<Credentials, NoCredentials> {
-        let preferred = self.settings.region.clone().into_iter().chain(self.configured_region().await);
+        let preferred = self
+            .settings
+            .region
+            .clone()
+            .into_iter()
+            .chain(self.configured_region().await);
         let mut outages = vec![];
         for region in sts_regions(preferred.chain(used_regions)) {
             match self.load_in(&region).await {
@@ -198,7 +253,10 @@ impl Source {
                 },
             }
         }
-        Err(NoCredentials(format!("STS does not answer ({})", outages.join("; "))))
+        Err(NoCredentials(format!(
+            "STS does not answer ({})",
+            outages.join("; ")
+        )))
     }
 
     /// The region in the environment or in the profile. The SDK's own chain would also ask the network.
@@ -207,8 +265,11 @@ impl Source {
         if let Some(name) = &self.settings.profile {
             profile = profile.profile_name(name);
         }
-        let chain = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new()).or_else(profile.build());
-        ProvideRegion::region(&chain).await.map(|region| region.to_string())
+        let chain = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
+            .or_else(profile.build());
+        ProvideRegion::region(&chain)
+            .await
+            .map(|region| region.to_string())
     }
 
     async fn load_in(&self, region: &str) -> Result<Credentials, CredentialsError> {
@@ -217,15 +278,23 @@ impl Source {
             .with_region(Some(region.clone()))
             .with_http_client(HTTP.clone())
             .with_retry_config(RetryConfig::disabled())
-            .with_timeout_config(TimeoutConfig::builder().operation_timeout(ANSWER_TIMEOUT).build());
+            .with_timeout_config(
+                TimeoutConfig::builder()
+                    .operation_timeout(ANSWER_TIMEOUT)
+                    .build(),
+            );
         match &self.settings.profile {
             // The standard chain looks into the environment first, but a named profile must win.
             Some(profile) => {
-                let provider = ProfileFileCredentialsProvider::builder().configure(&config).profile_name(profile);
+                let provider = ProfileFileCredentialsProvider::builder()
+                    .configure(&config)
+                    .profile_name(profile);
                 provider.build().provide_credentials().await
             }
             None => {
-                let chain = DefaultCredentialsChain::builder().configure(config).region(region);
+                let chain = DefaultCredentialsChain::builder()
+                    .configure(config)
+                    .region(region);
                 chain.build().await.provide_credentials().await
             }
         }
@@ -241,7 +310,9 @@ fn sts_regions(known: impl Iterator<Item = String>) -> Vec<String> {
         }
     }
     // Their accounts do not exist in AWS's other regions.
-    let is_apart = regions.iter().any(|region| region.starts_with("cn-") || region.starts_with("us-gov-"));
+    let is_apart = regions
+        .iter()
+        .any(|region| region.starts_with("cn-") || region.starts_with("us-gov-"));
     for region in LAST_RESORTS.map(str::to_owned) {
         if regions.len() < 2 && !is_apart && !regions.contains(&region) {
             regions.push(region);
@@ -253,24 +324,32 @@ fn sts_regions(known: impl Iterator<Item = String>) -> Vec<String> {
 /// What went wrong, if STS may do better in another region.
 fn sts_outage(error: &CredentialsError) -> Option<AwsError> {
     let from_sts = |cause: &(dyn Error + 'static)| {
-        let role = cause.downcast_ref::<SdkError<AssumeRoleError, Response>>().map(AwsError::from_sdk);
-        let web = cause.downcast_ref::<SdkError<AssumeRoleWithWebIdentityError, Response>>().map(AwsError::from_sdk);
+        let role = cause
+            .downcast_ref::<SdkError<AssumeRoleError, Response>>()
+            .map(AwsError::from_sdk);
+        let web = cause
+            .downcast_ref::<SdkError<AssumeRoleWithWebIdentityError, Response>>()
+            .map(AwsError::from_sdk);
         role.or(web)
     };
     let error = causes(error).find_map(from_sts)?;
-    (matches!(error, AwsError::Unavailable(_)) || error.is("RegionDisabledException")).then_some(error)
+    (matches!(error, AwsError::Unavailable(_)) || error.is("RegionDisabledException"))
+        .then_some(error)
 }
 
 fn explain(error: &CredentialsError) -> NoCredentials {
     let reason = innermost(error);
     // The SDK then explains every place where it looked, and nobody meant to use most of them.
-    if matches!(error, CredentialsError::CredentialsNotLoaded(_)) && reason.starts_with(EMPTY_CHAIN) {
+    if matches!(error, CredentialsError::CredentialsNotLoaded(_)) && reason.starts_with(EMPTY_CHAIN)
+    {
         let places = "none in the environment, in ~/.aws, or from an instance, container or web identity role";
         return NoCredentials(places.to_owned());
     }
     if reason.contains(LOGIN_FEATURE) {
         let way = "`credential_process = aws configure export-credentials --profile NAME --format process`";
-        return NoCredentials(format!("a profile of `aws login` works only through a second profile with {way}"));
+        return NoCredentials(format!(
+            "a profile of `aws login` works only through a second profile with {way}"
+        ));
     }
     NoCredentials(reason)
 }
@@ -288,7 +367,10 @@ mod tests {
             ("eu-west-3 eu-central-1 eu-west-3", "eu-west-3 eu-central-1"),
             ("cn-north-1", "cn-north-1"),
         ] {
-            assert_eq!(sts_regions(known.split_whitespace().map(str::to_owned)).join(" "), expected);
+            assert_eq!(
+                sts_regions(known.split_whitespace().map(str::to_owned)).join(" "),
+                expected
+            );
         }
     }
 
@@ -298,7 +380,13 @@ mod tests {
         let mut loaded = Loaded::default();
         assert!(loaded.begin_if_due());
         assert!(!loaded.begin_if_due(), "one load at a time");
-        loaded.finish(Ok(Credentials::new("id", "secret", None, Some(expiry), "test")));
+        loaded.finish(Ok(Credentials::new(
+            "id",
+            "secret",
+            None,
+            Some(expiry),
+            "test",
+        )));
 
         tokio::time::advance(Duration::from_mins(4)).await;
         assert!(!loaded.begin_if_due());

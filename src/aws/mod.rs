@@ -25,7 +25,9 @@ use aws_smithy_runtime_api::client::interceptors::{Intercept, dyn_dispatch_hint}
 use aws_smithy_runtime_api::client::result::SdkError;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_runtime_api::http::Response;
-use aws_smithy_types::{DateTime, config_bag::ConfigBag, date_time::Format, error::metadata::ProvideErrorMetadata};
+use aws_smithy_types::{
+    DateTime, config_bag::ConfigBag, date_time::Format, error::metadata::ProvideErrorMetadata,
+};
 use aws_types::origin::Origin;
 use tokio::sync::OnceCell;
 
@@ -38,11 +40,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// this warns a little before.
 pub const CLOCK_LIMIT: u64 = 240;
 /// The hint for clocks that differ by more than [`CLOCK_LIMIT`].
-pub const SET_THE_CLOCK: &str = "AWS refuses what is signed more than 5 minutes off: set this machine's clock by NTP";
+pub const SET_THE_CLOCK: &str =
+    "AWS refuses what is signed more than 5 minutes off: set this machine's clock by NTP";
 
 /// One pool of connections for the whole process.
-static HTTP: LazyLock<SharedHttpClient> =
-    LazyLock::new(|| Builder::new().tls_provider(Provider::Rustls(CryptoMode::Ring)).build_https());
+static HTTP: LazyLock<SharedHttpClient> = LazyLock::new(|| {
+    Builder::new()
+        .tls_provider(Provider::Rustls(CryptoMode::Ring))
+        .build_https()
+});
 
 /// Where this machine finds AWS, and with which credentials.
 #[derive(Debug, Clone, Default)]
@@ -80,7 +86,11 @@ impl Access {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         let credentials = CredentialCache::new(settings.clone());
-        Self { settings: Arc::new(settings), credentials, defaults: Arc::default() }
+        Self {
+            settings: Arc::new(settings),
+            credentials,
+            defaults: Arc::default(),
+        }
     }
 
     /// All clients, old and new, sign with the keys or the profile of these settings from now on.
@@ -90,19 +100,36 @@ impl Access {
 
     /// Waits until there are credentials, so that their source does not use up the time of a call.
     pub async fn sign_in(&self) -> Result<(), AwsError> {
-        self.credentials.get().await.map(drop).map_err(|missing| AwsError::NotSent(missing.to_string()))
+        self.credentials
+            .get()
+            .await
+            .map(drop)
+            .map_err(|missing| AwsError::NotSent(missing.to_string()))
     }
 
     /// The configuration of a client for one region. Each of its operations ends within `timeout`.
     pub async fn config(&self, region: &str, timeout: Duration) -> SdkConfig {
         self.credentials.add_region(region);
         let defaults = self.defaults.get_or_init(|| self.load_defaults()).await;
-        let times =
-            TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT.min(timeout)).operation_timeout(timeout).build();
-        let mut builder = defaults.to_builder().region(Region::new(region.to_owned())).timeout_config(times);
-        if let Some(url) = self.settings.endpoints.get(region).or(self.settings.endpoint_url.as_ref()) {
+        let times = TimeoutConfig::builder()
+            .connect_timeout(CONNECT_TIMEOUT.min(timeout))
+            .operation_timeout(timeout)
+            .build();
+        let mut builder = defaults
+            .to_builder()
+            .region(Region::new(region.to_owned()))
+            .timeout_config(times);
+        if let Some(url) = self
+            .settings
+            .endpoints
+            .get(region)
+            .or(self.settings.endpoint_url.as_ref())
+        {
             // Without the origin, a client prefers AWS_ENDPOINT_URL. And it refuses an endpoint beside these two variants.
-            builder = builder.endpoint_url(url.clone()).use_fips(false).use_dual_stack(false);
+            builder = builder
+                .endpoint_url(url.clone())
+                .use_fips(false)
+                .use_dual_stack(false);
             builder.insert_origin("endpoint_url", Origin::shared_config());
         }
         builder.build()
@@ -137,7 +164,9 @@ impl Clock {
 
     /// Says so if the clocks differ so much that AWS refuses signatures, or soon will.
     pub fn problem(&self) -> Option<String> {
-        let seconds = self.seconds_ahead().filter(|seconds| seconds.unsigned_abs() > CLOCK_LIMIT)?;
+        let seconds = self
+            .seconds_ahead()
+            .filter(|seconds| seconds.unsigned_abs() > CLOCK_LIMIT)?;
         Some(clock_difference("AWS", seconds))
     }
 }
@@ -155,7 +184,8 @@ impl Intercept for Clock {
         _: &mut ConfigBag,
     ) -> Result<(), BoxError> {
         let date = context.response().headers().get("date");
-        if let Some(theirs) = date.and_then(|date| DateTime::from_str(date, Format::HttpDate).ok()) {
+        if let Some(theirs) = date.and_then(|date| DateTime::from_str(date, Format::HttpDate).ok())
+        {
             let ahead = theirs.secs().saturating_sub_unsigned(unix_time().as_secs());
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(ahead);
         }
@@ -182,8 +212,11 @@ pub enum AwsError {
 }
 
 impl AwsError {
-    pub fn from_sdk<E: ProvideErrorMetadata + Error + 'static>(error: &SdkError<E, Response>) -> Self {
-        if let Some(missing) = causes(error).find_map(|cause| cause.downcast_ref::<NoCredentials>()) {
+    pub fn from_sdk<E: ProvideErrorMetadata + Error + 'static>(
+        error: &SdkError<E, Response>,
+    ) -> Self {
+        if let Some(missing) = causes(error).find_map(|cause| cause.downcast_ref::<NoCredentials>())
+        {
             return Self::NotSent(missing.to_string());
         }
         match error {
@@ -194,15 +227,22 @@ impl AwsError {
             SdkError::DispatchFailure(failure) if failure.is_timeout() => {
                 Self::Unavailable("no connection in time".to_owned())
             }
-            SdkError::DispatchFailure(_) => Self::Unavailable(format!("no connection: {}", innermost(error))),
+            SdkError::DispatchFailure(_) => {
+                Self::Unavailable(format!("no connection: {}", innermost(error)))
+            }
             SdkError::ServiceError(answer) => {
                 let (status, service_error) = (answer.raw().status().as_u16(), answer.err());
                 let code = service_error.code().unwrap_or_default();
                 if status >= 500 || code.is_empty() {
-                    return Self::Unavailable(format!("status {status} {code}").trim_end().to_owned());
+                    return Self::Unavailable(
+                        format!("status {status} {code}").trim_end().to_owned(),
+                    );
                 }
                 let message = excerpt(service_error.message().unwrap_or_default());
-                Self::Refused { code: code.to_owned(), message }
+                Self::Refused {
+                    code: code.to_owned(),
+                    message,
+                }
             }
             _ => Self::Unavailable("the answer did not come from AWS".to_owned()),
         }
@@ -215,9 +255,13 @@ impl AwsError {
 
     /// Whether DynamoDB limits the number of calls. It is up then.
     pub fn is_throttling(&self) -> bool {
-        ["ProvisionedThroughputExceededException", "RequestLimitExceeded", "ThrottlingException"]
-            .iter()
-            .any(|code| self.is(code))
+        [
+            "ProvisionedThroughputExceededException",
+            "RequestLimitExceeded",
+            "ThrottlingException",
+        ]
+        .iter()
+        .any(|code| self.is(code))
     }
 
     /// Whether credentials or permissions are the problem. That is a mistake in this machine's setup, and no sign that

@@ -17,7 +17,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// DNS failover that takes a quorum: one node, at one site.
 #[derive(Debug, Parser)]
-#[command(name = "quorated", version, propagate_version = true, arg_required_else_help = true)]
+#[command(
+    name = "quorated",
+    version,
+    propagate_version = true,
+    arg_required_else_help = true
+)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -55,7 +60,9 @@ enum Command {
     #[command(after_help = "Examples:\n  quorated health")]
     Health(ConfigArgs),
     /// Shows a whole failover on this machine: a region dies, a quorum agrees, the leader changes DNS.
-    #[command(after_help = "Examples:\n  quorated demo\n  quorated demo --format json\n  quorated demo --keep")]
+    #[command(
+        after_help = "Examples:\n  quorated demo\n  quorated demo --format json\n  quorated demo --keep"
+    )]
     Demo(quorate::demo::DemoArgs),
     /// Writes the manual pages and completion scripts for a package.
     #[command(hide = true)]
@@ -65,7 +72,13 @@ enum Command {
 #[derive(Debug, Args)]
 struct ConfigArgs {
     /// The node's configuration (TOML).
-    #[arg(long, short, value_name = "FILE", env = "QUORATE_NODE_CONFIG", default_value = "/etc/quorate/node.toml")]
+    #[arg(
+        long,
+        short,
+        value_name = "FILE",
+        env = "QUORATE_NODE_CONFIG",
+        default_value = "/etc/quorate/node.toml"
+    )]
     config: PathBuf,
 }
 
@@ -74,14 +87,18 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let done = match cli.command {
         Command::Run(args) => run(&args),
-        Command::Setup { setup, config } => setup::run(setup, &config.config).map(|()| ExitCode::SUCCESS),
+        Command::Setup { setup, config } => {
+            setup::run(setup, &config.config).map(|()| ExitCode::SUCCESS)
+        }
         Command::Init(args) => init(&args),
         Command::CheckConfig(args) => check_config(&args),
         Command::Health(args) => runtime().and_then(|runtime| runtime.block_on(health(&args))),
-        Command::Documents { directory } => {
-            documents::write(Cli::command(), &directory).map(|()| ExitCode::SUCCESS).map_err(Into::into)
+        Command::Documents { directory } => documents::write(Cli::command(), &directory)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(Into::into),
+        Command::Demo(args) => {
+            runtime().and_then(|runtime| runtime.block_on(quorate::demo::run(args)))
         }
-        Command::Demo(args) => runtime().and_then(|runtime| runtime.block_on(quorate::demo::run(args))),
     };
     done.unwrap_or_else(|why| {
         eprintln!("quorated: {}", describe(&why));
@@ -105,7 +122,10 @@ fn check_config(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     let config = load(args)?;
     node::check(&config)?;
     let NodeSection { id, cluster, .. } = config.node;
-    println!("{}: node {id} of cluster {cluster}: no mistakes", args.config.display());
+    println!(
+        "{}: node {id} of cluster {cluster}: no mistakes",
+        args.config.display()
+    );
     Ok(ExitCode::SUCCESS)
 }
 
@@ -120,7 +140,10 @@ fn load(args: &ConfigArgs) -> anyhow::Result<config::Config> {
 
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     // Two workers are enough for a node, and keep its memory small.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build();
     runtime.context("cannot start the runtime")
 }
 
@@ -131,7 +154,10 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     #[cfg(feature = "testing")]
     sabotage()?;
     runtime()?.block_on(async {
-        let (mut term, mut int) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let (mut term, mut int) = (
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::interrupt())?,
+        );
         let shutdown = async move {
             tokio::select! {
                 _ = term.recv() => {}
@@ -149,7 +175,10 @@ fn sabotage() -> anyhow::Result<()> {
     use quorate::core::Sabotage;
     if let Ok(name) = std::env::var("QUORATE_SABOTAGE") {
         Sabotage::set(Some(name.parse::<Sabotage>().context("QUORATE_SABOTAGE")?));
-        tracing::error!(rule = name, "a rule is broken on purpose: this node must not run outside tests");
+        tracing::error!(
+            rule = name,
+            "a rule is broken on purpose: this node must not run outside tests"
+        );
     }
     Ok(())
 }
@@ -161,12 +190,20 @@ fn init(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
 
 async fn health(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     let (node, _) = config::load_node(&args.config)?;
-    let address = node.http.context("http is \"off\" in node.toml, so nothing can be asked")?;
+    let address = node
+        .http
+        .context("http is \"off\" in node.toml, so nothing can be asked")?;
     let scheme = if node.has_https { "https" } else { "http" };
     // The question stays on this machine and has no secret. A certificate need not name the address that the node listens on.
-    let client = reqwest::Client::builder().tls_certs_only([]).tls_danger_accept_invalid_certs(true);
+    let client = reqwest::Client::builder()
+        .tls_certs_only([])
+        .tls_danger_accept_invalid_certs(true);
     let client = client.no_proxy().timeout(Duration::from_secs(3)).build()?;
-    let answer = client.get(format!("{scheme}://{address}/livez")).send().await?.error_for_status()?;
+    let answer = client
+        .get(format!("{scheme}://{address}/livez"))
+        .send()
+        .await?
+        .error_for_status()?;
     print!("{}", answer.text().await?);
     Ok(ExitCode::SUCCESS)
 }

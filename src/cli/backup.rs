@@ -31,7 +31,9 @@ const REASON_LIMIT: usize = 500;
 
 /// Where to save it, or what to check.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl backup prod.backup\n  quoratectl backup --check prod.backup")]
+#[command(
+    after_help = "Examples:\n  quoratectl backup prod.backup\n  quoratectl backup --check prod.backup"
+)]
 pub struct BackupArguments {
     /// The file to create
     file: PathBuf,
@@ -42,9 +44,11 @@ pub struct BackupArguments {
 
 /// What to restore, and whether to do it.
 #[derive(Debug, Args)]
-#[command(after_help = "Run it on the node's machine, while the node is stopped.\n\n\
+#[command(
+    after_help = "Run it on the node's machine, while the node is stopped.\n\n\
     Examples:\n  quoratectl restore --yes --reason 'nodes 2 and 3 are lost'\n  \
-    quoratectl restore prod.backup --yes --reason 'all nodes are lost'")]
+    quoratectl restore prod.backup --yes --reason 'all nodes are lost'"
+)]
 pub struct RestoreArguments {
     /// A backup, for a new node. Without it, a surviving node continues with its own state
     file: Option<PathBuf>,
@@ -55,7 +59,12 @@ pub struct RestoreArguments {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     /// The node's configuration
-    #[arg(long, value_name = "FILE", env = "QUORATE_NODE_CONFIG", default_value = "/etc/quorate/node.toml")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "QUORATE_NODE_CONFIG",
+        default_value = "/etc/quorate/node.toml"
+    )]
     node_config: PathBuf,
 }
 
@@ -114,19 +123,34 @@ impl Contents {
     }
 }
 
-pub async fn backup(arguments: BackupArguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn backup(
+    arguments: BackupArguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let file = arguments.file;
     let mut new = files::create(&file)?;
-    let request = v1::BackupRequest { consistency: session.consistency() };
+    let request = v1::BackupRequest {
+        consistency: session.consistency(),
+    };
     let mut stream = session.stream(request, Histories::backup).await?;
     let mut bytes = vec![];
-    while let Some(part) = stream.message().await.map_err(|status| Failure::from_status(&status))? {
+    while let Some(part) = stream
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
         bytes.extend_from_slice(&part.data);
     }
     // A connection that broke leaves only a part.
-    let backup = Backup::decode(&bytes)
-        .map_err(|error| Failure::new(Exit::Unreachable, format!("the backup did not arrive whole: {error}")))?;
-    new.write_all(&bytes).map_err(|error| files::cannot("write", &file, error))?;
+    let backup = Backup::decode(&bytes).map_err(|error| {
+        Failure::new(
+            Exit::Unreachable,
+            format!("the backup did not arrive whole: {error}"),
+        )
+    })?;
+    new.write_all(&bytes)
+        .map_err(|error| files::cannot("write", &file, error))?;
     files::finish(new, &file)?;
     show(&file, bytes.len(), &backup, screen)
 }
@@ -134,27 +158,63 @@ pub async fn backup(arguments: BackupArguments, session: &Session, screen: &mut 
 /// Checks a backup that exists.
 pub fn check_file(arguments: &BackupArguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let bytes = files::read(&arguments.file, BACKUP_LIMIT)?;
-    show(&arguments.file, bytes.len(), &decode(&bytes, &arguments.file)?, screen)
+    show(
+        &arguments.file,
+        bytes.len(),
+        &decode(&bytes, &arguments.file)?,
+        screen,
+    )
 }
 
-fn show(file: &Path, bytes: usize, backup: &Backup, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let saved = SavedBackup { file: file.display().to_string(), bytes, contents: Contents::of(backup) };
-    screen.answer(&saved, |SavedBackup { file, bytes, contents }| {
-        let (services, at) = (contents.services.len(), instant(contents.written_at_ms));
-        format!("{file}: cluster {} with {services} services at {at}, {bytes} bytes\n", contents.cluster)
-    })
+fn show(
+    file: &Path,
+    bytes: usize,
+    backup: &Backup,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let saved = SavedBackup {
+        file: file.display().to_string(),
+        bytes,
+        contents: Contents::of(backup),
+    };
+    screen.answer(
+        &saved,
+        |SavedBackup {
+             file,
+             bytes,
+             contents,
+         }| {
+            let (services, at) = (contents.services.len(), instant(contents.written_at_ms));
+            format!(
+                "{file}: cluster {} with {services} services at {at}, {bytes} bytes\n",
+                contents.cluster
+            )
+        },
+    )
 }
 
-pub async fn restore(arguments: RestoreArguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let RestoreArguments { file, yes, reason, node_config } = arguments;
+pub async fn restore(
+    arguments: RestoreArguments,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let RestoreArguments {
+        file,
+        yes,
+        reason,
+        node_config,
+    } = arguments;
     let (node, _) = config::load_node(&node_config).map_err(|error| usage(error.to_string()))?;
     // Root may read this file, and the node's user perhaps not.
     let read = |file: &Path| decode(&files::read(file, BACKUP_LIMIT)?, file);
     let saved = file.as_deref().map(read).transpose()?;
-    become_owner(&node.data).map_err(|error| usage(format!("cannot become the user of the node: {error}")))?;
+    become_owner(&node.data)
+        .map_err(|error| usage(format!("cannot become the user of the node: {error}")))?;
     let mut store = StoppedNode::open(&node.data).map_err(|error| refused(error.to_string()))?;
     let now = millis(WallClock::default().now());
-    let own = store.own_state(now).await.map_err(|error| files::cannot("read", &node.data, error))?;
+    let own = store
+        .own_state(now)
+        .await
+        .map_err(|error| files::cannot("read", &node.data, error))?;
     let source = saved.as_ref().map_or_else(
         || format!("the state of node {}", node.id),
         |backup| format!("the backup of {}", instant(backup.written_at)),
@@ -165,20 +225,32 @@ pub async fn restore(arguments: RestoreArguments, screen: &mut Screen<'_>) -> Re
     let mut text = describe(&node, &backup, &source, &contents);
     if yes {
         let restoration = Restoration {
-            member: Member { site: node.site.clone(), address: node.advertise.to_string() },
+            member: Member {
+                site: node.site.clone(),
+                address: node.advertise.to_string(),
+            },
             by: person(node.id),
             source,
             reason: clip(&reason.unwrap_or_default(), REASON_LIMIT),
             now,
         };
-        store.restore(backup, restoration).await.map_err(|error| files::cannot("write", &node.data, error))?;
+        store
+            .restore(backup, restoration)
+            .await
+            .map_err(|error| files::cannot("write", &node.data, error))?;
         text += "\nDone. Next:\n  systemctl start quorated\n  quoratectl verdict list    # is this what you expect?\n  \
                  quoratectl member add …    # two new nodes, then `member promote`: this one alone protects nothing\n  \
                  quoratectl unfreeze        # confirms it: automatic switches resume\n";
     } else {
         text += "\nNothing was changed. To do it, add --yes and --reason\n";
     }
-    screen.answer(&Restored { restored: yes, contents }, |_| text)
+    screen.answer(
+        &Restored {
+            restored: yes,
+            contents,
+        },
+        |_| text,
+    )
 }
 
 fn refused(why: String) -> Failure {
@@ -186,22 +258,33 @@ fn refused(why: String) -> Failure {
 }
 
 fn decode(bytes: &[u8], file: &Path) -> Result<Backup, Failure> {
-    Backup::decode(bytes).map_err(|error| Failure::new(Exit::Invalid, format!("{}: {error}", file.display())))
+    Backup::decode(bytes)
+        .map_err(|error| Failure::new(Exit::Invalid, format!("{}: {error}", file.display())))
 }
 
 /// The state to continue with: a backup on a new node, its own on a surviving one.
-fn choose(saved: Option<Backup>, own: Option<Backup>, node: &NodeSection) -> Result<Backup, Failure> {
+fn choose(
+    saved: Option<Backup>,
+    own: Option<Backup>,
+    node: &NodeSection,
+) -> Result<Backup, Failure> {
     let (id, data) = (node.id, node.data.display());
     match (saved, own) {
         (Some(saved), None) => Ok(saved),
         (None, Some(own)) => Ok(own),
-        (None, None) => Err(refused(format!("node {id} is new and has no state")).hint("name a backup to restore")),
+        (None, None) => {
+            Err(refused(format!("node {id} is new and has no state"))
+                .hint("name a backup to restore"))
+        }
         (Some(_), Some(_)) => {
             let hint = format!(
                 "leave out the backup to continue with the node's own state; otherwise move {data} away, and create a new store \
                  with `quorated init`"
             );
-            Err(refused(format!("node {id} has a state of its own, which this would replace")).hint(hint))
+            Err(refused(format!(
+                "node {id} has a state of its own, which this would replace"
+            ))
+            .hint(hint))
         }
     }
 }
@@ -210,19 +293,30 @@ fn choose(saved: Option<Backup>, own: Option<Backup>, node: &NodeSection) -> Res
 async fn check(node: &NodeSection, store: &StoppedNode, backup: &Backup) -> Result<(), Failure> {
     if store.id != node.id || store.cluster != node.cluster {
         let data = node.data.display();
-        return Err(refused(format!("{data} belongs to node {} of cluster {}", store.id, store.cluster)));
+        return Err(refused(format!(
+            "{data} belongs to node {} of cluster {}",
+            store.id, store.cluster
+        )));
     }
     if backup.cluster != node.cluster {
-        let why =
-            format!("this is a backup of cluster {}, and this node is of cluster {}", backup.cluster, node.cluster);
+        let why = format!(
+            "this is a backup of cluster {}, and this node is of cluster {}",
+            backup.cluster, node.cluster
+        );
         return Err(refused(why));
     }
     if backup.is_removed(node.id) {
-        let why = format!("node {} was removed from this cluster, and ids are never used again", node.id);
+        let why = format!(
+            "node {} was removed from this cluster, and ids are never used again",
+            node.id
+        );
         return Err(refused(why).hint("set up the node under a new id"));
     }
     for (id, member) in other_members(node, backup) {
-        if matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(&member.address)).await, Ok(Ok(_))) {
+        if matches!(
+            timeout(CONNECT_TIMEOUT, TcpStream::connect(&member.address)).await,
+            Ok(Ok(_))
+        ) {
             let hint = "if a majority of the nodes can run, start them: nothing else is needed. Otherwise stop this one for good";
             return Err(refused(format!("node {id} still runs at {}", member.address)).hint(hint));
         }
@@ -230,20 +324,35 @@ async fn check(node: &NodeSection, store: &StoppedNode, backup: &Backup) -> Resu
     Ok(())
 }
 
-fn other_members<'b>(node: &NodeSection, backup: &'b Backup) -> impl Iterator<Item = (&'b NodeId, &'b Member)> {
+fn other_members<'b>(
+    node: &NodeSection,
+    backup: &'b Backup,
+) -> impl Iterator<Item = (&'b NodeId, &'b Member)> {
     let id = node.id;
     backup.members().filter(move |(other, _)| **other != id)
 }
 
 /// What will happen.
 fn describe(node: &NodeSection, backup: &Backup, source: &str, contents: &Contents) -> String {
-    let mut text = format!("Cluster {}, from {source}, up to entry {}\n\n", backup.cluster, contents.index);
+    let mut text = format!(
+        "Cluster {}, from {source}, up to entry {}\n\n",
+        backup.cluster, contents.index
+    );
     let row = |saved: &SavedService| {
-        let region = saved.active_region.as_ref().map(ToString::to_string).unwrap_or_default();
+        let region = saved
+            .active_region
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         [saved.service.to_string(), region, saved.epoch.to_string()]
     };
-    text += &table(["SERVICE", "ACTIVE REGION", "EPOCH"], contents.services.iter().map(row));
-    let others: Vec<_> = other_members(node, backup).map(|(id, member)| format!("{id} ({})", member.site)).collect();
+    text += &table(
+        ["SERVICE", "ACTIVE REGION", "EPOCH"],
+        contents.services.iter().map(row),
+    );
+    let others: Vec<_> = other_members(node, backup)
+        .map(|(id, member)| format!("{id} ({})", member.site))
+        .collect();
     let _ = write!(
         text,
         "\nNode {} will be the whole cluster, with this state and its history:\n\
@@ -258,13 +367,20 @@ fn describe(node: &NodeSection, backup: &Backup, source: &str, contents: &Conten
 
 /// The person at the terminal, as far as the system knows.
 fn person(node: NodeId) -> Actor {
-    let name = ["SUDO_USER", "USER"].into_iter().find_map(|name| env::var(name).ok());
-    Actor { name: clip(&name.unwrap_or_else(|| "root".to_owned()), 64), role: format!("shell of node {node}") }
+    let name = ["SUDO_USER", "USER"]
+        .into_iter()
+        .find_map(|name| env::var(name).ok());
+    Actor {
+        name: clip(&name.unwrap_or_else(|| "root".to_owned()), 64),
+        role: format!("shell of node {node}"),
+    }
 }
 
 /// People run this as root, but the node does not, and must be able to read what this writes.
 pub fn become_owner(data: &Path) -> io::Result<()> {
-    let Ok(owner) = fs::metadata(data) else { return Ok(()) };
+    let Ok(owner) = fs::metadata(data) else {
+        return Ok(());
+    };
     if geteuid().is_root() && owner.uid() > 0 {
         setgroups(&[])?;
         setgid(Gid::from_raw(owner.gid()))?;

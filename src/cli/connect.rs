@@ -61,7 +61,13 @@ pub enum Consistency {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Context {
     /// A node to ask; may be given more than once, and the first that answers is used
-    #[arg(long = "node", value_name = "HOST:PORT", env = "QUORATE_NODES", value_delimiter = ',', global = true)]
+    #[arg(
+        long = "node",
+        value_name = "HOST:PORT",
+        env = "QUORATE_NODES",
+        value_delimiter = ',',
+        global = true
+    )]
     nodes: Vec<String>,
     /// The cluster's CA certificate (PEM)
     #[arg(long, value_name = "FILE", env = "QUORATE_CA", global = true)]
@@ -70,14 +76,26 @@ pub(super) struct Context {
     #[arg(long, value_name = "FILE", env = "QUORATE_CERT", global = true)]
     cert: Option<PathBuf>,
     /// Your private key (PEM)
-    #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true, global = true)]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "QUORATE_KEY",
+        hide_env_values = true,
+        global = true
+    )]
     key: Option<PathBuf>,
     /// How long one node may take to answer [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, global = true)]
     #[serde(deserialize_with = "duration")]
     timeout: Option<Duration>,
     /// `linearizable` reads the newest state, `stale` what one node knows [default: linearizable]
-    #[arg(long, value_name = "HOW", value_enum, hide_possible_values = true, global = true)]
+    #[arg(
+        long,
+        value_name = "HOW",
+        value_enum,
+        hide_possible_values = true,
+        global = true
+    )]
     consistency: Option<Consistency>,
 }
 
@@ -93,7 +111,9 @@ pub struct Options {
 
 fn duration<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
     let text = String::deserialize(from)?;
-    humantime::parse_duration(&text).map(Some).map_err(serde::de::Error::custom)
+    humantime::parse_duration(&text)
+        .map(Some)
+        .map_err(serde::de::Error::custom)
 }
 
 /// Reads the context file.
@@ -105,18 +125,32 @@ impl Context {
     fn load(explicit: Option<&Path>) -> Result<Self, Failure> {
         let by_default = || {
             let home = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
-            let home = home.or_else(|| env::var_os("HOME").map(|home| Path::new(&home).join(".config")))?;
+            let home =
+                home.or_else(|| env::var_os("HOME").map(|home| Path::new(&home).join(".config")))?;
             Some(home.join("quorate/config.toml")).filter(|path| path.exists())
         };
-        let Some(path) = explicit.map(Path::to_path_buf).or_else(by_default) else { return Ok(Self::default()) };
+        let Some(path) = explicit.map(Path::to_path_buf).or_else(by_default) else {
+            return Ok(Self::default());
+        };
         let text = read_text(&path)?;
-        if text.parse::<toml::Table>().is_ok_and(|file| file.contains_key("node")) {
+        if text
+            .parse::<toml::Table>()
+            .is_ok_and(|file| file.contains_key("node"))
+        {
             return Self::of_node(&path);
         }
-        let mut context =
-            context(&text).map_err(|error| usage(format!("{}: {}", path.display(), error.to_string().trim_end())))?;
+        let mut context = context(&text).map_err(|error| {
+            usage(format!(
+                "{}: {}",
+                path.display(),
+                error.to_string().trim_end()
+            ))
+        })?;
         let here = path.parent().unwrap_or(Path::new("."));
-        for file in [&mut context.ca, &mut context.cert, &mut context.key].into_iter().flatten() {
+        for file in [&mut context.ca, &mut context.cert, &mut context.key]
+            .into_iter()
+            .flatten()
+        {
             *file = here.join(&*file);
         }
         Ok(context)
@@ -126,9 +160,19 @@ impl Context {
     fn of_node(path: &Path) -> Result<Self, Failure> {
         let (node, tls) = config::load_node(path).map_err(|error| usage(error.to_string()))?;
         let (ip, port) = (node.listen.ip(), node.listen.port());
-        let address = if ip.is_unspecified() { format!("localhost:{port}") } else { node.listen.to_string() };
+        let address = if ip.is_unspecified() {
+            format!("localhost:{port}")
+        } else {
+            node.listen.to_string()
+        };
         let (ca, cert, key) = (Some(tls.ca), Some(tls.certificate), Some(tls.key));
-        Ok(Self { nodes: vec![address], ca, cert, key, ..Self::default() })
+        Ok(Self {
+            nodes: vec![address],
+            ca,
+            cert,
+            key,
+            ..Self::default()
+        })
     }
 }
 
@@ -136,9 +180,16 @@ impl Options {
     /// Everything that a call needs, checked as far as it can be without a network.
     pub fn session(self) -> Result<Session, Failure> {
         let (given, context) = (self.given, Context::load(self.config.as_deref())?);
-        let nodes = if given.nodes.is_empty() { context.nodes } else { given.nodes };
-        let nodes: Vec<_> =
-            nodes.into_iter().map(|node| node.trim().to_owned()).filter(|node| !node.is_empty()).collect();
+        let nodes = if given.nodes.is_empty() {
+            context.nodes
+        } else {
+            given.nodes
+        };
+        let nodes: Vec<_> = nodes
+            .into_iter()
+            .map(|node| node.trim().to_owned())
+            .filter(|node| !node.is_empty())
+            .collect();
         if nodes.is_empty() {
             return Err(usage("no node to ask").hint(
                 "give --node HOST:PORT, set QUORATE_NODES, or write `nodes` into ~/.config/quorate/config.toml",
@@ -148,7 +199,10 @@ impl Options {
             return Err(usage(format!("`{node}` is not HOST:PORT")));
         }
         let hint = "`quoratectl pki issue` makes certificates; set QUORATE_CA, QUORATE_CERT and QUORATE_KEY";
-        let ca = given.ca.or(context.ca).ok_or_else(|| usage("no --ca: nodes speak mutual TLS only").hint(hint))?;
+        let ca = given
+            .ca
+            .or(context.ca)
+            .ok_or_else(|| usage("no --ca: nodes speak mutual TLS only").hint(hint))?;
         let own = match (given.cert.or(context.cert), given.key.or(context.key)) {
             (Some(cert), Some(key)) => Some((cert, key)),
             // The node decides whether it accepts a caller without a certificate.
@@ -156,12 +210,23 @@ impl Options {
             (Some(_), None) => return Err(usage("--cert without --key").hint(hint)),
             (None, Some(_)) => return Err(usage("--key without --cert").hint(hint)),
         };
-        let tls = tls_config(&ca, own.as_ref().map(|(cert, key)| (cert.as_path(), key.as_path())))?;
+        let tls = tls_config(
+            &ca,
+            own.as_ref()
+                .map(|(cert, key)| (cert.as_path(), key.as_path())),
+        )?;
         Ok(Session {
             nodes,
             tls: TlsConnector::from(Arc::new(tls)),
-            timeout: given.timeout.or(context.timeout).unwrap_or(DEFAULT_TIMEOUT).max(Duration::from_millis(1)),
-            consistency: given.consistency.or(context.consistency).unwrap_or_default(),
+            timeout: given
+                .timeout
+                .or(context.timeout)
+                .unwrap_or(DEFAULT_TIMEOUT)
+                .max(Duration::from_millis(1)),
+            consistency: given
+                .consistency
+                .or(context.consistency)
+                .unwrap_or_default(),
         })
     }
 }
@@ -179,7 +244,9 @@ fn tls_config(ca: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, Fa
     };
     let mut roots = RootCertStore::empty();
     for root in certificates(ca)? {
-        roots.add(root).map_err(|error| wrong(ca, error.to_string()))?;
+        roots
+            .add(root)
+            .map_err(|error| wrong(ca, error.to_string()))?;
     }
     let config = ClientConfig::builder().with_root_certificates(roots);
     let mut config = match own {
@@ -189,7 +256,13 @@ fn tls_config(ca: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, Fa
             let secret = PrivateKeyDer::from_pem_slice(read_text(key)?.as_bytes())
                 .map_err(|_| wrong(key, "no private key in it (PEM)".into()))?;
             let fit = config.with_client_auth_cert(chain, secret);
-            fit.map_err(|error| usage(format!("{} and {} do not match: {error}", cert.display(), key.display())))?
+            fit.map_err(|error| {
+                usage(format!(
+                    "{} and {} do not match: {error}",
+                    cert.display(),
+                    key.display()
+                ))
+            })?
         }
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -248,19 +321,35 @@ impl Session {
                 let error = match self.ask(&node, message.clone(), &method).await {
                     Ok(Ok(answer)) => return Ok(answer),
                     Ok(Err(status)) => return Err(Failure::from_status(&status)),
-                    Err(NoAnswer::Lost(error)) if kind == Kind::Write => return Err(outcome_unknown(&node, &error)),
+                    Err(NoAnswer::Lost(error)) if kind == Kind::Write => {
+                        return Err(outcome_unknown(&node, &error));
+                    }
                     Err(error) => error,
                 };
                 let leader = error.leader();
                 attempts.retain(|(earlier, _)| earlier.node != node);
-                attempts.push((Attempt { node, error: error.to_string() }, error));
-                if let Some(leader) = leader.filter(|leader| attempts.iter().all(|(asked, _)| asked.node != *leader)) {
+                attempts.push((
+                    Attempt {
+                        node,
+                        error: error.to_string(),
+                    },
+                    error,
+                ));
+                if let Some(leader) =
+                    leader.filter(|leader| attempts.iter().all(|(asked, _)| asked.node != *leader))
+                {
                     next.retain(|node| *node != leader);
                     next.push_front(leader);
                 }
             }
-            next.extend(attempts.iter().filter(|(_, why)| why.may_lead_soon()).map(|(asked, _)| asked.node.clone()));
-            let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + ELECTION.min(self.timeout));
+            next.extend(
+                attempts
+                    .iter()
+                    .filter(|(_, why)| why.may_lead_soon())
+                    .map(|(asked, _)| asked.node.clone()),
+            );
+            let give_up_at =
+                *give_up_at.get_or_insert_with(|| Instant::now() + ELECTION.min(self.timeout));
             if next.is_empty() || Instant::now() >= give_up_at {
                 return Err(no_answer(kind, &attempts));
             }
@@ -274,8 +363,17 @@ impl Session {
         message: M,
         method: impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
     ) -> Vec<(&str, T)> {
-        let ask = async |node| Some((node, self.ask(node, message.clone(), &method).await.ok()?.ok()?));
-        join_all(self.nodes.iter().map(|node| ask(node.as_str()))).await.into_iter().flatten().collect()
+        let ask = async |node| {
+            Some((
+                node,
+                self.ask(node, message.clone(), &method).await.ok()?.ok()?,
+            ))
+        };
+        join_all(self.nodes.iter().map(|node| ask(node.as_str())))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     async fn ask<C: From<Channel>, M, T>(
@@ -297,7 +395,9 @@ impl Session {
         match (status.code(), status.get_details_error_info()) {
             (Code::Unavailable, Some(_)) => Err(NoAnswer::Unavailable(Box::new(status))),
             // A node that lost its store knows nothing of the cluster that the others form.
-            (_, Some(info)) if info.reason == NOT_INITIALISED => Err(NoAnswer::Unavailable(Box::new(status))),
+            (_, Some(info)) if info.reason == NOT_INITIALISED => {
+                Err(NoAnswer::Unavailable(Box::new(status)))
+            }
             (Code::Unavailable, None) => Err(NoAnswer::Lost(innermost(&status))),
             (Code::Cancelled | Code::DeadlineExceeded, None) => Err(late()),
             (Code::Unknown, None) if std::error::Error::source(&status).is_some() => {
@@ -311,11 +411,15 @@ impl Session {
         let limit = self.timeout.min(CONNECT_TIMEOUT);
         let stream = timeout(limit, handshake(self.tls.clone(), node))
             .await
-            .map_err(|_| NoAnswer::connect(format!("no connection within {}", human_duration(limit))))?
+            .map_err(|_| {
+                NoAnswer::connect(format!("no connection within {}", human_duration(limit)))
+            })?
             .map_err(|error| NoAnswer::of_io(&error))?;
         let mut stream = Some(TokioIo::new(stream));
         let connector = tower::service_fn(move |_: http::Uri| {
-            let stream = stream.take().ok_or_else(|| io::Error::other("the connection broke"));
+            let stream = stream
+                .take()
+                .ok_or_else(|| io::Error::other("the connection broke"));
             std::future::ready(stream)
         });
         // The scheme is `http` because the stream is encrypted already.
@@ -348,7 +452,10 @@ async fn handshake(tls: TlsConnector, node: &str) -> io::Result<BufReader<TlsStr
     let name = ServerName::try_from(ANY_NODE).map_err(io::Error::other)?;
     let mut stream = BufReader::new(tls.connect(name, tcp).await?);
     if stream.fill_buf().await?.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection"));
+        return Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "the node closed the connection",
+        ));
     }
     Ok(stream)
 }
@@ -378,7 +485,10 @@ impl From<Channel> for Histories {
 
 impl NoAnswer {
     fn connect(error: String) -> Self {
-        Self::Connect { error, certificate: false }
+        Self::Connect {
+            error,
+            certificate: false,
+        }
     }
 
     /// Whether the node is a member that changed nothing because it does not lead.
@@ -388,20 +498,34 @@ impl NoAnswer {
 
     /// The address of the leader that the node named.
     fn leader(&self) -> Option<String> {
-        let Self::Unavailable(status) = self else { return None };
-        status.get_details_error_info()?.metadata.get(LEADER_ADDRESS).cloned()
+        let Self::Unavailable(status) = self else {
+            return None;
+        };
+        status
+            .get_details_error_info()?
+            .metadata
+            .get(LEADER_ADDRESS)
+            .cloned()
     }
 
     fn of_io(error: &io::Error) -> Self {
         use rustls::{AlertDescription as Alert, Error};
-        let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
+        let Some(tls) = error
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<Error>())
+        else {
             return Self::connect(error.to_string());
         };
         let (certificate, why) = match tls {
-            Error::InvalidCertificate(why) => {
-                (true, format!("the node's certificate was not accepted: {why:?} (is --ca this cluster's?)"))
+            Error::InvalidCertificate(why) => (
+                true,
+                format!(
+                    "the node's certificate was not accepted: {why:?} (is --ca this cluster's?)"
+                ),
+            ),
+            Error::AlertReceived(Alert::CertificateRequired) => {
+                (true, "the node wants a client certificate".into())
             }
-            Error::AlertReceived(Alert::CertificateRequired) => (true, "the node wants a client certificate".into()),
             Error::AlertReceived(
                 alert @ (Alert::UnknownCA
                 | Alert::BadCertificate
@@ -411,10 +535,16 @@ impl NoAnswer {
                 | Alert::CertificateUnknown
                 | Alert::DecryptError
                 | Alert::AccessDenied),
-            ) => (true, format!("the node did not accept your certificate: {alert:?}")),
+            ) => (
+                true,
+                format!("the node did not accept your certificate: {alert:?}"),
+            ),
             other => (false, format!("TLS: {other}")),
         };
-        Self::Connect { error: why, certificate }
+        Self::Connect {
+            error: why,
+            certificate,
+        }
     }
 }
 
@@ -428,8 +558,11 @@ impl std::fmt::Display for NoAnswer {
 }
 
 fn outcome_unknown(node: &str, error: &str) -> Failure {
-    Failure::new(Exit::OutcomeUnknown, format!("the request was sent to {node}, then: {error}; the outcome is unknown"))
-        .hint(UNKNOWN_OUTCOME_HINT)
+    Failure::new(
+        Exit::OutcomeUnknown,
+        format!("the request was sent to {node}, then: {error}; the outcome is unknown"),
+    )
+    .hint(UNKNOWN_OUTCOME_HINT)
 }
 
 fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
@@ -438,25 +571,54 @@ fn no_answer(kind: Kind, attempts: &[(Attempt, NoAnswer)]) -> Failure {
         _ => None,
     });
     let statuses: Vec<&Status> = statuses.collect();
-    let refusals: Vec<_> = statuses.iter().filter(|status| status.code() == Code::FailedPrecondition).collect();
-    if let Some(not_initialised) = refusals.first().filter(|_| refusals.len() == attempts.len()) {
+    let refusals: Vec<_> = statuses
+        .iter()
+        .filter(|status| status.code() == Code::FailedPrecondition)
+        .collect();
+    if let Some(not_initialised) = refusals
+        .first()
+        .filter(|_| refusals.len() == attempts.len())
+    {
         return Failure::from_status(not_initialised);
     }
-    let certificate = |reason: &NoAnswer| matches!(reason, NoAnswer::Connect { certificate: true, .. });
-    let exit = if attempts.iter().any(|(_, why)| certificate(why)) { Exit::Forbidden } else { Exit::Unreachable };
+    let certificate = |reason: &NoAnswer| {
+        matches!(
+            reason,
+            NoAnswer::Connect {
+                certificate: true,
+                ..
+            }
+        )
+    };
+    let exit = if attempts.iter().any(|(_, why)| certificate(why)) {
+        Exit::Forbidden
+    } else {
+        Exit::Unreachable
+    };
     let answered = statuses.first().copied().map(Failure::from_status);
     let message = match (&exit, answered.is_some()) {
         (Exit::Forbidden, _) => "certificates were not accepted",
         (_, true) => "the cluster cannot do it now",
         (_, false) => "no node answered",
     };
-    let outcome = if kind == Kind::Write { "; the command was not carried out" } else { "" };
+    let outcome = if kind == Kind::Write {
+        "; the command was not carried out"
+    } else {
+        ""
+    };
     let mut failure = Failure::new(exit, format!("{message}{outcome}"));
     if let Some(answered) = answered {
         failure.more = answered.more;
     }
-    failure.more.attempts = attempts.iter().map(|(attempt, _)| attempt.clone()).collect();
-    let stale = if kind == Kind::Read { "; `--consistency stale` reads what one node knows" } else { "" };
+    failure.more.attempts = attempts
+        .iter()
+        .map(|(attempt, _)| attempt.clone())
+        .collect();
+    let stale = if kind == Kind::Read {
+        "; `--consistency stale` reads what one node knows"
+    } else {
+        ""
+    };
     let hint = match (exit, statuses.len()) {
         (Exit::Forbidden, _) => {
             "check --ca, --cert and --key; `quoratectl pki issue` makes certificates of this cluster's CA".to_owned()

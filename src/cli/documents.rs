@@ -17,5 +17,7 @@ pub fn write(program: Command, directory: &Path) -> io::Result<()> {
 
 /// `help` would have a page for each command again.
 fn without_help(command: Command) -> Command {
-    command.disable_help_subcommand(true).mut_subcommands(without_help)
+    command
+        .disable_help_subcommand(true)
+        .mut_subcommands(without_help)
 }

@@ -14,7 +14,9 @@ use crate::proto::v1::{self, ExplainResponse, RuleResult};
 
 /// What to explain.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl explain app\n  quoratectl explain app --to us-east-1 -o json")]
+#[command(
+    after_help = "Examples:\n  quoratectl explain app\n  quoratectl explain app --to us-east-1 -o json"
+)]
 pub struct Arguments {
     /// The service
     service: String,
@@ -23,9 +25,17 @@ pub struct Arguments {
     to: Option<String>,
 }
 
-pub async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    arguments: Arguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let Arguments { service, to } = arguments;
-    let request = v1::ExplainRequest { service, to: to.unwrap_or_default(), consistency: session.consistency() };
+    let request = v1::ExplainRequest {
+        service,
+        to: to.unwrap_or_default(),
+        consistency: session.consistency(),
+    };
     let answer = session.call(Kind::Read, request, Verdicts::explain).await?;
     screen.answer(&answer, describe)
 }
@@ -33,13 +43,25 @@ pub async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_
 fn describe(answer: &ExplainResponse) -> String {
     let verdict = answer.verdict.clone().unwrap_or_default();
     let mut parts = vec![
-        format!("{}{}\n", without_leader(answer.read), printable(&answer.conclusion)),
+        format!(
+            "{}{}\n",
+            without_leader(answer.read),
+            printable(&answer.conclusion)
+        ),
         headline(&verdict),
         opinions(&verdict.regions),
     ];
-    if let Some(candidate) = answer.candidate.as_ref().filter(|_| !answer.rules.is_empty()) {
+    if let Some(candidate) = answer
+        .candidate
+        .as_ref()
+        .filter(|_| !answer.rules.is_empty())
+    {
         let rules = rules(&answer.rules);
-        parts.push(format!("rules for a switch to {}\n{rules}{}", printable(candidate), blocked_by(answer)));
+        parts.push(format!(
+            "rules for a switch to {}\n{rules}{}",
+            printable(candidate),
+            blocked_by(answer)
+        ));
     }
     format!("{}{}", parts.join("\n"), age(answer.read))
 }
@@ -47,9 +69,14 @@ fn describe(answer: &ExplainResponse) -> String {
 /// The rule that blocks longest, and until when.
 fn blocked_by(answer: &ExplainResponse) -> String {
     // Name no blocking rule unless the active region is down.
-    let is_unneeded =
-        |rule: &RuleResult| rule.rule == Rule::ActiveDown.as_str() && rule.outcome() != v1::RuleOutcome::Pass;
-    let Some(rule) = answer.blocked_by.as_ref().filter(|_| !answer.rules.iter().any(is_unneeded)) else {
+    let is_unneeded = |rule: &RuleResult| {
+        rule.rule == Rule::ActiveDown.as_str() && rule.outcome() != v1::RuleOutcome::Pass
+    };
+    let Some(rule) = answer
+        .blocked_by
+        .as_ref()
+        .filter(|_| !answer.rules.iter().any(is_unneeded))
+    else {
         return String::new();
     };
     let until = match answer.earliest_in_ms {
@@ -61,7 +88,11 @@ fn blocked_by(answer: &ExplainResponse) -> String {
                 earliest(Duration::from_millis(left))
             )
         }
-        Some(left) => format!("a switch is possible {}{}", earliest(Duration::from_millis(left)), clock_in(left)),
+        Some(left) => format!(
+            "a switch is possible {}{}",
+            earliest(Duration::from_millis(left)),
+            clock_in(left)
+        ),
         None => "it waits for a person or an event".to_owned(),
     };
     format!("blocked by {}: {until}\n", printable(rule))
@@ -75,15 +106,23 @@ fn clock_in(left: u64) -> String {
         return String::new();
     }
     let at = OffsetDateTime::now_utc() + Duration::from_millis(left);
-    let at = at.replace_nanosecond(0).ok().and_then(|at| at.format(&Rfc3339).ok());
-    at.map(|at| format!(", about {at} by this machine's clock")).unwrap_or_default()
+    let at = at
+        .replace_nanosecond(0)
+        .ok()
+        .and_then(|at| at.format(&Rfc3339).ok());
+    at.map(|at| format!(", about {at} by this machine's clock"))
+        .unwrap_or_default()
 }
 
 /// Every rule with its result.
 pub fn rules(rules: &[RuleResult]) -> String {
     let row = |rule: &RuleResult| {
         let outcome = rule.outcome();
-        let outcome = if rule.overridden { format!("{outcome} (overridden)") } else { outcome.to_string() };
+        let outcome = if rule.overridden {
+            format!("{outcome} (overridden)")
+        } else {
+            outcome.to_string()
+        };
         let clears = match (rule.clears_in_ms, rule.earliest_in_ms) {
             (Some(left), _) => format!("in {}", ms(left)),
             (None, Some(left)) => earliest(Duration::from_millis(left)),
@@ -91,7 +130,10 @@ pub fn rules(rules: &[RuleResult]) -> String {
         };
         [rule.rule.clone(), outcome, rule.detail.clone(), clears]
     };
-    table(["RULE", "OUTCOME", "DETAIL", "PASSES"], rules.iter().map(row))
+    table(
+        ["RULE", "OUTCOME", "DETAIL", "PASSES"],
+        rules.iter().map(row),
+    )
 }
 
 #[cfg(test)]
@@ -100,9 +142,15 @@ mod tests {
 
     #[test]
     fn the_clock_is_shown_from_a_minute_to_a_year_ahead() {
-        assert_eq!((clock_in(59_999), clock_in(u64::MAX)), (String::new(), String::new()));
+        assert_eq!(
+            (clock_in(59_999), clock_in(u64::MAX)),
+            (String::new(), String::new())
+        );
         let said = clock_in(3_600_000);
-        let at = said.strip_prefix(", about ").and_then(|rest| rest.strip_suffix(" by this machine's clock")).unwrap();
+        let at = said
+            .strip_prefix(", about ")
+            .and_then(|rest| rest.strip_suffix(" by this machine's clock"))
+            .unwrap();
         let left = OffsetDateTime::parse(at, &Rfc3339).unwrap() - OffsetDateTime::now_utc();
         assert!((58..=60).contains(&left.whole_minutes()), "{said}");
     }

@@ -49,13 +49,18 @@ impl Exit {
     fn from_code(code: Code) -> Self {
         match code {
             Code::Ok => Self::Done,
-            Code::FailedPrecondition | Code::Aborted | Code::AlreadyExists | Code::ResourceExhausted => Self::Refused,
+            Code::FailedPrecondition
+            | Code::Aborted
+            | Code::AlreadyExists
+            | Code::ResourceExhausted => Self::Refused,
             Code::NotFound => Self::NotFound,
             Code::Unavailable => Self::Unreachable,
             Code::DeadlineExceeded | Code::Cancelled => Self::OutcomeUnknown,
             Code::PermissionDenied | Code::Unauthenticated => Self::Forbidden,
             Code::InvalidArgument | Code::OutOfRange => Self::Invalid,
-            Code::Unknown | Code::Unimplemented | Code::Internal | Code::DataLoss => Self::Unexpected,
+            Code::Unknown | Code::Unimplemented | Code::Internal | Code::DataLoss => {
+                Self::Unexpected
+            }
         }
     }
 }
@@ -100,7 +105,11 @@ pub fn usage(message: impl Into<String>) -> Failure {
 
 impl Failure {
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into(), more: Box::default() }
+        Self {
+            exit,
+            message: message.into(),
+            more: Box::default(),
+        }
     }
 
     /// Adds what to do about it.
@@ -118,22 +127,39 @@ impl Failure {
     /// What a node answered.
     pub fn from_status(status: &Status) -> Self {
         let info = status.get_details_error_info();
-        let metadata = |key: &str| info.as_ref().and_then(|info| info.metadata.get(key)).cloned();
+        let metadata = |key: &str| {
+            info.as_ref()
+                .and_then(|info| info.metadata.get(key))
+                .cloned()
+        };
         let leader = match (metadata(LEADER), metadata(LEADER_ADDRESS)) {
             (Some(id), Some(address)) => Some(format!("node {id} at {address}")),
             (Some(id), None) => Some(format!("node {id}")),
             _ => None,
         };
         let rule = metadata(RULE).unwrap_or_default();
-        let message = if status.message().is_empty() { status.code().description() } else { status.message() };
+        let message = if status.message().is_empty() {
+            status.code().description()
+        } else {
+            status.message()
+        };
         let more = More {
             reason: info.as_ref().map(|info| info.reason.clone()),
             violations: errors::violations(status),
             attempts: vec![],
             leader,
-            hint: advice(status.code(), info.as_ref().map_or("", |info| &info.reason), &rule).map(str::to_owned),
+            hint: advice(
+                status.code(),
+                info.as_ref().map_or("", |info| &info.reason),
+                &rule,
+            )
+            .map(str::to_owned),
         };
-        Self { exit: Exit::from_code(status.code()), message: message.into(), more: Box::new(more) }
+        Self {
+            exit: Exit::from_code(status.code()),
+            message: message.into(),
+            more: Box::new(more),
+        }
     }
 
     /// Prints it to stderr, in the format that the answer would have had.
@@ -146,7 +172,8 @@ impl Failure {
     }
 
     pub(super) fn json(&self) -> serde_json::Value {
-        let violation = |v: &Violation| serde_json::json!({ "field": v.field, "description": v.description });
+        let violation =
+            |v: &Violation| serde_json::json!({ "field": v.field, "description": v.description });
         serde_json::json!({
             "exit_code": self.exit as u8,
             "message": self.message,
@@ -160,7 +187,12 @@ impl Failure {
 
     fn text(&self) -> String {
         let mut text = format!("error: {}", printable(&self.message));
-        if let Some(reason) = self.more.reason.as_deref().filter(|reason| !reason.is_empty()) {
+        if let Some(reason) = self
+            .more
+            .reason
+            .as_deref()
+            .filter(|reason| !reason.is_empty())
+        {
             let _ = write!(text, " ({})", printable(reason));
         }
         text.push('\n');
@@ -196,14 +228,24 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "NO_SERVICE") => "`quoratectl service list` names the services",
         (_, "NO_REGION") => "`quoratectl verdict get SERVICE` names its regions",
         (_, "NO_SWITCH") => "`quoratectl switch list SERVICE` shows the switches that are kept",
-        (_, "UNCONFIRMED") => "the service changed meanwhile: run the command again to see what it would change now",
-        (_, "UNKNOWN_PROVIDER") => "`quoratectl provider list` names the providers that the nodes have",
+        (_, "UNCONFIRMED") => {
+            "the service changed meanwhile: run the command again to see what it would change now"
+        }
+        (_, "UNKNOWN_PROVIDER") => {
+            "`quoratectl provider list` names the providers that the nodes have"
+        }
         (_, "CANNOT_WRITE") => "choose another node; or correct that, or add --force",
         (_, "NO_MEMBER") => "`quoratectl member list` names the members",
-        (Code::Unavailable, _) => "try again in a few seconds; `--consistency stale` reads what one node knows",
+        (Code::Unavailable, _) => {
+            "try again in a few seconds; `--consistency stale` reads what one node knows"
+        }
         (Code::DeadlineExceeded | Code::Cancelled, _) => UNKNOWN_OUTCOME_HINT,
-        (Code::PermissionDenied, _) => "use a certificate with that role (`quoratectl pki issue --role …`)",
-        (Code::Unauthenticated, _) => "give a client certificate of this cluster with --cert and --key",
+        (Code::PermissionDenied, _) => {
+            "use a certificate with that role (`quoratectl pki issue --role …`)"
+        }
+        (Code::Unauthenticated, _) => {
+            "give a client certificate of this cluster with --cert and --key"
+        }
         (Code::Unimplemented, _) => "the node runs another version than this quoratectl",
         _ => return None,
     })
@@ -212,7 +254,11 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         // The reader of our stdout (`| head`) has seen enough.
-        let exit = if error.kind() == io::ErrorKind::BrokenPipe { Exit::Done } else { Exit::Unexpected };
+        let exit = if error.kind() == io::ErrorKind::BrokenPipe {
+            Exit::Done
+        } else {
+            Exit::Unexpected
+        };
         Self::new(exit, format!("cannot write the answer: {error}"))
     }
 }
@@ -235,7 +281,11 @@ mod tests {
             (Code::InvalidArgument, 8),
             (Code::Internal, 1),
         ] {
-            assert_eq!(Failure::from_status(&Status::new(code, "x")).exit as u8, exit, "{code:?}");
+            assert_eq!(
+                Failure::from_status(&Status::new(code, "x")).exit as u8,
+                exit,
+                "{code:?}"
+            );
         }
     }
 
@@ -245,19 +295,31 @@ mod tests {
             Code::Unavailable,
             "NO_LEADER_HERE",
             "node 1 cut \u{1b}[31moff",
-            [(LEADER, "2".into()), (LEADER_ADDRESS, "192.0.2.2:7700".into())],
+            [
+                (LEADER, "2".into()),
+                (LEADER_ADDRESS, "192.0.2.2:7700".into()),
+            ],
         );
         let failure = Failure::from_status(&status);
         assert_eq!(failure.json()["leader"], "node 2 at 192.0.2.2:7700");
         let text = failure.text();
-        assert!(text.contains("hint: try again") && !text.contains('\u{1b}'), "{text}");
+        assert!(
+            text.contains("hint: try again") && !text.contains('\u{1b}'),
+            "{text}"
+        );
     }
 
     #[test]
     fn a_violation_is_not_printed_twice() {
-        let one = |field: &str, description: &str| Violation { field: field.into(), description: description.into() };
+        let one = |field: &str, description: &str| Violation {
+            field: field.into(),
+            description: description.into(),
+        };
         let mut failure = Failure::new(Exit::Invalid, "to: `x y` is no region");
         failure.more.violations = vec![one("to", "`x y` is no region"), one("reason", "too long")];
-        assert_eq!(failure.text(), "error: to: `x y` is no region\n  reason: too long\n");
+        assert_eq!(
+            failure.text(),
+            "error: to: `x y` is no region\n  reason: too long\n"
+        );
     }
 }

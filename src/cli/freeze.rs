@@ -29,9 +29,16 @@ pub struct UnfreezeArguments {
     service: Option<String>,
 }
 
-pub async fn freeze(arguments: FreezeArguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn freeze(
+    arguments: FreezeArguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let FreezeArguments { service, reason } = arguments;
-    let request = v1::FreezeRequest { service: service.clone().unwrap_or_default(), reason };
+    let request = v1::FreezeRequest {
+        service: service.clone().unwrap_or_default(),
+        reason,
+    };
     session.call(Kind::Write, request, Admin::freeze).await?;
     answer(service.as_deref(), true, screen)
 }
@@ -42,31 +49,63 @@ pub async fn unfreeze(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     let service = arguments.service;
-    let request = v1::UnfreezeRequest { service: service.clone().unwrap_or_default() };
+    let request = v1::UnfreezeRequest {
+        service: service.clone().unwrap_or_default(),
+    };
     session.call(Kind::Write, request, Admin::unfreeze).await?;
     // The service and the cluster can be frozen at the same time.
-    let request = v1::ListVerdictsRequest { consistency: session.consistency() };
-    let verdicts = session.call(Kind::Read, request, Verdicts::list_verdicts).await?.verdicts;
-    let is_meant = |verdict: &&ServiceVerdict| service.as_ref().is_none_or(|service| *service == verdict.service);
-    let frozen =
-        verdicts.iter().filter(is_meant).filter_map(|verdict| Some((&verdict.service, verdict.frozen.as_ref()?)));
-    let frozen: String = frozen.map(|(service, why)| describe(service, why)).collect();
+    let request = v1::ListVerdictsRequest {
+        consistency: session.consistency(),
+    };
+    let verdicts = session
+        .call(Kind::Read, request, Verdicts::list_verdicts)
+        .await?
+        .verdicts;
+    let is_meant = |verdict: &&ServiceVerdict| {
+        service
+            .as_ref()
+            .is_none_or(|service| *service == verdict.service)
+    };
+    let frozen = verdicts
+        .iter()
+        .filter(is_meant)
+        .filter_map(|verdict| Some((&verdict.service, verdict.frozen.as_ref()?)));
+    let frozen: String = frozen
+        .map(|(service, why)| describe(service, why))
+        .collect();
     if frozen.is_empty() {
         return answer(service.as_deref(), false, screen);
     }
-    let cluster = if service.is_none() { "the cluster: unfrozen, but not these services:\n" } else { "" };
-    screen.answer(&json!({ "service": service, "frozen": service.is_some() }), |_| format!("{cluster}{frozen}"))
+    let cluster = if service.is_none() {
+        "the cluster: unfrozen, but not these services:\n"
+    } else {
+        ""
+    };
+    screen.answer(
+        &json!({ "service": service, "frozen": service.is_some() }),
+        |_| format!("{cluster}{frozen}"),
+    )
 }
 
 /// That a service is frozen, and how to end it.
 pub fn describe(service: &str, why: &str) -> String {
-    let whose = if why.starts_with("cluster") { String::new() } else { format!(" {service}") };
+    let whose = if why.starts_with("cluster") {
+        String::new()
+    } else {
+        format!(" {service}")
+    };
     let (service, why) = (printable(service), printable(why));
     format!("{service}: no automatic switches: {why}; `quoratectl unfreeze{whose}` ends that\n")
 }
 
 fn answer(service: Option<&str>, frozen: bool, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let state = if frozen { "frozen, automatic switches stop" } else { "unfrozen, automatic switches resume" };
+    let state = if frozen {
+        "frozen, automatic switches stop"
+    } else {
+        "unfrozen, automatic switches resume"
+    };
     let subject = service.unwrap_or("the cluster");
-    screen.answer(&json!({ "service": service, "frozen": frozen }), |_| format!("{subject}: {state}\n"))
+    screen.answer(&json!({ "service": service, "frozen": frozen }), |_| {
+        format!("{subject}: {state}\n")
+    })
 }

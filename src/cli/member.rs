@@ -24,17 +24,26 @@ impl FromStr for MemberArgument {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text.split_once('=').and_then(|(id, rest)| Some((id, rest.split_once('@')?)));
+        let parts = text
+            .split_once('=')
+            .and_then(|(id, rest)| Some((id, rest.split_once('@')?)));
         let Some((id, (site, address))) = parts else {
             return Err("use ID=SITE@HOST:PORT, such as 1=paris@192.0.2.1:7700".into());
         };
-        let id =
-            id.parse().ok().filter(|id| *id > 0).ok_or(format!("`{id}` is not a member id: use a number from 1"))?;
+        let id = id
+            .parse()
+            .ok()
+            .filter(|id| *id > 0)
+            .ok_or(format!("`{id}` is not a member id: use a number from 1"))?;
         let site: Site = site.parse().map_err(|error| format!("{error}"))?;
         if !is_host_and_port(address) {
             return Err(format!("`{address}` is not HOST:PORT"));
         }
-        Ok(Self(v1::Member { id, site: site.to_string(), address: address.to_owned() }))
+        Ok(Self(v1::Member {
+            id,
+            site: site.to_string(),
+            address: address.to_owned(),
+        }))
     }
 }
 
@@ -92,70 +101,153 @@ pub enum Command {
     },
 }
 
-pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let answer = match command {
         Command::Init { members } => return init(members, session, screen).await,
         Command::List => return list(session, screen).await,
         Command::Lead { id, force } => return lead(id, force, session, screen).await,
         Command::Add { member } => {
-            let request = v1::AddMemberRequest { member: Some(member.0) };
-            session.call(Kind::Write, request, Admin::add_member).await?
+            let request = v1::AddMemberRequest {
+                member: Some(member.0),
+            };
+            session
+                .call(Kind::Write, request, Admin::add_member)
+                .await?
         }
         Command::Promote { id } => {
-            session.call(Kind::Write, v1::PromoteMemberRequest { id }, Admin::promote_member).await?
+            session
+                .call(
+                    Kind::Write,
+                    v1::PromoteMemberRequest { id },
+                    Admin::promote_member,
+                )
+                .await?
         }
         Command::Remove { id } => {
-            session.call(Kind::Write, v1::RemoveMemberRequest { id }, Admin::remove_member).await?
+            session
+                .call(
+                    Kind::Write,
+                    v1::RemoveMemberRequest { id },
+                    Admin::remove_member,
+                )
+                .await?
         }
         Command::Replace { old, new } => {
-            let request = v1::ReplaceMemberRequest { old_id: old, member: Some(new.0) };
-            session.call(Kind::Write, request, Admin::replace_member).await?
+            let request = v1::ReplaceMemberRequest {
+                old_id: old,
+                member: Some(new.0),
+            };
+            session
+                .call(Kind::Write, request, Admin::replace_member)
+                .await?
         }
     };
     screen.answer(&answer, |answer| members(&answer.members))
 }
 
-async fn init(members: Vec<MemberArgument>, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+async fn init(
+    members: Vec<MemberArgument>,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let members: Vec<_> = members.into_iter().map(|member| member.0).collect();
     let count = members.len();
     // Two clusters of one name would move the same records against each other.
-    let asked = session.ask_all(v1::ListMembersRequest {}, Admin::list_members).await;
+    let asked = session
+        .ask_all(v1::ListMembersRequest {}, Admin::list_members)
+        .await;
     if let Some((node, known)) = asked.iter().find(|(_, known)| !known.members.is_empty()) {
         let (cluster, count) = (printable(&known.cluster), known.members.len());
-        let why = format!("the cluster is initialised already: {node} is in cluster {cluster} with {count} members");
+        let why = format!(
+            "the cluster is initialised already: {node} is in cluster {cluster} with {count} members"
+        );
         let hint = "add a node to it with `quoratectl member add`, or with `member replace` in the place of a lost one";
-        return Err(Failure::new(Exit::Refused, why).reason("ALREADY_INITIALISED").hint(hint));
+        return Err(Failure::new(Exit::Refused, why)
+            .reason("ALREADY_INITIALISED")
+            .hint(hint));
     }
-    session.call(Kind::Write, v1::InitClusterRequest { members }, Admin::init_cluster).await?;
-    screen.answer(&json!({ "voters": count }), |_| format!("the cluster is formed, {count} voters\n"))
+    session
+        .call(
+            Kind::Write,
+            v1::InitClusterRequest { members },
+            Admin::init_cluster,
+        )
+        .await?;
+    screen.answer(&json!({ "voters": count }), |_| {
+        format!("the cluster is formed, {count} voters\n")
+    })
 }
 
 async fn list(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let answer = session.call(Kind::Read, v1::ListMembersRequest {}, Admin::list_members).await?;
+    let answer = session
+        .call(Kind::Read, v1::ListMembersRequest {}, Admin::list_members)
+        .await?;
     screen.answer(&answer, describe)
 }
 
-async fn lead(id: u64, force: bool, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+async fn lead(
+    id: u64,
+    force: bool,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let request = v1::TransferLeadershipRequest { to: id, force };
-    let answer = session.call(Kind::Write, request, Admin::transfer_leadership).await?;
+    let answer = session
+        .call(Kind::Write, request, Admin::transfer_leadership)
+        .await?;
     screen.answer(&answer, |answer| format!("node {} leads\n", answer.leader))
 }
 
 fn describe(answer: &ListMembersResponse) -> String {
-    let ListMembersResponse { cluster, term, applied_index, last_log_index, answered_by, .. } = answer;
-    let voters: Vec<_> = answer.members.iter().filter(|member| member.role() == MemberRole::Voter).collect();
-    let absent = |member: &&&MemberStatus| matches!(member.health(), MemberHealth::Silent | MemberHealth::Refused);
+    let ListMembersResponse {
+        cluster,
+        term,
+        applied_index,
+        last_log_index,
+        answered_by,
+        ..
+    } = answer;
+    let voters: Vec<_> = answer
+        .members
+        .iter()
+        .filter(|member| member.role() == MemberRole::Voter)
+        .collect();
+    let absent = |member: &&&MemberStatus| {
+        matches!(
+            member.health(),
+            MemberHealth::Silent | MemberHealth::Refused
+        )
+    };
     let present = voters.len() - voters.iter().filter(absent).count();
     let leader = match answer.leader {
         Some(leader) => format!("node {leader} leads"),
         None if present * 2 <= voters.len() && !voters.is_empty() => {
-            format!("no leader, with {present} of {} voters: nothing can switch until more nodes run", voters.len())
+            format!(
+                "no leader, with {present} of {} voters: nothing can switch until more nodes run",
+                voters.len()
+            )
         }
         None => "no leader known".to_owned(),
     };
-    let is_member = answer.members.is_empty() || answer.members.iter().any(|member| member.id == *answered_by);
-    let advice = if answer.members.is_empty() { NO_MEMBERS } else { "" };
-    let outsider = if is_member { "" } else { ", which is not a member any more: ask another node" };
+    let is_member = answer.members.is_empty()
+        || answer
+            .members
+            .iter()
+            .any(|member| member.id == *answered_by);
+    let advice = if answer.members.is_empty() {
+        NO_MEMBERS
+    } else {
+        ""
+    };
+    let outsider = if is_member {
+        ""
+    } else {
+        ", which is not a member any more: ask another node"
+    };
     format!(
         "cluster {cluster}: {leader}, term {term}, applied {applied_index} of {last_log_index}, as node {answered_by} sees it\
          {outsider}\n\n{}{advice}",
@@ -165,19 +257,34 @@ fn describe(answer: &ListMembersResponse) -> String {
 
 fn members(members: &[MemberStatus]) -> String {
     let row = |member: &MemberStatus| {
-        let role = if member.leader { "leader".into() } else { member.role().to_string() };
+        let role = if member.leader {
+            "leader".into()
+        } else {
+            member.role().to_string()
+        };
         [
             member.id.to_string(),
             member.site.clone(),
             member.address.clone(),
             role,
             member.health().to_string(),
-            member.applied_index.map(|index| index.to_string()).unwrap_or_default(),
+            member
+                .applied_index
+                .map(|index| index.to_string())
+                .unwrap_or_default(),
             member.release.clone(),
         ]
     };
-    let mut text = table(["ID", "SITE", "ADDRESS", "ROLE", "HEALTH", "APPLIED", "RELEASE"], members.iter().map(row));
-    let voters = members.iter().filter(|member| member.role() == MemberRole::Voter).count();
+    let mut text = table(
+        [
+            "ID", "SITE", "ADDRESS", "ROLE", "HEALTH", "APPLIED", "RELEASE",
+        ],
+        members.iter().map(row),
+    );
+    let voters = members
+        .iter()
+        .filter(|member| member.role() == MemberRole::Voter)
+        .count();
     if (1..3).contains(&voters) {
         text += &format!(
             "with {voters} of 3 voters, nothing switches once a node fails: add nodes with `quoratectl member add`, then `member promote`\n"
@@ -185,7 +292,10 @@ fn members(members: &[MemberStatus]) -> String {
     }
     for member in members {
         if member.role() == MemberRole::Learner && member.health() == MemberHealth::Ok {
-            text += &format!("node {} does not vote yet: `quoratectl member promote {0}`\n", member.id);
+            text += &format!(
+                "node {} does not vote yet: `quoratectl member promote {0}`\n",
+                member.id
+            );
         }
         if !member.problem.is_empty() {
             text += &format!("{}\n", printable(&member.problem));
@@ -195,8 +305,9 @@ fn members(members: &[MemberStatus]) -> String {
         }
         if let Some(expires) = member.certificate_expires.as_ref().and_then(rfc3339) {
             let id = member.id;
-            text +=
-                &format!("the certificate of node {id} expires at {expires}: renew it with `quoratectl pki renew`\n");
+            text += &format!(
+                "the certificate of node {id} expires at {expires}: renew it with `quoratectl pki renew`\n"
+            );
         }
     }
     text
@@ -208,12 +319,21 @@ mod tests {
 
     #[test]
     fn a_node_that_is_no_member_any_more_says_so() {
-        let member = |id| MemberStatus { id, site: "rome".into(), ..Default::default() };
+        let member = |id| MemberStatus {
+            id,
+            site: "rome".into(),
+            ..Default::default()
+        };
         let text = |answered_by| {
-            describe(&ListMembersResponse { answered_by, members: vec![member(1), member(3)], ..Default::default() })
+            describe(&ListMembersResponse {
+                answered_by,
+                members: vec![member(1), member(3)],
+                ..Default::default()
+            })
         };
         assert!(
-            text(2).contains("as node 2 sees it, which is not a member any more: ask another node\n"),
+            text(2)
+                .contains("as node 2 sees it, which is not a member any more: ask another node\n"),
             "{}",
             text(2)
         );
@@ -222,10 +342,25 @@ mod tests {
 
     #[test]
     fn members_are_checked_before_anything_is_sent() {
-        let member = "3=rome@[2001:db8::3]:7700".parse::<MemberArgument>().unwrap().0;
-        assert_eq!((member.id, &*member.site, &*member.address), (3, "rome", "[2001:db8::3]:7700"));
-        for bad in ["", "1", "1=rome", "0=rome@h:1", "x=rome@h:1", "1=Rome@h:1", "1=rome@h", "1=rome@:1", "1=rome@h:0"]
-        {
+        let member = "3=rome@[2001:db8::3]:7700"
+            .parse::<MemberArgument>()
+            .unwrap()
+            .0;
+        assert_eq!(
+            (member.id, &*member.site, &*member.address),
+            (3, "rome", "[2001:db8::3]:7700")
+        );
+        for bad in [
+            "",
+            "1",
+            "1=rome",
+            "0=rome@h:1",
+            "x=rome@h:1",
+            "1=Rome@h:1",
+            "1=rome@h",
+            "1=rome@:1",
+            "1=rome@h:0",
+        ] {
             assert!(bad.parse::<MemberArgument>().is_err(), "{bad}");
         }
     }

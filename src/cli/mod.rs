@@ -87,7 +87,14 @@ struct Global {
     #[command(flatten)]
     connection: connect::Options,
     /// `table` for people, `json` for programs
-    #[arg(long, short, global = true, value_name = "FORMAT", hide_possible_values = true, default_value = "table")]
+    #[arg(
+        long,
+        short,
+        global = true,
+        value_name = "FORMAT",
+        hide_possible_values = true,
+        default_value = "table"
+    )]
     output: Output,
 }
 
@@ -140,7 +147,10 @@ enum Command {
         shell: clap_complete::Shell,
     },
     /// Writes the manual pages and completion scripts for a package
-    #[command(hide = true, after_help = "Examples:\n  quoratectl documents ./documents")]
+    #[command(
+        hide = true,
+        after_help = "Examples:\n  quoratectl documents ./documents"
+    )]
     Documents {
         /// Where to; it must exist
         directory: PathBuf,
@@ -174,10 +184,16 @@ pub async fn run(
     out: &mut (dyn Write + Send),
     err: &mut (dyn Write + Send),
 ) -> Exit {
-    let Translation { words, warnings, outdated_keys, accepts_unread_records } =
-        commands::translate(args.into_iter().collect(), &Cli::command());
+    let Translation {
+        words,
+        warnings,
+        outdated_keys,
+        accepts_unread_records,
+    } = commands::translate(args.into_iter().collect(), &Cli::command());
     let parsed = Cli::try_parse_from(words);
-    let format = parsed.as_ref().map_or(Output::Table, |cli| cli.global.output);
+    let format = parsed
+        .as_ref()
+        .map_or(Output::Table, |cli| cli.global.output);
     let mut screen = Screen::new(format, outdated_keys, out, err);
     for warning in warnings {
         screen.warn(warning);
@@ -198,23 +214,44 @@ pub async fn run(
         apply.accepts_unread_records = accepts_unread_records;
     }
 
-    let ended = cli.run(&mut screen).await.and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
+    let ended = cli
+        .run(&mut screen)
+        .await
+        .and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
     // An error that stderr does not accept has nowhere else to go.
-    let _ = screen.end(ended.as_ref().err().filter(|failure| failure.exit != Exit::Done));
+    let _ = screen.end(
+        ended
+            .as_ref()
+            .err()
+            .filter(|failure| failure.exit != Exit::Done),
+    );
     ended.unwrap_or_else(|failure| failure.exit)
 }
 
 impl Cli {
     async fn run(self, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-        let Self { global: Global { connection, .. }, command } = self;
+        let Self {
+            global: Global { connection, .. },
+            command,
+        } = self;
         // A command opens its session itself, because some of them work without a cluster.
         match command {
-            Command::Verdict(command) => verdict::run(command, &connection.session()?, screen).await,
-            Command::Explain(arguments) => explain::run(arguments, &connection.session()?, screen).await,
+            Command::Verdict(command) => {
+                verdict::run(command, &connection.session()?, screen).await
+            }
+            Command::Explain(arguments) => {
+                explain::run(arguments, &connection.session()?, screen).await
+            }
             Command::Switch(command) => switch::run(command, &connection.session()?, screen).await,
-            Command::Rollout(command) => rollout::run(command, &connection.session()?, screen).await,
-            Command::Freeze(arguments) => freeze::freeze(arguments, &connection.session()?, screen).await,
-            Command::Unfreeze(arguments) => freeze::unfreeze(arguments, &connection.session()?, screen).await,
+            Command::Rollout(command) => {
+                rollout::run(command, &connection.session()?, screen).await
+            }
+            Command::Freeze(arguments) => {
+                freeze::freeze(arguments, &connection.session()?, screen).await
+            }
+            Command::Unfreeze(arguments) => {
+                freeze::unfreeze(arguments, &connection.session()?, screen).await
+            }
             Command::Service(command) => service::run(command, connection, screen).await,
             Command::Provider(command) => provider::run(command, connection, screen).await,
             Command::Dynamodb(command) => dynamodb::run(command, connection, screen).await,
@@ -222,7 +259,9 @@ impl Cli {
             Command::Notify(command) => notify::run(command, &connection.session()?, screen).await,
             Command::Pki(command) => pki::run(command, connection, screen).await,
             Command::Backup(arguments) if arguments.check => backup::check_file(&arguments, screen),
-            Command::Backup(arguments) => backup::backup(arguments, &connection.session()?, screen).await,
+            Command::Backup(arguments) => {
+                backup::backup(arguments, &connection.session()?, screen).await
+            }
             Command::Restore(arguments) => backup::restore(arguments, screen).await,
             Command::History(command) => history::run(command, connection, screen).await,
             Command::Completions { shell } => {
@@ -239,7 +278,9 @@ impl Cli {
             Command::Options(_) => {
                 let mut cli = Self::command();
                 cli.build();
-                let help = cli.find_subcommand_mut("options").map(clap::Command::render_help);
+                let help = cli
+                    .find_subcommand_mut("options")
+                    .map(clap::Command::render_help);
                 Ok(write!(screen.out, "{}", help.unwrap_or_default()).map(|()| Exit::Done)?)
             }
         }
@@ -270,26 +311,49 @@ mod tests {
 
     /// Checks what `--help` prints for a command and for those below it; returns how many there are.
     fn check_help(command: &clap::Command, path: &str) -> usize {
-        let help = Cli::try_parse_from(path.split(' ').chain(["--help"])).unwrap_err().to_string();
+        let help = Cli::try_parse_from(path.split(' ').chain(["--help"]))
+            .unwrap_err()
+            .to_string();
         let limit = if path == "quoratectl options" { 40 } else { 30 };
-        assert!(help.lines().count() <= limit, "the help of `{path}` has {} lines:\n{help}", help.lines().count());
+        assert!(
+            help.lines().count() <= limit,
+            "the help of `{path}` has {} lines:\n{help}",
+            help.lines().count()
+        );
         assert!(
             path == "quoratectl options" || !help.contains("--consistency"),
             "`{path}` repeats the connection options"
         );
         // clap wraps longer lines, and a wrapped example cannot be pasted.
-        let after_help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let after_help = command
+            .get_after_help()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let after_help = after_help.lines().filter(|line| line.starts_with("  "));
-        let long = help.lines().chain(after_help).find(|line| line.chars().count() > 100);
+        let long = help
+            .lines()
+            .chain(after_help)
+            .find(|line| line.chars().count() > 100);
         assert_eq!(long, None, "a long line in the help of `{path}`");
-        let examples: Vec<_> = help.lines().filter(|line| line.starts_with("  quoratectl ")).collect();
-        assert!(help.contains("Examples:\n") && !examples.is_empty(), "`{path}` has no example");
+        let examples: Vec<_> = help
+            .lines()
+            .filter(|line| line.starts_with("  quoratectl "))
+            .collect();
+        assert!(
+            help.contains("Examples:\n") && !examples.is_empty(),
+            "`{path}` has no example"
+        );
         for example in examples {
             if let Err(error) = Cli::try_parse_from(split_words(example)) {
                 panic!("the example `{example}` of `{path}` does not parse: {error}");
             }
-            let name = path.trim_start_matches("quoratectl").trim_start_matches(" options");
-            assert!(example.contains(name), "the example `{example}` is not one of `{path}`");
+            let name = path
+                .trim_start_matches("quoratectl")
+                .trim_start_matches(" options");
+            assert!(
+                example.contains(name),
+                "the example `{example}` is not one of `{path}`"
+            );
         }
         1 + command
             .get_subcommands()
@@ -306,12 +370,29 @@ mod tests {
     #[test]
     fn the_top_help_lists_every_command() {
         let cli = Cli::command();
-        let listed = |name: &str| HELP.lines().find(|line| line.starts_with(&format!("  {name} ")));
-        for command in cli.get_subcommands().filter(|command| !command.is_hide_set()) {
-            let line = listed(command.get_name()).unwrap_or_else(|| panic!("`{}` is not listed", command.get_name()));
-            let names: Vec<_> = command.get_subcommands().map(clap::Command::get_name).collect();
-            let expected = if names.is_empty() { String::new() } else { format!("({})", names.join(", ")) };
-            assert!(line.ends_with(&expected), "`{line}` does not list {expected}");
+        let listed = |name: &str| {
+            HELP.lines()
+                .find(|line| line.starts_with(&format!("  {name} ")))
+        };
+        for command in cli
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+        {
+            let line = listed(command.get_name())
+                .unwrap_or_else(|| panic!("`{}` is not listed", command.get_name()));
+            let names: Vec<_> = command
+                .get_subcommands()
+                .map(clap::Command::get_name)
+                .collect();
+            let expected = if names.is_empty() {
+                String::new()
+            } else {
+                format!("({})", names.join(", "))
+            };
+            assert!(
+                line.ends_with(&expected),
+                "`{line}` does not list {expected}"
+            );
         }
     }
 
@@ -323,10 +404,18 @@ mod tests {
     #[test]
     fn every_exit_code_is_documented() {
         let mut cli = Cli::command();
-        let help = cli.find_subcommand_mut("options").unwrap().render_help().to_string();
+        let help = cli
+            .find_subcommand_mut("options")
+            .unwrap()
+            .render_help()
+            .to_string();
         for exit in Exit::value_variants() {
             let code = format!("  {:<3} ", *exit as u8);
-            assert!(help.lines().any(|line| line.starts_with(&code)), "exit code {} is not documented", *exit as u8);
+            assert!(
+                help.lines().any(|line| line.starts_with(&code)),
+                "exit code {} is not documented",
+                *exit as u8
+            );
         }
     }
 }

@@ -17,9 +17,19 @@ pub enum Command {
     Test,
 }
 
-pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let Command::Test = command;
-    let answer = session.call(Kind::Write, v1::TestChannelsRequest {}, Admin::test_channels).await?;
+    let answer = session
+        .call(
+            Kind::Write,
+            v1::TestChannelsRequest {},
+            Admin::test_channels,
+        )
+        .await?;
     screen.answer(&answer, |answer| {
         let row = |result: &v1::ChannelResult| {
             let outcome = if result.failure.is_empty() { "delivered" } else { &result.failure };
@@ -31,6 +41,10 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
         };
         format!("{results}{}", silent(&answer.silent))
     })?;
-    let works = !answer.results.is_empty() && answer.results.iter().all(|result| result.failure.is_empty());
+    let works = !answer.results.is_empty()
+        && answer
+            .results
+            .iter()
+            .all(|result| result.failure.is_empty());
     Ok(if works { Exit::Done } else { Exit::Refused })
 }

@@ -60,25 +60,46 @@ impl<'a> Screen<'a> {
         out: &'a mut (dyn Write + Send),
         err: &'a mut (dyn Write + Send),
     ) -> Self {
-        Self { format, out, err, outdated_keys, warnings: Vec::new() }
+        Self {
+            format,
+            out,
+            err,
+            outdated_keys,
+            warnings: Vec::new(),
+        }
     }
 
     /// Prints the answer, with which most commands end: `value` for programs, `text` for people.
-    pub fn answer<T: Serialize>(&mut self, value: &T, text: impl FnOnce(&T) -> String) -> Result<Exit, Failure> {
+    pub fn answer<T: Serialize>(
+        &mut self,
+        value: &T,
+        text: impl FnOnce(&T) -> String,
+    ) -> Result<Exit, Failure> {
         self.print(value, Layout::Indented, text)?;
         Ok(Exit::Done)
     }
 
     /// Prints one of a stream of answers, on one line.
-    pub fn event<T: Serialize>(&mut self, value: &T, text: impl FnOnce(&T) -> String) -> io::Result<()> {
+    pub fn event<T: Serialize>(
+        &mut self,
+        value: &T,
+        text: impl FnOnce(&T) -> String,
+    ) -> io::Result<()> {
         self.print(value, Layout::OneLine, text)
     }
 
-    fn print<T: Serialize>(&mut self, value: &T, layout: Layout, text: impl FnOnce(&T) -> String) -> io::Result<()> {
+    fn print<T: Serialize>(
+        &mut self,
+        value: &T,
+        layout: Layout,
+        text: impl FnOnce(&T) -> String,
+    ) -> io::Result<()> {
         match self.format {
             Output::Table => self.out.write_all(text(value).as_bytes())?,
             // A `Value` would sort the keys.
-            Output::Json if self.outdated_keys.is_empty() => writeln!(self.out, "{}", layout.render(value)?)?,
+            Output::Json if self.outdated_keys.is_empty() => {
+                writeln!(self.out, "{}", layout.render(value)?)?
+            }
             Output::Json => {
                 let mut answer = serde_json::to_value(value)?;
                 self.outdated_keys.add_to(&mut answer);
@@ -130,9 +151,15 @@ impl<'a> Screen<'a> {
 }
 
 /// A table whose lines are as long as they must be. Empty without rows.
-pub fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+pub fn table<const N: usize>(
+    header: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).force_no_tty().set_header(header);
+    table
+        .load_style(presets::NOTHING)
+        .force_no_tty()
+        .set_header(header);
     for row in rows {
         table.add_row(row.map(|cell| printable(if cell.is_empty() { "-" } else { &cell })));
     }
@@ -150,7 +177,9 @@ pub fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [
 
 /// Replaces control characters, so that text from elsewhere cannot control the terminal or forge lines.
 pub fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    text.chars()
+        .map(|c| if c.is_control() { '\u{fffd}' } else { c })
+        .collect()
 }
 
 /// Milliseconds for people.
@@ -165,8 +194,17 @@ mod tests {
     #[test]
     fn tables_are_plain_and_whole() {
         let long = "x".repeat(300);
-        let text = table(["NAME", "WHY"], [["app".into(), long.clone()], [String::new(), "a\nb\u{1b}[2J".into()]]);
-        assert_eq!(text, format!("NAME  WHY\napp   {long}\n-     a\u{fffd}b\u{fffd}[2J\n"));
+        let text = table(
+            ["NAME", "WHY"],
+            [
+                ["app".into(), long.clone()],
+                [String::new(), "a\nb\u{1b}[2J".into()],
+            ],
+        );
+        assert_eq!(
+            text,
+            format!("NAME  WHY\napp   {long}\n-     a\u{fffd}b\u{fffd}[2J\n")
+        );
         assert_eq!(table(["NAME"], []), "");
     }
 }

@@ -88,7 +88,10 @@ pub struct Holder {
 
 impl From<Holder> for v1::Holder {
     fn from(Holder { person, node_id }: Holder) -> Self {
-        Self { person: person.unwrap_or_default(), node_id: node_id.unwrap_or_default() }
+        Self {
+            person: person.unwrap_or_default(),
+            node_id: node_id.unwrap_or_default(),
+        }
     }
 }
 
@@ -115,62 +118,134 @@ pub struct Issue {
     days: u32,
 }
 
-pub async fn run(command: Command, connection: Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    connection: Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let files = match command {
-        Command::Revoke { holder, reason } => return revoke(holder, reason, &connection.session()?, screen).await,
-        Command::Reinstate { holder } => return reinstate(holder, &connection.session()?, screen).await,
+        Command::Revoke { holder, reason } => {
+            return revoke(holder, reason, &connection.session()?, screen).await;
+        }
+        Command::Reinstate { holder } => {
+            return reinstate(holder, &connection.session()?, screen).await;
+        }
         Command::Revocations => return revocations(&connection.session()?, screen).await,
-        Command::Renew { dir, replace_ca, days } => {
-            let renewal = if replace_ca { pki::renew_ca(&dir, days, CA_DAYS)? } else { pki::renew(&dir, days)? };
+        Command::Renew {
+            dir,
+            replace_ca,
+            days,
+        } => {
+            let renewal = if replace_ca {
+                pki::renew_ca(&dir, days, CA_DAYS)?
+            } else {
+                pki::renew(&dir, days)?
+            };
             return screen.answer(&renewal, |renewal| describe(&dir, renewal));
         }
         Command::Init { dir, cluster, days } => pki::init(&dir, &cluster, days)?,
-        Command::Issue(Issue { dir, node_id, names, person, role, days }) => {
+        Command::Issue(Issue {
+            dir,
+            node_id,
+            names,
+            person,
+            role,
+            days,
+        }) => {
             let cluster = cluster_of(&dir)?;
             let identity = match (node_id, person, role) {
                 (Some(id), ..) => Identity::Node { cluster, id },
-                (None, Some(name), Some(role)) => Identity::Person { cluster, role, name },
-                _ => return Err(Failure::new(Exit::Usage, "give --node-id, or --person and --role")),
+                (None, Some(name), Some(role)) => Identity::Person {
+                    cluster,
+                    role,
+                    name,
+                },
+                _ => {
+                    return Err(Failure::new(
+                        Exit::Usage,
+                        "give --node-id, or --person and --role",
+                    ));
+                }
             };
             pki::issue(&dir, &identity, &names, days)?
         }
     };
     screen.answer(&files, |CertificateFiles { certificate, key }| {
-        format!("certificate {}\nkey         {}\n", certificate.display(), key.display())
+        format!(
+            "certificate {}\nkey         {}\n",
+            certificate.display(),
+            key.display()
+        )
     })
 }
 
-async fn revoke(holder: Holder, reason: String, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+async fn revoke(
+    holder: Holder,
+    reason: String,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let holder = v1::Holder::from(holder);
-    let request = v1::RevokeRequest { holder: Some(holder.clone()), reason };
+    let request = v1::RevokeRequest {
+        holder: Some(holder.clone()),
+        reason,
+    };
     session.call(Kind::Write, request, Admin::revoke).await?;
-    screen.answer(&holder, |holder| format!("no node accepts a certificate of {} any more\n", name(holder)))
+    screen.answer(&holder, |holder| {
+        format!(
+            "no node accepts a certificate of {} any more\n",
+            name(holder)
+        )
+    })
 }
 
-async fn reinstate(holder: Holder, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+async fn reinstate(
+    holder: Holder,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let holder = v1::Holder::from(holder);
-    let request = v1::ReinstateRequest { holder: Some(holder.clone()) };
+    let request = v1::ReinstateRequest {
+        holder: Some(holder.clone()),
+    };
     session.call(Kind::Write, request, Admin::reinstate).await?;
-    screen.answer(&holder, |holder| format!("the certificates of {} are accepted again\n", name(holder)))
+    screen.answer(&holder, |holder| {
+        format!("the certificates of {} are accepted again\n", name(holder))
+    })
 }
 
 async fn revocations(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let request = v1::ListRevocationsRequest { consistency: session.consistency() };
-    let answer = session.call(Kind::Read, request, Admin::list_revocations).await?;
+    let request = v1::ListRevocationsRequest {
+        consistency: session.consistency(),
+    };
+    let answer = session
+        .call(Kind::Read, request, Admin::list_revocations)
+        .await?;
     screen.answer(&answer, |answer| {
         if answer.revocations.is_empty() {
             return "no certificates are revoked\n".to_owned();
         }
         let row = |revocation: &v1::Revocation| {
             let holder = revocation.holder.clone().unwrap_or_default();
-            [name(&holder), revocation.at.as_ref().and_then(rfc3339).unwrap_or_default(), printable(&revocation.by)]
+            [
+                name(&holder),
+                revocation.at.as_ref().and_then(rfc3339).unwrap_or_default(),
+                printable(&revocation.by),
+            ]
         };
-        table(["CERTIFICATES OF", "REVOKED AT", "BY"], answer.revocations.iter().map(row))
+        table(
+            ["CERTIFICATES OF", "REVOKED AT", "BY"],
+            answer.revocations.iter().map(row),
+        )
     })
 }
 
 fn name(holder: &v1::Holder) -> String {
-    if holder.node_id > 0 { format!("node {}", holder.node_id) } else { printable(&holder.person) }
+    if holder.node_id > 0 {
+        format!("node {}", holder.node_id)
+    } else {
+        printable(&holder.person)
+    }
 }
 
 /// What was renewed, and what to do now.
@@ -178,20 +253,41 @@ fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
     let dir = dir.display();
     let mut text = match ca {
         None => String::new(),
-        Some(CaStep::Added) => "step 1 of 3: ca.crt contains a new CA beside the current one\n".to_owned(),
-        Some(CaStep::Used) => "step 2 of 3: the new CA has issued all certificates again\n".to_owned(),
+        Some(CaStep::Added) => {
+            "step 1 of 3: ca.crt contains a new CA beside the current one\n".to_owned()
+        }
+        Some(CaStep::Used) => {
+            "step 2 of 3: the new CA has issued all certificates again\n".to_owned()
+        }
         Some(CaStep::Completed) => "step 3 of 3: ca.crt contains only the new CA\n".to_owned(),
     };
     let row = |renewed: &Renewed| {
-        let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        [renewed.owner.clone(), name(&renewed.certificate), name(&renewed.key), renewed.expires.clone()]
+        let name = |path: &Path| {
+            path.file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned()
+        };
+        [
+            renewed.owner.clone(),
+            name(&renewed.certificate),
+            name(&renewed.key),
+            renewed.expires.clone(),
+        ]
     };
     if !certificates.is_empty() {
-        text += &table(["OWNER", "CERTIFICATE", "KEY", "VALID UNTIL"], certificates.iter().map(row));
+        text += &table(
+            ["OWNER", "CERTIFICATE", "KEY", "VALID UNTIL"],
+            certificates.iter().map(row),
+        );
     }
     text += match ca {
-        None | Some(CaStep::Used) => "\nnext: give each node and each person the new certificate and key",
-        Some(CaStep::Added | CaStep::Completed) => "\nnext: give ca.crt to every node and every person",
+        None | Some(CaStep::Used) => {
+            "\nnext: give each node and each person the new certificate and key"
+        }
+        Some(CaStep::Added | CaStep::Completed) => {
+            "\nnext: give ca.crt to every node and every person"
+        }
     };
     text += "; run `systemctl reload quorated` on each node\n";
     if matches!(ca, Some(CaStep::Added | CaStep::Used)) {
@@ -204,13 +300,26 @@ fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
 fn cluster_of(dir: &Path) -> Result<ClusterId, Failure> {
     let path = dir.join("ca.crt");
     let wrong = |why: &str| Failure::new(Exit::Usage, format!("{}: {why}", path.display()));
-    let text = fs::read(&path)
-        .map_err(|error| wrong(&error.to_string()).hint("create a CA first: `quoratectl pki init DIR --cluster ID`"))?;
-    let (_, pem) = x509_parser::pem::parse_x509_pem(&text).map_err(|_| wrong("no certificate in it (PEM)"))?;
-    let certificate = pem.parse_x509().map_err(|error| wrong(&error.to_string()))?;
-    let name = certificate.subject().iter_common_name().next().and_then(|name| name.as_str().ok()).unwrap_or_default();
-    let cluster = name.strip_prefix("quorate ").and_then(|name| name.strip_suffix(" CA"));
-    cluster.and_then(|name| name.parse().ok()).ok_or_else(|| wrong("not the CA of a Quorate cluster"))
+    let text = fs::read(&path).map_err(|error| {
+        wrong(&error.to_string()).hint("create a CA first: `quoratectl pki init DIR --cluster ID`")
+    })?;
+    let (_, pem) =
+        x509_parser::pem::parse_x509_pem(&text).map_err(|_| wrong("no certificate in it (PEM)"))?;
+    let certificate = pem
+        .parse_x509()
+        .map_err(|error| wrong(&error.to_string()))?;
+    let name = certificate
+        .subject()
+        .iter_common_name()
+        .next()
+        .and_then(|name| name.as_str().ok())
+        .unwrap_or_default();
+    let cluster = name
+        .strip_prefix("quorate ")
+        .and_then(|name| name.strip_suffix(" CA"));
+    cluster
+        .and_then(|name| name.parse().ok())
+        .ok_or_else(|| wrong("not the CA of a Quorate cluster"))
 }
 
 impl From<PkiError> for Failure {

@@ -20,9 +20,11 @@ pub enum Command {
     #[command(after_help = "Examples:\n  quoratectl provider list")]
     List,
     /// Checks on every node, without writing, what its credentials may do
-    #[command(after_help = "Examples:\n  quoratectl provider check main --service app\n  \
+    #[command(
+        after_help = "Examples:\n  quoratectl provider check main --service app\n  \
         quoratectl provider check main --zone example.com --record app:A\n\n\
-        Exit code 0: nothing would stop a switch. 3: something would.")]
+        Exit code 0: nothing would stop a switch. 3: something would."
+    )]
     Check(Check),
     /// Prints the least that a provider's credentials must be allowed, ready to paste
     #[command(after_help = "Examples:\n  \
@@ -80,7 +82,11 @@ struct LeastPrivilege {
     policy: Vec<Grant>,
 }
 
-pub async fn run(command: Command, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    connection: connect::Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     match command {
         Command::List => list(&connection.session()?, screen).await,
         Command::Check(arguments) => check(arguments, &connection.session()?, screen).await,
@@ -89,16 +95,48 @@ pub async fn run(command: Command, connection: connect::Options, screen: &mut Sc
 }
 
 fn print_policy(arguments: Policy, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Policy { kind, zone, records, tsig_key, endpoint, account } = arguments;
-    let records: Vec<Record> = records.iter().map(|text| record(&zone, text)).collect::<Result<_, _>>()?;
-    let grants = policy::least_privilege(&kind, &policy::Options { key: tsig_key, endpoint, account }, &records)
-        .map_err(usage)?;
-    let policy = grants.into_iter().map(|grant| Grant { place: grant.place, text: grant.text }).collect();
-    screen.answer(&LeastPrivilege { kind, policy }, |answer| describe_policy(&answer.policy))
+    let Policy {
+        kind,
+        zone,
+        records,
+        tsig_key,
+        endpoint,
+        account,
+    } = arguments;
+    let records: Vec<Record> = records
+        .iter()
+        .map(|text| record(&zone, text))
+        .collect::<Result<_, _>>()?;
+    let grants = policy::least_privilege(
+        &kind,
+        &policy::Options {
+            key: tsig_key,
+            endpoint,
+            account,
+        },
+        &records,
+    )
+    .map_err(usage)?;
+    let policy = grants
+        .into_iter()
+        .map(|grant| Grant {
+            place: grant.place,
+            text: grant.text,
+        })
+        .collect();
+    screen.answer(&LeastPrivilege { kind, policy }, |answer| {
+        describe_policy(&answer.policy)
+    })
 }
 
 async fn list(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let answer = session.call(Kind::Read, v1::ListProvidersRequest {}, Admin::list_providers).await?;
+    let answer = session
+        .call(
+            Kind::Read,
+            v1::ListProvidersRequest {},
+            Admin::list_providers,
+        )
+        .await?;
     screen.answer(&answer, |answer| {
         let providers = match answer.providers.as_slice() {
             [] => "no node that answered has a provider configured\n".to_owned(),
@@ -109,7 +147,13 @@ async fn list(session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failur
 }
 
 fn providers(providers: &[ProviderStatus]) -> String {
-    let numbers = |nodes: &[u64]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+    let numbers = |nodes: &[u64]| {
+        nodes
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
     let row = |provider: &ProviderStatus| {
         let ttl = match provider.min_ttl {
             0 | 1 => "as configured".to_owned(),
@@ -117,7 +161,10 @@ fn providers(providers: &[ProviderStatus]) -> String {
         };
         [
             provider.provider.clone(),
-            provider.kind.clone().unwrap_or_else(|| "not configured".into()),
+            provider
+                .kind
+                .clone()
+                .unwrap_or_else(|| "not configured".into()),
             provider.grade.clone().unwrap_or_default(),
             ms(provider.longest_request_ms),
             ttl,
@@ -126,12 +173,31 @@ fn providers(providers: &[ProviderStatus]) -> String {
             numbers(&provider.missing_on),
         ]
     };
-    let header = ["PROVIDER", "TYPE", "GRADE", "LONGEST REQUEST", "TTL", "SERVICES", "NODES", "MISSING ON"];
+    let header = [
+        "PROVIDER",
+        "TYPE",
+        "GRADE",
+        "LONGEST REQUEST",
+        "TTL",
+        "SERVICES",
+        "NODES",
+        "MISSING ON",
+    ];
     table(header, providers.iter().map(row))
 }
 
-async fn check(arguments: Check, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Check { name, service, zone, record: record_text, policy } = arguments;
+async fn check(
+    arguments: Check,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let Check {
+        name,
+        service,
+        zone,
+        record: record_text,
+        policy,
+    } = arguments;
     let mut request = v1::CheckProvidersRequest {
         provider: name.unwrap_or_default(),
         service: service.unwrap_or_default(),
@@ -140,19 +206,30 @@ async fn check(arguments: Check, session: &Session, screen: &mut Screen<'_>) -> 
     if let (Some(zone), Some(text)) = (zone, record_text) {
         let zone: DomainName = zone.parse().map_err(|error| usage(format!("{error}")))?;
         let record = record(&zone, &text)?;
-        (request.zone, request.name, request.r#type) =
-            (record.zone.to_string(), record.name.to_string(), record.rtype.to_string());
+        (request.zone, request.name, request.r#type) = (
+            record.zone.to_string(),
+            record.name.to_string(),
+            record.rtype.to_string(),
+        );
     }
-    let messages: Streaming<v1::CheckProvidersResponse> = session.stream(request, Admin::check_providers).await?;
+    let messages: Streaming<v1::CheckProvidersResponse> =
+        session.stream(request, Admin::check_providers).await?;
     let mut report = final_report(messages, screen, |response| match response.message? {
         v1::check_providers_response::Message::Progress(text) => Some(Step::Progress(text)),
         v1::check_providers_response::Message::Report(report) => Some(Step::Report(report)),
     })
     .await?;
     if !policy {
-        report.providers.iter_mut().for_each(|provider| provider.policy.clear());
+        report
+            .providers
+            .iter_mut()
+            .for_each(|provider| provider.policy.clear());
     }
-    let stops = report.providers.iter().flat_map(|provider| &provider.findings).any(|finding| finding.stops);
+    let stops = report
+        .providers
+        .iter()
+        .flat_map(|provider| &provider.findings)
+        .any(|finding| finding.stops);
     screen.answer(&report, |report| {
         let providers: Vec<_> = report.providers.iter().map(describe_findings).collect();
         format!("{}{}", providers.join("\n"), silent(&report.silent))
@@ -161,11 +238,21 @@ async fn check(arguments: Check, session: &Session, screen: &mut Screen<'_>) -> 
 }
 
 fn describe_findings(provider: &ProviderFindings) -> String {
-    let grade = provider.grade.as_deref().map(|grade| format!(", grade {grade}")).unwrap_or_default();
-    let kind =
-        provider.kind.as_deref().map(|kind| format!(" ({})", printable(&format!("{kind}{grade}")))).unwrap_or_default();
-    let policy =
-        if provider.policy.is_empty() { String::new() } else { format!("\n{}", describe_policy(&provider.policy)) };
+    let grade = provider
+        .grade
+        .as_deref()
+        .map(|grade| format!(", grade {grade}"))
+        .unwrap_or_default();
+    let kind = provider
+        .kind
+        .as_deref()
+        .map(|kind| format!(" ({})", printable(&format!("{kind}{grade}"))))
+        .unwrap_or_default();
+    let policy = if provider.policy.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", describe_policy(&provider.policy))
+    };
     format!(
         "{}{kind}\n{}{}{policy}",
         printable(&provider.provider),
@@ -179,7 +266,12 @@ fn describe_policy(policy: &[Grant]) -> String {
     if policy.is_empty() {
         return "# Quorate does not know which rights this type of provider needs\n".to_owned();
     }
-    let lines = |text: &str| text.lines().map(|line| format!("{}\n", printable(line))).collect::<Vec<_>>().concat();
+    let lines = |text: &str| {
+        text.lines()
+            .map(|line| format!("{}\n", printable(line)))
+            .collect::<Vec<_>>()
+            .concat()
+    };
     policy
         .iter()
         .map(|grant| format!("# {}\n{}", printable(&grant.place), lines(&grant.text)))
@@ -189,7 +281,12 @@ fn describe_policy(policy: &[Grant]) -> String {
 
 pub(super) fn silent(nodes: &[SilentNode]) -> String {
     let line = |node: &SilentNode| {
-        format!("node {} ({}) did not answer: {}\n", node.node, printable(&node.site), printable(&node.why))
+        format!(
+            "node {} ({}) did not answer: {}\n",
+            node.node,
+            printable(&node.site),
+            printable(&node.why)
+        )
     };
     nodes.iter().map(line).collect::<Vec<_>>().concat()
 }
@@ -197,17 +294,29 @@ pub(super) fn silent(nodes: &[SilentNode]) -> String {
 /// `app:A`; `@:A` for the zone itself.
 fn record(zone: &DomainName, text: &str) -> Result<Record, Failure> {
     let wrong = |why: String| usage(format!("--record {text}: {why}"));
-    let (name, rtype) = text.rsplit_once(':').ok_or_else(|| wrong("use NAME:TYPE, such as app:A".into()))?;
+    let (name, rtype) = text
+        .rsplit_once(':')
+        .ok_or_else(|| wrong("use NAME:TYPE, such as app:A".into()))?;
     let rtype: RecordType = rtype.parse().map_err(|error| wrong(format!("{error}")))?;
     let absolute = match name {
         "" | "@" => zone.to_string(),
         name if name.ends_with('.') => name.to_owned(),
         name => format!("{name}.{zone}"),
     };
-    let name: DomainName = absolute.parse().map_err(|error| wrong(format!("{error}")))?;
+    let name: DomainName = absolute
+        .parse()
+        .map_err(|error| wrong(format!("{error}")))?;
     if !name.is_in(zone) {
         return Err(wrong(format!("`{name}` is outside of the zone {zone}")));
     }
-    let provider = "policy".parse().map_err(|error| wrong(format!("{error}")))?;
-    Ok(Record { provider, zone: zone.clone(), name, rtype, ttl: 60 })
+    let provider = "policy"
+        .parse()
+        .map_err(|error| wrong(format!("{error}")))?;
+    Ok(Record {
+        provider,
+        zone: zone.clone(),
+        name,
+        rtype,
+        ttl: 60,
+    })
 }

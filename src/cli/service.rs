@@ -21,7 +21,9 @@ use crate::proto::v1::{
 
 /// The commands.
 #[derive(Debug, Subcommand)]
-#[command(after_help = "Examples:\n  quoratectl service check app.toml\n  quoratectl service apply app.toml")]
+#[command(
+    after_help = "Examples:\n  quoratectl service check app.toml\n  quoratectl service apply app.toml"
+)]
 pub enum Command {
     /// Checks service files without a cluster, and lists every problem with its line
     #[command(after_help = "Examples:\n  quoratectl service check app.toml")]
@@ -83,50 +85,99 @@ struct Applied {
     preview: PreviewServiceResponse,
 }
 
-pub async fn run(command: Command, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    connection: connect::Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     match command {
         Command::Check { files } => check(&files, screen),
         Command::Apply(arguments) => apply(arguments, &connection.session()?, screen).await,
         Command::List => {
             let answer = list(&connection.session()?).await?;
             screen.answer(&answer, |answer| {
-                let row = |service: &AppliedService| [service.name.clone(), service.toml.lines().count().to_string()];
-                format!("{}{}", table(["SERVICE", "LINES"], answer.services.iter().map(row)), age(answer.read))
+                let row = |service: &AppliedService| {
+                    [
+                        service.name.clone(),
+                        service.toml.lines().count().to_string(),
+                    ]
+                };
+                format!(
+                    "{}{}",
+                    table(["SERVICE", "LINES"], answer.services.iter().map(row)),
+                    age(answer.read)
+                )
             })
         }
         Command::Show { name } => {
             let service = find(&name, &connection.session()?).await?;
             // As written, so that it can be applied again, but without control characters that a terminal would obey.
-            let safe = |c: char| if c.is_control() && !matches!(c, '\n' | '\t') { '\u{fffd}' } else { c };
-            screen.answer(&service, |service| service.toml.replace("\r\n", "\n").chars().map(safe).collect())
+            let safe = |c: char| {
+                if c.is_control() && !matches!(c, '\n' | '\t') {
+                    '\u{fffd}'
+                } else {
+                    c
+                }
+            };
+            screen.answer(&service, |service| {
+                service
+                    .toml
+                    .replace("\r\n", "\n")
+                    .chars()
+                    .map(safe)
+                    .collect()
+            })
         }
         Command::Remove { name, yes } => {
             let session = connection.session()?;
-            let request = v1::PreviewServiceRequest { toml: String::new(), remove: name.clone(), view_only: true };
-            let changes = session.call(Kind::Read, request, Admin::preview_service).await?.changes;
+            let request = v1::PreviewServiceRequest {
+                toml: String::new(),
+                remove: name.clone(),
+                view_only: true,
+            };
+            let changes = session
+                .call(Kind::Read, request, Admin::preview_service)
+                .await?
+                .changes;
             if screen.format == Output::Table {
-                write!(screen.out, "{name} would be removed\n{}", describe_changes(&changes))?;
+                write!(
+                    screen.out,
+                    "{name} would be removed\n{}",
+                    describe_changes(&changes)
+                )?;
             }
-            let removed =
-                |removed: bool| serde_json::json!({ "service": name, "removed": removed, "changes": changes });
+            let removed = |removed: bool| serde_json::json!({ "service": name, "removed": removed, "changes": changes });
             if !yes {
                 screen.event(&removed(false), |_| String::new())?;
                 ask(screen)?;
             }
-            let request = v1::RemoveServiceRequest { service: name.clone(), confirmed: true };
-            session.call(Kind::Write, request, Admin::remove_service).await?;
+            let request = v1::RemoveServiceRequest {
+                service: name.clone(),
+                confirmed: true,
+            };
+            session
+                .call(Kind::Write, request, Admin::remove_service)
+                .await?;
             screen.answer(&removed(true), |_| format!("{name}: removed\n"))
         }
     }
 }
 
 async fn list(session: &Session) -> Result<ListServicesResponse, Failure> {
-    let request = v1::ListServicesRequest { consistency: session.consistency() };
-    session.call(Kind::Read, request, Admin::list_services).await
+    let request = v1::ListServicesRequest {
+        consistency: session.consistency(),
+    };
+    session
+        .call(Kind::Read, request, Admin::list_services)
+        .await
 }
 
 async fn find(name: &str, session: &Session) -> Result<AppliedService, Failure> {
-    let found = list(session).await?.services.into_iter().find(|service| service.name == name);
+    let found = list(session)
+        .await?
+        .services
+        .into_iter()
+        .find(|service| service.name == name);
     found.ok_or_else(|| {
         Failure::new(Exit::NotFound, format!("there is no service `{name}`"))
             .hint("`quoratectl service list` names the services")
@@ -134,10 +185,22 @@ async fn find(name: &str, session: &Session) -> Result<AppliedService, Failure> 
 }
 
 /// Shows what all files would change, then applies one after the other and stops at the first that is refused.
-async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Apply { files, dry_run, yes, accepts_unread_records } = arguments;
+async fn apply(
+    arguments: Apply,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let Apply {
+        files,
+        dry_run,
+        yes,
+        accepts_unread_records,
+    } = arguments;
     // All files are read first, so that a mistyped name does not leave half of them applied.
-    let texts: Vec<_> = files.iter().map(|file| Ok((name(file), read_text(file)?))).collect::<Result<_, Failure>>()?;
+    let texts: Vec<_> = files
+        .iter()
+        .map(|file| Ok((name(file), read_text(file)?)))
+        .collect::<Result<_, Failure>>()?;
     for (file, text) in &texts {
         screen.warn_of_outdated_keys(file, text);
     }
@@ -148,16 +211,28 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
     };
     let mut previews = vec![];
     for (file, toml) in texts {
-        let request = v1::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+        let request = v1::PreviewServiceRequest {
+            toml: toml.clone(),
+            ..Default::default()
+        };
         let preview = session
             .call(Kind::Read, request, Admin::preview_service)
             .await
             .map_err(|failure| in_file(&file, failure))?;
         let has_news = dry_run || !preview.changes.is_empty() || !preview.warnings.is_empty();
         if screen.format == Output::Table && has_news {
-            screen.out.write_all(describe_preview(&preview).as_bytes())?;
+            screen
+                .out
+                .write_all(describe_preview(&preview).as_bytes())?;
         }
-        previews.push((toml, Applied { file, applied: false, preview }));
+        previews.push((
+            toml,
+            Applied {
+                file,
+                applied: false,
+                preview,
+            },
+        ));
     }
     let is_accepted = |change: &ServiceChange| yes || (accepts_unread_records && change.unread);
     let must_confirm = previews
@@ -183,7 +258,13 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
             .await
             .map_err(|failure| in_file(&file.file, failure))?;
         (file.applied, file.preview.result) = (true, answer.result);
-        screen.event(&file, |file| format!("{}: {}\n", printable(&file.preview.service), file.preview.result()))?;
+        screen.event(&file, |file| {
+            format!(
+                "{}: {}\n",
+                printable(&file.preview.service),
+                file.preview.result()
+            )
+        })?;
     }
     Ok(Exit::Done)
 }
@@ -191,27 +272,42 @@ async fn apply(arguments: Apply, session: &Session, screen: &mut Screen<'_>) -> 
 /// Fails unless the person at the terminal agrees. A script has none and needs `--yes`.
 fn ask(screen: &mut Screen<'_>) -> Result<(), Failure> {
     if screen.format == Output::Json || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(Failure::new(Exit::Refused, "nothing was changed: what is marked with `!` needs a confirmation")
-            .hint("if you want it so, add --yes"));
+        return Err(Failure::new(
+            Exit::Refused,
+            "nothing was changed: what is marked with `!` needs a confirmation",
+        )
+        .hint("if you want it so, add --yes"));
     }
-    write!(screen.err, "\nGo on, also with what is marked with `!`? [y/N] ")?;
+    write!(
+        screen.err,
+        "\nGo on, also with what is marked with `!`? [y/N] "
+    )?;
     screen.err.flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     let agrees = ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
-    if agrees { Ok(()) } else { Err(Failure::new(Exit::Refused, "nothing was changed")) }
+    if agrees {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Refused, "nothing was changed"))
+    }
 }
 
 /// Refuses files that switch the same record. The cluster finds every other problem.
 fn check_apart(texts: &[(String, String)]) -> Result<(), Failure> {
     let mut before = vec![];
     for (file, text) in texts {
-        let Ok((service, _)) = service_file::parse(text) else { continue };
+        let Ok((service, _)) = service_file::parse(text) else {
+            continue;
+        };
         apart(text, &service, &before).map_err(|problems| {
-            let lines: Vec<_> =
-                problems.iter().map(|problem| format!("line {}: {}", problem.line, problem.message)).collect();
-            Failure::new(Exit::Invalid, format!("{file}: {}", lines.join("; ")))
-                .hint("put the records into one service, or remove one of them; nothing was applied")
+            let lines: Vec<_> = problems
+                .iter()
+                .map(|problem| format!("line {}: {}", problem.line, problem.message))
+                .collect();
+            Failure::new(Exit::Invalid, format!("{file}: {}", lines.join("; "))).hint(
+                "put the records into one service, or remove one of them; nothing was applied",
+            )
         })?;
         before.push((file.clone(), service));
     }
@@ -220,7 +316,9 @@ fn check_apart(texts: &[(String, String)]) -> Result<(), Failure> {
 
 /// Refuses a record that one of the earlier services has.
 fn apart(text: &str, service: &Service, before: &[(String, Service)]) -> Result<(), Problems> {
-    before.iter().try_for_each(|(theirs, other)| service_file::check_apart(text, service, other, theirs))
+    before
+        .iter()
+        .try_for_each(|(theirs, other)| service_file::check_apart(text, service, other, theirs))
 }
 
 /// What a file would change.
@@ -228,7 +326,9 @@ fn describe_preview(preview: &PreviewServiceResponse) -> String {
     let service = printable(&preview.service);
     let mut text = match preview.result() {
         ApplyResult::Unchanged => format!("{service} would stay as it is\n"),
-        result if preview.changes.is_empty() => format!("{service} would be {result}, and DNS would stay as it is\n"),
+        result if preview.changes.is_empty() => {
+            format!("{service} would be {result}, and DNS would stay as it is\n")
+        }
         result => format!("{service} would be {result}\n"),
     };
     text += &describe_changes(&preview.changes);
@@ -267,16 +367,25 @@ fn check(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     for file in files {
         let (name, text) = (name(file), read_text(file)?);
         screen.warn_of_outdated_keys(&name, &text);
-        let mut checked = Checked { file: name.clone(), service: None, errors: vec![], warnings: vec![] };
+        let mut checked = Checked {
+            file: name.clone(),
+            service: None,
+            errors: vec![],
+            warnings: vec![],
+        };
         let parsed = service_file::parse(&text);
-        let parsed =
-            parsed.and_then(|(service, warnings)| apart(&text, &service, &before).map(|()| (service, warnings)));
+        let parsed = parsed.and_then(|(service, warnings)| {
+            apart(&text, &service, &before).map(|()| (service, warnings))
+        });
         let findings = match parsed {
             Ok((service, warnings)) => {
                 checked.service = Some(service.name.to_string());
                 checked.warnings = warnings.clone();
                 before.push((name.clone(), service));
-                warnings.iter().map(|warning| warning.as_warning(&name).to_string()).collect()
+                warnings
+                    .iter()
+                    .map(|warning| warning.as_warning(&name).to_string())
+                    .collect()
             }
             Err(problems) => {
                 exit = Exit::Invalid;
@@ -296,5 +405,9 @@ fn check(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Failure> {
 }
 
 fn name(file: &Path) -> String {
-    if file == Path::new("-") { "stdin".into() } else { file.display().to_string() }
+    if file == Path::new("-") {
+        "stdin".into()
+    } else {
+        file.display().to_string()
+    }
 }

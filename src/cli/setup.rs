@@ -21,7 +21,11 @@ use crate::tls::Identity;
 use crate::{node, raft};
 
 /// A provider's `type`, its description, and the questions for its settings. `@` marks a secret.
-type Provider = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
+type Provider = (
+    &'static str,
+    &'static str,
+    &'static [(&'static str, &'static str)],
+);
 
 /// The most used ones. The others are for people who edit the file.
 const PROVIDERS: &[Provider] = &[
@@ -44,9 +48,20 @@ const PROVIDERS: &[Provider] = &[
             ("@consumer_key", "Consumer key"),
         ],
     ),
-    ("route53", "Amazon Route 53", &[("@access_key_id", "Access key id"), ("@secret_access_key", "Secret access key")]),
+    (
+        "route53",
+        "Amazon Route 53",
+        &[
+            ("@access_key_id", "Access key id"),
+            ("@secret_access_key", "Secret access key"),
+        ],
+    ),
     ("cloudflare", "Cloudflare", &[("@token", "API token")]),
-    ("powerdns", "the HTTP API of PowerDNS", &[("base_url", "URL of the API"), ("@api_key", "API key")]),
+    (
+        "powerdns",
+        "the HTTP API of PowerDNS",
+        &[("base_url", "URL of the API"), ("@api_key", "API key")],
+    ),
 ];
 
 /// The answers. What is missing is asked for.
@@ -85,16 +100,34 @@ pub fn run(setup: Setup, file: &Path) -> Result<()> {
         file.display()
     );
     let certificate = find_certificate(&setup.certificates, setup.node_id)?;
-    let identity = Identity::from_pem(&read(&certificate)?).with_context(|| certificate.display().to_string())?;
+    let identity = Identity::from_pem(&read(&certificate)?)
+        .with_context(|| certificate.display().to_string())?;
     let Identity::Node { cluster, id } = identity else {
-        bail!("{} is the certificate of a person, not of a node", certificate.display())
+        bail!(
+            "{} is the certificate of a person, not of a node",
+            certificate.display()
+        )
     };
     if is_person() {
         eprintln!("This will be node {id} of cluster {cluster}.");
     }
-    let site = answer(setup.site, "--site", "Where this node runs, for example paris", None)?;
-    let address: String = answer(setup.address, "--address", "How the other nodes reach it", own_address())?;
-    let provider = if setup.provider.is_empty() { ask_provider()? } else { given_provider(&setup.provider)? };
+    let site = answer(
+        setup.site,
+        "--site",
+        "Where this node runs, for example paris",
+        None,
+    )?;
+    let address: String = answer(
+        setup.address,
+        "--address",
+        "How the other nodes reach it",
+        own_address(),
+    )?;
+    let provider = if setup.provider.is_empty() {
+        ask_provider()?
+    } else {
+        given_provider(&setup.provider)?
+    };
 
     let mut text = format!(
         "# From `quorated setup`. /usr/share/doc/quorate/examples/node.toml explains every setting.\n\n\
@@ -119,8 +152,15 @@ pub fn run(setup: Setup, file: &Path) -> Result<()> {
         match value {
             Setting::Plain(value) => {
                 // Write booleans and arrays without quotes: `rollouts=true`, `arguments=["a"]`.
-                let typed = value.parse().ok().filter(|value| matches!(value, Value::Bool(_) | Value::Array(_)));
-                writeln!(text, "{setting} = {}", typed.unwrap_or_else(|| Value::from(value)))?;
+                let typed = value
+                    .parse()
+                    .ok()
+                    .filter(|value| matches!(value, Value::Bool(_) | Value::Array(_)));
+                writeln!(
+                    text,
+                    "{setting} = {}",
+                    typed.unwrap_or_else(|| Value::from(value))
+                )?;
             }
             Setting::Secret(secret) => {
                 let place = directory.join(setting.replace(['.', '_'], "-"));
@@ -131,36 +171,66 @@ pub fn run(setup: Setup, file: &Path) -> Result<()> {
     }
     files.push((file.clone(), text));
 
-    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))?;
+    fs::create_dir_all(directory)
+        .with_context(|| format!("cannot create {}", directory.display()))?;
     let mut new_files = NewFiles(vec![]);
     for (place, text) in files {
-        new_files.write(&place, &text).with_context(|| format!("cannot write {}", place.display()))?;
+        new_files
+            .write(&place, &text)
+            .with_context(|| format!("cannot write {}", place.display()))?;
     }
-    let (config, _) = config::load(&file).map_err(|error| anyhow!("nothing was written: {}", explain(&error)))?;
+    let (config, _) =
+        config::load(&file).map_err(|error| anyhow!("nothing was written: {}", explain(&error)))?;
     node::check(&config).context("nothing was written")?;
     new_files.0.clear();
-    println!("wrote {}, and the certificates and secrets that it names", file.display());
+    println!(
+        "wrote {}, and the certificates and secrets that it names",
+        file.display()
+    );
     println!("Delete the copies of the node's key and of the secrets, if there are any.");
     create_store(&config.node)
 }
 
 /// The mistakes without their lines, because the file is gone.
 fn explain(error: &ConfigError) -> String {
-    let ConfigError::Wrong(problems) = error else { return error.to_string() };
-    let texts: Vec<_> = problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect();
+    let ConfigError::Wrong(problems) = error else {
+        return error.to_string();
+    };
+    let texts: Vec<_> = problems
+        .iter()
+        .map(|problem| format!("{}: {}", problem.path, problem.message))
+        .collect();
     texts.join("; ")
 }
 
 /// Creates the store of a node, and says how it joins its cluster. Fails if the store exists.
 pub fn create_store(node: &NodeSection) -> Result<()> {
-    let NodeSection { cluster, id, data, site, advertise, .. } = node;
+    let NodeSection {
+        cluster,
+        id,
+        data,
+        site,
+        advertise,
+        ..
+    } = node;
     become_owner(data).context("cannot become the user of the node")?;
     raft::create_store(data, cluster, *id)?;
-    println!("created the store of node {id} of cluster {cluster} in {}", data.display());
-    println!("next: start the node, for example with `systemctl enable --now quorated`. Then tell the cluster:");
-    println!("  quoratectl member add {id}={site}@{advertise}          if the cluster runs already");
-    println!("  quoratectl member replace OLD {id}={site}@{advertise}  if this node takes the place of node OLD");
-    println!("  quoratectl member init {id}={site}@{advertise} …       once, when all nodes of a new cluster run");
+    println!(
+        "created the store of node {id} of cluster {cluster} in {}",
+        data.display()
+    );
+    println!(
+        "next: start the node, for example with `systemctl enable --now quorated`. Then tell the cluster:"
+    );
+    println!(
+        "  quoratectl member add {id}={site}@{advertise}          if the cluster runs already"
+    );
+    println!(
+        "  quoratectl member replace OLD {id}={site}@{advertise}  if this node takes the place of node OLD"
+    );
+    println!(
+        "  quoratectl member init {id}={site}@{advertise} …       once, when all nodes of a new cluster run"
+    );
     Ok(())
 }
 
@@ -172,8 +242,12 @@ impl NewFiles {
     fn write(&mut self, path: &Path, text: &str) -> Result<()> {
         // A person or an earlier attempt may have put it there, perhaps not readable for the node.
         let is_there = path.exists();
-        ensure!(!is_there || read(path)? == text, "it exists with another content: move it away first");
-        let mut file = tempfile::NamedTempFile::new_in(path.parent().context("a file is in a directory")?)?;
+        ensure!(
+            !is_there || read(path)? == text,
+            "it exists with another content: move it away first"
+        );
+        let mut file =
+            tempfile::NamedTempFile::new_in(path.parent().context("a file is in a directory")?)?;
         file.write_all(text.as_bytes())?;
         if geteuid().is_root()
             && let Some(group) = Group::from_name("quorate")?
@@ -213,16 +287,23 @@ fn find_certificate(directory: &Path, id: Option<NodeId>) -> Result<PathBuf> {
     if let Some(id) = id {
         return Ok(directory.join(format!("node-{id}.crt")));
     }
-    let entries = fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
+    let entries =
+        fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
     let is_node = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with("node-") && name.ends_with(".crt")
     };
-    let mut found: Vec<_> = entries.filter_map(|entry| Some(entry.ok()?.path())).filter(is_node).collect();
+    let mut found: Vec<_> = entries
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .filter(is_node)
+        .collect();
     match (found.pop(), found.is_empty()) {
         (Some(certificate), true) => Ok(certificate),
         (Some(_), false) => {
-            bail!("{} has the certificates of several nodes: choose one with --node-id", directory.display())
+            bail!(
+                "{} has the certificates of several nodes: choose one with --node-id",
+                directory.display()
+            )
         }
         (None, _) => bail!(
             "{} has no certificate of a node. `quoratectl pki issue` makes node-ID.crt and node-ID.key: copy them here \
@@ -240,8 +321,16 @@ fn addresses(address: &str) -> String {
         _ if is_ipv6(address) => (format!("[{address}]"), "7700"),
         _ => (address.to_owned(), "7700"),
     };
-    let all = if host.starts_with('[') { "[::]" } else { "0.0.0.0" };
-    format!("listen = {}\nadvertise = {}", Value::from(format!("{all}:{port}")), Value::from(format!("{host}:{port}")))
+    let all = if host.starts_with('[') {
+        "[::]"
+    } else {
+        "0.0.0.0"
+    };
+    format!(
+        "listen = {}\nadvertise = {}",
+        Value::from(format!("{all}:{port}")),
+        Value::from(format!("{host}:{port}"))
+    )
 }
 
 /// The address from which this machine reaches the internet. Nothing is sent.
@@ -260,12 +349,18 @@ type Settings = Vec<(String, Setting)>;
 
 /// `rfc2136 server=192.0.2.53 key.name=quorate-key key.secret=@tsig`
 fn given_provider(words: &[String]) -> Result<Settings> {
-    let [kind, settings @ ..] = words else { bail!("--provider needs a type") };
+    let [kind, settings @ ..] = words else {
+        bail!("--provider needs a type")
+    };
     let mut provider = vec![("type".to_owned(), Setting::Plain(kind.clone()))];
     for setting in settings {
-        let (name, value) = setting.split_once('=').context("a setting of --provider is NAME=VALUE")?;
-        let is_secret =
-            PROVIDERS.iter().flat_map(|(_, _, asked)| *asked).any(|(asked, _)| asked.strip_prefix('@') == Some(name));
+        let (name, value) = setting
+            .split_once('=')
+            .context("a setting of --provider is NAME=VALUE")?;
+        let is_secret = PROVIDERS
+            .iter()
+            .flat_map(|(_, _, asked)| *asked)
+            .any(|(asked, _)| asked.strip_prefix('@') == Some(name));
         ensure!(
             !is_secret || value.starts_with('@'),
             "{name} is a secret, which a command line shows to others: write it into a file, and say {name}=@FILE"
@@ -280,18 +375,31 @@ fn given_provider(words: &[String]) -> Result<Settings> {
 }
 
 fn ask_provider() -> Result<Settings> {
-    ensure!(is_person(), "--provider is missing, for example: --provider cloudflare token=@FILE");
+    ensure!(
+        is_person(),
+        "--provider is missing, for example: --provider cloudflare token=@FILE"
+    );
     let types: Vec<_> = PROVIDERS.iter().map(|(_, what, _)| what).collect();
-    let chosen = Select::new().with_prompt("Who serves your DNS").items(&types).default(0).interact()?;
+    let chosen = Select::new()
+        .with_prompt("Who serves your DNS")
+        .items(&types)
+        .default(0)
+        .interact()?;
     let (kind, _, questions) = PROVIDERS[chosen];
     let mut provider = vec![("type".to_owned(), Setting::Plain(kind.to_owned()))];
     for (name, question) in questions {
         provider.push(match name.strip_prefix('@') {
             Some(name) => {
                 let prompt = format!("{question} (not shown)");
-                (name.to_owned(), Setting::Secret(Password::new().with_prompt(prompt).interact()?))
+                (
+                    name.to_owned(),
+                    Setting::Secret(Password::new().with_prompt(prompt).interact()?),
+                )
             }
-            None => ((*name).to_owned(), Setting::Plain(Input::new().with_prompt(*question).interact_text()?)),
+            None => (
+                (*name).to_owned(),
+                Setting::Plain(Input::new().with_prompt(*question).interact_text()?),
+            ),
         });
     }
     Ok(provider)
@@ -309,7 +417,12 @@ where
     if let Some(given) = given {
         return Ok(given);
     }
-    ensure!(is_person(), "{option} is missing: {}{}", question[..1].to_lowercase(), &question[1..]);
+    ensure!(
+        is_person(),
+        "{option} is missing: {}{}",
+        question[..1].to_lowercase(),
+        &question[1..]
+    );
     let mut input = Input::new().with_prompt(question);
     if let Some(default) = default {
         input = input.default(default);

@@ -10,17 +10,23 @@ use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use crate::api::grpc::MAX_STATE_AGE;
 use crate::core::{FLAPPING, Rule};
-use crate::proto::v1::{self, Phase, ReadInfo, RegionVerdict, RolloutStatus, ServiceVerdict, Verdict};
+use crate::proto::v1::{
+    self, Phase, ReadInfo, RegionVerdict, RolloutStatus, ServiceVerdict, Verdict,
+};
 
 /// The commands.
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  quoratectl verdict list\n  quoratectl verdict get app")]
 pub enum Command {
     /// Every service on one line
-    #[command(after_help = "Examples:\n  quoratectl verdict list\n  quoratectl verdict list -o json")]
+    #[command(
+        after_help = "Examples:\n  quoratectl verdict list\n  quoratectl verdict list -o json"
+    )]
     List,
     /// One service: its regions, and the opinion of each site
-    #[command(after_help = "Examples:\n  quoratectl verdict get app\n  quoratectl verdict get app --exit-code")]
+    #[command(
+        after_help = "Examples:\n  quoratectl verdict get app\n  quoratectl verdict get app --exit-code"
+    )]
     Get {
         /// The service
         service: String,
@@ -29,7 +35,9 @@ pub enum Command {
         exit_code: bool,
     },
     /// The current verdicts, then each change until you press Ctrl-C
-    #[command(after_help = "Examples:\n  quoratectl verdict watch\n  quoratectl verdict watch app shop -o json")]
+    #[command(
+        after_help = "Examples:\n  quoratectl verdict watch\n  quoratectl verdict watch app shop -o json"
+    )]
     Watch {
         /// The services [default: all]
         #[arg(value_name = "SERVICE")]
@@ -37,15 +45,26 @@ pub enum Command {
     },
 }
 
-pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let consistency = session.consistency();
     match command {
         Command::Get { service, exit_code } => {
-            let request = v1::GetVerdictRequest { service, consistency };
-            let answer = session.call(Kind::Read, request, Verdicts::get_verdict).await?;
+            let request = v1::GetVerdictRequest {
+                service,
+                consistency,
+            };
+            let answer = session
+                .call(Kind::Read, request, Verdicts::get_verdict)
+                .await?;
             let verdict = answer.verdict.clone().unwrap_or_default();
             let no_leader = without_leader(answer.read);
-            screen.answer(&answer, |_| format!("{no_leader}{}{}", details(&verdict), age(answer.read)))?;
+            screen.answer(&answer, |_| {
+                format!("{no_leader}{}{}", details(&verdict), age(answer.read))
+            })?;
             Ok(match active_verdict(&verdict) {
                 _ if !exit_code => Exit::Done,
                 _ if !no_leader.is_empty() => Exit::Undecided,
@@ -56,31 +75,54 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
         }
         Command::List => {
             let request = v1::ListVerdictsRequest { consistency };
-            let answer = session.call(Kind::Read, request, Verdicts::list_verdicts).await?;
+            let answer = session
+                .call(Kind::Read, request, Verdicts::list_verdicts)
+                .await?;
             screen.answer(&answer, |answer| {
-                format!("{}{}{}", without_leader(answer.read), services(&answer.verdicts), age(answer.read))
+                format!(
+                    "{}{}{}",
+                    without_leader(answer.read),
+                    services(&answer.verdicts),
+                    age(answer.read)
+                )
             })
         }
         Command::Watch { services } => watch(services, session, screen).await,
     }
 }
 
-async fn watch(services: Vec<String>, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+async fn watch(
+    services: Vec<String>,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let request = v1::WatchVerdictsRequest { services };
     let mut changes = session.stream(request, Verdicts::watch_verdicts).await?;
-    while let Some(change) = changes.message().await.map_err(|status| Failure::from_status(&status))? {
+    while let Some(change) = changes
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
         screen.event(&change, change_line)?;
     }
-    Err(Failure::new(Exit::Unreachable, "the node ended the stream: it is shutting down"))
+    Err(Failure::new(
+        Exit::Unreachable,
+        "the node ended the stream: it is shutting down",
+    ))
 }
 
 /// `Undecided` while no region is active.
 fn active_verdict(service: &ServiceVerdict) -> Verdict {
-    let active = service.regions.iter().find(|region| Some(&region.region) == service.active_region.as_ref());
+    let active = service
+        .regions
+        .iter()
+        .find(|region| Some(&region.region) == service.active_region.as_ref());
     let is_switching = matches!(service.phase(), Phase::Authorised | Phase::Written);
     match active.map_or(Verdict::Undecided, RegionVerdict::verdict) {
         // Users may get another region than the active one.
-        Verdict::Up if service.drift.is_some() || service.stalled.is_some() || is_switching => Verdict::Undecided,
+        Verdict::Up if service.drift.is_some() || service.stalled.is_some() || is_switching => {
+            Verdict::Undecided
+        }
         verdict => verdict,
     }
 }
@@ -90,20 +132,33 @@ fn services(services: &[ServiceVerdict]) -> String {
         return "no services: apply one with `quoratectl service apply FILE`\n".into();
     }
     let row = |service: &ServiceVerdict| {
-        let regions: Vec<_> =
-            service.regions.iter().map(|region| format!("{} {}", region.region, region.verdict())).collect();
+        let regions: Vec<_> = service
+            .regions
+            .iter()
+            .map(|region| format!("{} {}", region.region, region.verdict()))
+            .collect();
         // DNS does not answer this region yet.
-        let arrow = if service.phase() == Phase::Authorised { "-> " } else { "" };
+        let arrow = if service.phase() == Phase::Authorised {
+            "-> "
+        } else {
+            ""
+        };
         [
             service.service.clone(),
-            format!("{arrow}{}", service.active_region.as_deref().unwrap_or_default()),
+            format!(
+                "{arrow}{}",
+                service.active_region.as_deref().unwrap_or_default()
+            ),
             service.epoch.to_string(),
             service.phase().to_string(),
             regions.join(", "),
             notes(service).join("; "),
         ]
     };
-    table(["SERVICE", "ACTIVE", "EPOCH", "PHASE", "VERDICTS", "NOTES"], services.iter().map(row))
+    table(
+        ["SERVICE", "ACTIVE", "EPOCH", "PHASE", "VERDICTS", "NOTES"],
+        services.iter().map(row),
+    )
 }
 
 /// What an operator must not miss.
@@ -115,7 +170,10 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
     if let Some(rollout) = &service.rollout
         && let status @ (RolloutStatus::Running | RolloutStatus::Paused) = rollout.status()
     {
-        notes.push(format!("a rollout gives {}% to {} ({status})", rollout.percent, rollout.to));
+        notes.push(format!(
+            "a rollout gives {}% to {} ({status})",
+            rollout.percent, rollout.to
+        ));
     }
     for (what, why) in [
         ("frozen", &service.frozen),
@@ -126,17 +184,27 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
         notes.extend(why.as_ref().map(|why| format!("{what}: {why}")));
     }
     // A freeze has its note already.
-    let rule = service.blocked_by.as_ref().filter(|rule| **rule != Rule::Frozen.as_str());
+    let rule = service
+        .blocked_by
+        .as_ref()
+        .filter(|rule| **rule != Rule::Frozen.as_str());
     notes.extend(rule.map(|rule| format!("failover blocked by {rule}")));
     if service.recent_automatic_switches >= FLAPPING {
-        notes.push(format!("{} automatic switches in the last hour", service.recent_automatic_switches));
+        notes.push(format!(
+            "{} automatic switches in the last hour",
+            service.recent_automatic_switches
+        ));
     }
     notes
 }
 
 /// Name, state and notes of a service.
 pub fn headline(service: &ServiceVerdict) -> String {
-    let ServiceVerdict { service: name, epoch, .. } = service;
+    let ServiceVerdict {
+        service: name,
+        epoch,
+        ..
+    } = service;
     let phase = service.phase();
     let mut text = match &service.active_region {
         Some(region) if matches!(phase, Phase::Serving | Phase::Observing) => {
@@ -156,7 +224,12 @@ pub fn opinions(regions: &[RegionVerdict]) -> String {
     let mut rows = vec![];
     for region in regions {
         for vote in &region.opinions {
-            rows.push([region.region.clone(), vote.site.clone(), vote.opinion().to_string(), vote.reason.clone()]);
+            rows.push([
+                region.region.clone(),
+                vote.site.clone(),
+                vote.opinion().to_string(),
+                vote.reason.clone(),
+            ]);
         }
     }
     table(["REGION", "SITE", "OPINION", "WHY"], rows)
@@ -165,7 +238,9 @@ pub fn opinions(regions: &[RegionVerdict]) -> String {
 /// A node without a leader shows what it knew last. That must not sound as if all were well.
 pub fn without_leader(read: Option<ReadInfo>) -> String {
     match read {
-        Some(ReadInfo { age_ms: Some(age), .. }) if Duration::from_millis(age) > MAX_STATE_AGE => format!(
+        Some(ReadInfo {
+            age_ms: Some(age), ..
+        }) if Duration::from_millis(age) > MAX_STATE_AGE => format!(
             "No leader for {}: NOTHING CAN SWITCH until a majority of the nodes runs again, see `quoratectl member list`. What follows \
              is what this node knew then.\n\n",
             ms(age)
@@ -177,8 +252,15 @@ pub fn without_leader(read: Option<ReadInfo>) -> String {
 /// How old an answer is; empty when a quorum confirmed it.
 pub fn age(read: Option<ReadInfo>) -> String {
     match read {
-        Some(ReadInfo { age_ms: Some(age), answered_by, .. }) => {
-            format!("\nnode {answered_by} last heard from the cluster {} ago\n", ms(age))
+        Some(ReadInfo {
+            age_ms: Some(age),
+            answered_by,
+            ..
+        }) => {
+            format!(
+                "\nnode {answered_by} last heard from the cluster {} ago\n",
+                ms(age)
+            )
         }
         _ => String::new(),
     }
@@ -196,9 +278,21 @@ fn details(service: &ServiceVerdict) -> String {
             region.failing_dependencies.join(", "),
         ]
     };
-    let header = ["REGION", "VERDICT", "FOR", "SITES UP", "SITES DOWN", "NEEDED", "FAILING DEPENDENCIES"];
+    let header = [
+        "REGION",
+        "VERDICT",
+        "FOR",
+        "SITES UP",
+        "SITES DOWN",
+        "NEEDED",
+        "FAILING DEPENDENCIES",
+    ];
     let regions = table(header, service.regions.iter().map(row));
-    format!("{}\n{regions}\n{}", headline(service), opinions(&service.regions))
+    format!(
+        "{}\n{regions}\n{}",
+        headline(service),
+        opinions(&service.regions)
+    )
 }
 
 fn change_line(change: &v1::WatchVerdictsResponse) -> String {
@@ -209,16 +303,34 @@ fn change_line(change: &v1::WatchVerdictsResponse) -> String {
         return format!("{now} {}: removed\n", printable(&service.service));
     }
     let region = |region: &RegionVerdict| match region.verdict() {
-        Verdict::Down => format!("{} down ({} of {})", region.region, region.sites_down, region.sites_total),
-        Verdict::Up => format!("{} up ({} of {})", region.region, region.sites_up, region.sites_total),
+        Verdict::Down => format!(
+            "{} down ({} of {})",
+            region.region, region.sites_down, region.sites_total
+        ),
+        Verdict::Up => format!(
+            "{} up ({} of {})",
+            region.region, region.sites_up, region.sites_total
+        ),
         other => format!(
             "{} {other} ({} up, {} down of {})",
             region.region, region.sites_up, region.sites_down, region.sites_total
         ),
     };
     let active = service.active_region.as_deref().unwrap_or("none");
-    let mut parts = vec![format!("{}: active {active}, epoch {}, {}", service.service, service.epoch, service.phase())];
-    parts.push(service.regions.iter().map(region).collect::<Vec<_>>().join(", "));
+    let mut parts = vec![format!(
+        "{}: active {active}, epoch {}, {}",
+        service.service,
+        service.epoch,
+        service.phase()
+    )];
+    parts.push(
+        service
+            .regions
+            .iter()
+            .map(region)
+            .collect::<Vec<_>>()
+            .join(", "),
+    );
     parts.extend(notes(&service));
     format!("{now} {}\n", printable(&parts.join("; ")))
 }

@@ -46,12 +46,21 @@ pub struct Problems {
 impl Diagnostic {
     /// A finding at `span` (bytes) of `text`.
     #[must_use]
-    pub fn at(text: &str, span: Range<usize>, path: Path, message: String, hint: Option<String>) -> Self {
+    pub fn at(
+        text: &str,
+        span: Range<usize>,
+        path: Path,
+        message: String,
+        hint: Option<String>,
+    ) -> Self {
         let start = text.floor_char_boundary(span.start);
         let line_start = text[..start].rfind('\n').map_or(0, |newline| newline + 1);
-        let line_end = text[start..].find('\n').map_or(text.len(), |length| start + length);
+        let line_end = text[start..]
+            .find('\n')
+            .map_or(text.len(), |length| start + length);
         let line = text[line_start..line_end].trim_end_matches('\r');
-        let end = text.floor_char_boundary(span.end.clamp(start, start.max(line_start + line.len())));
+        let end =
+            text.floor_char_boundary(span.end.clamp(start, start.max(line_start + line.len())));
         Self {
             line: text[..line_start].matches('\n').count() + 1,
             column: text[line_start..start].chars().count() + 1,
@@ -64,16 +73,34 @@ impl Diagnostic {
     }
 
     fn render(&self, f: &mut fmt::Formatter<'_>, file: &str, severity: &str) -> fmt::Result {
-        let Self { line, column, message, .. } = self;
+        let Self {
+            line,
+            column,
+            message,
+            ..
+        } = self;
         writeln!(f, "{file}:{line}:{column}: {severity}: {message}")?;
         let gutter = line.to_string();
         let blank = " ".repeat(gutter.len());
         if *column <= MAX_EXCERPT && !self.excerpt.trim().is_empty() {
             // Tabs are kept, so that the marks are below the marked text.
-            let indent: String =
-                self.excerpt.chars().take(column - 1).map(|c| if c == '\t' { c } else { ' ' }).collect();
-            let shown: String =
-                self.excerpt.chars().map(|c| if c.is_control() && c != '\t' { '\u{fffd}' } else { c }).collect();
+            let indent: String = self
+                .excerpt
+                .chars()
+                .take(column - 1)
+                .map(|c| if c == '\t' { c } else { ' ' })
+                .collect();
+            let shown: String = self
+                .excerpt
+                .chars()
+                .map(|c| {
+                    if c.is_control() && c != '\t' {
+                        '\u{fffd}'
+                    } else {
+                        c
+                    }
+                })
+                .collect();
             let marks = "^".repeat(self.width.min(MAX_EXCERPT + 1 - column));
             writeln!(f, "{gutter} | {shown}\n{blank} | {indent}{marks}")?;
         }
@@ -98,17 +125,28 @@ impl Problems {
         all.sort_by_key(|problem| (problem.line, problem.column));
         let unlisted = all.len().saturating_sub(MAX_LISTED) + more;
         all.truncate(MAX_LISTED);
-        Some(Self { file: "input".to_owned(), listed: all, unlisted })
+        Some(Self {
+            file: "input".to_owned(),
+            listed: all,
+            unlisted,
+        })
     }
 
     #[must_use]
     pub fn one(problem: Diagnostic) -> Self {
-        Self { file: "input".to_owned(), listed: vec![problem], unlisted: 0 }
+        Self {
+            file: "input".to_owned(),
+            listed: vec![problem],
+            unlisted: 0,
+        }
     }
 
     #[must_use]
     pub fn in_file(self, file: impl Into<String>) -> Self {
-        Self { file: file.into(), ..self }
+        Self {
+            file: file.into(),
+            ..self
+        }
     }
 
     /// In the order of the text, at most 100.
@@ -139,7 +177,16 @@ impl fmt::Display for Problems {
             problem.render(f, &self.file, "error")?;
         }
         let count = self.count();
-        write!(f, "{}: {count} {}", self.file, if count == 1 { "error" } else { "errors" })?;
-        if self.unlisted > 0 { write!(f, ", the first {MAX_LISTED} shown") } else { Ok(()) }
+        write!(
+            f,
+            "{}: {count} {}",
+            self.file,
+            if count == 1 { "error" } else { "errors" }
+        )?;
+        if self.unlisted > 0 {
+            write!(f, ", the first {MAX_LISTED} shown")
+        } else {
+            Ok(())
+        }
     }
 }

@@ -21,24 +21,42 @@ pub struct DynamodbSection {
 
 impl Default for DynamodbSection {
     fn default() -> Self {
-        Self { aws: Settings::default(), heartbeat: HEARTBEAT }
+        Self {
+            aws: Settings::default(),
+            heartbeat: HEARTBEAT,
+        }
     }
 }
 
 pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<DynamodbSection> {
-    let read_heartbeat = |value: Value<'_, '_>| value.duration_within(FASTEST_HEARTBEAT, Duration::from_mins(1));
-    let heartbeat = table.get("heartbeat").map_or(Some(HEARTBEAT), read_heartbeat);
-    Some(DynamodbSection { aws: aws(table, environment)?, heartbeat: heartbeat? })
+    let read_heartbeat =
+        |value: Value<'_, '_>| value.duration_within(FASTEST_HEARTBEAT, Duration::from_mins(1));
+    let heartbeat = table
+        .get("heartbeat")
+        .map_or(Some(HEARTBEAT), read_heartbeat);
+    Some(DynamodbSection {
+        aws: aws(table, environment)?,
+        heartbeat: heartbeat?,
+    })
 }
 
 /// The keys that say how to reach AWS, from any table.
 pub(super) fn aws(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Settings> {
-    let endpoint_url = table.get("endpoint_url").map(|value| endpoint(&value).ok_or(Refused));
+    let endpoint_url = table
+        .get("endpoint_url")
+        .map(|value| endpoint(&value).ok_or(Refused));
     let endpoints = table.table("endpoints", |regions| {
         let entry = |(region, value): (String, Value<'_, '_>)| Some((region, endpoint(&value)?));
-        regions.entries().into_iter().map(entry).collect::<Option<BTreeMap<_, _>>>().ok_or(Refused)
+        regions
+            .entries()
+            .into_iter()
+            .map(entry)
+            .collect::<Option<BTreeMap<_, _>>>()
+            .ok_or(Refused)
     });
-    let profile = table.get("profile").map(|value| value.text().ok_or(Refused));
+    let profile = table
+        .get("profile")
+        .map(|value| value.text().ok_or(Refused));
     let keys = keys(table, environment);
     if keys.is_some() && profile.is_some() {
         table.refuse("give either access keys or a `profile`", None);
@@ -57,7 +75,8 @@ pub(super) fn aws(table: &Table<'_, '_>, environment: Environment<'_>) -> Option
 struct Refused;
 
 fn keys(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Result<Keys, Refused>> {
-    let [id, key, token] = ["access_key_id", "secret_access_key", "session_token"].map(|name| is_written(table, name));
+    let [id, key, token] =
+        ["access_key_id", "secret_access_key", "session_token"].map(|name| is_written(table, name));
     if !(id || key || token) {
         return None;
     }
@@ -65,7 +84,10 @@ fn keys(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Result<Ke
     let key = secret(table, "secret_access_key", environment);
     let token = token.then(|| secret(table, "session_token", environment).ok_or(Refused));
     let all = id.zip(key).zip(token.transpose().ok());
-    Some(all.map(|((id, secret), token)| Keys { id, secret, token }).ok_or(Refused))
+    Some(
+        all.map(|((id, secret), token)| Keys { id, secret, token })
+            .ok_or(Refused),
+    )
 }
 
 fn endpoint(value: &Value<'_, '_>) -> Option<String> {

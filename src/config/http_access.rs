@@ -34,7 +34,11 @@ pub struct HttpTls {
 }
 
 pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> HttpAccess {
-    HttpAccess { password: password(table, environment), tokens: tokens(table, environment), tls: tls(table) }
+    HttpAccess {
+        password: password(table, environment),
+        tokens: tokens(table, environment),
+        tls: tls(table),
+    }
 }
 
 /// Accepts the keys, and loads no secret.
@@ -49,10 +53,15 @@ pub(super) fn has_certificate(table: &Table<'_, '_>) -> bool {
 }
 
 fn password(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<Secret> {
-    let password = is_written(table, PASSWORD).then(|| secret(table, PASSWORD, environment)).flatten()?;
+    let password = is_written(table, PASSWORD)
+        .then(|| secret(table, PASSWORD, environment))
+        .flatten()?;
     if password.expose().chars().count() < PASSWORD_LENGTH {
         let hint = "create one with `openssl rand -base64 18`";
-        table.refuse(format!("{PASSWORD} has fewer than {PASSWORD_LENGTH} characters"), Some(hint));
+        table.refuse(
+            format!("{PASSWORD} has fewer than {PASSWORD_LENGTH} characters"),
+            Some(hint),
+        );
     }
     Some(password)
 }
@@ -62,9 +71,13 @@ fn tokens(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Secret> {
         return vec![];
     }
     let tokens = secrets(table, TOKEN, environment).unwrap_or_default();
-    let fits_header = |token: &str| token.len() >= TOKEN_LENGTH && token.bytes().all(|byte| byte.is_ascii_graphic());
+    let fits_header = |token: &str| {
+        token.len() >= TOKEN_LENGTH && token.bytes().all(|byte| byte.is_ascii_graphic())
+    };
     if !tokens.iter().all(|token| fits_header(token.expose())) {
-        let message = format!("each line of {TOKEN} must have {TOKEN_LENGTH} or more ASCII characters, and no space");
+        let message = format!(
+            "each line of {TOKEN} must have {TOKEN_LENGTH} or more ASCII characters, and no space"
+        );
         table.refuse(message, Some("create one with `openssl rand -hex 24`"));
     }
     tokens
@@ -74,9 +87,15 @@ fn tls(table: &Table<'_, '_>) -> Option<HttpTls> {
     let certificate = table.get(CERTIFICATE);
     let key = table.get(KEY);
     if certificate.is_some() != key.is_some() {
-        table.refuse(format!("HTTPS needs both `{CERTIFICATE}` and `{KEY}`"), Some("the files of [tls] will do"));
+        table.refuse(
+            format!("HTTPS needs both `{CERTIFICATE}` and `{KEY}`"),
+            Some("the files of [tls] will do"),
+        );
     }
     let certificate = certificate.as_ref().and_then(absolute);
     let key = key.as_ref().and_then(absolute);
-    Some(HttpTls { certificate: certificate?, key: key? })
+    Some(HttpTls {
+        certificate: certificate?,
+        key: key?,
+    })
 }

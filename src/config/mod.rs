@@ -98,7 +98,10 @@ pub struct Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        Self { round_trip: Duration::from_millis(100), report: Duration::from_secs(1) }
+        Self {
+            round_trip: Duration::from_millis(100),
+            report: Duration::from_secs(1),
+        }
     }
 }
 
@@ -129,8 +132,15 @@ pub fn load_node(path: &Path) -> Result<(NodeSection, TlsSection), ConfigError> 
         };
         let node = document.read(|file| {
             file.ignore_rest();
-            let node = file.need("node").and_then(|value| value.table(read_node)).flatten();
-            node.zip(file.need("tls").and_then(|value| value.table(tls)).flatten())
+            let node = file
+                .need("node")
+                .and_then(|value| value.table(read_node))
+                .flatten();
+            node.zip(
+                file.need("tls")
+                    .and_then(|value| value.table(tls))
+                    .flatten(),
+            )
         });
         document.finish(node)
     };
@@ -138,29 +148,51 @@ pub fn load_node(path: &Path) -> Result<(NodeSection, TlsSection), ConfigError> 
 }
 
 fn read_text(path: &Path) -> Result<String, ConfigError> {
-    let unreadable = |error| ConfigError::Unreadable { path: path.to_owned(), error };
+    let unreadable = |error| ConfigError::Unreadable {
+        path: path.to_owned(),
+        error,
+    };
     let file = std::fs::File::open(path).map_err(unreadable)?;
     let mut text = String::new();
     // One byte more than is allowed, so that a longer file is refused and not truncated.
-    io::Read::read_to_string(&mut io::Read::take(file, MAX_BYTES as u64 + 1), &mut text).map_err(unreadable)?;
+    io::Read::read_to_string(&mut io::Read::take(file, MAX_BYTES as u64 + 1), &mut text)
+        .map_err(unreadable)?;
     Ok(text)
 }
 
 /// Reads a configuration with its credentials. Also returns warnings.
-pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Diagnostic>), Problems> {
+pub fn parse(
+    text: &str,
+    environment: Environment<'_>,
+) -> Result<(Config, Vec<Diagnostic>), Problems> {
     let document = Document::parse(text, Some("provider"))?;
     let (build, controls) = document.read(|file| {
-        let read_node = |table: &Table<'_, '_>| (node(table), http_access::read(table, environment));
-        let (node, http_access) = file.need("node").and_then(|value| value.table(read_node)).unwrap_or_default();
-        let tls = file.need("tls").and_then(|value| value.table(tls)).flatten();
+        let read_node =
+            |table: &Table<'_, '_>| (node(table), http_access::read(table, environment));
+        let (node, http_access) = file
+            .need("node")
+            .and_then(|value| value.table(read_node))
+            .unwrap_or_default();
+        let tls = file
+            .need("tls")
+            .and_then(|value| value.table(tls))
+            .flatten();
         let timing = file.table("timing", timing).unwrap_or_default();
-        let providers = file.table("provider", |table| provider::all(table, environment)).unwrap_or_default();
-        let channels = file.table("notify", |table| notify::all(table, environment)).unwrap_or_default();
+        let providers = file
+            .table("provider", |table| provider::all(table, environment))
+            .unwrap_or_default();
+        let channels = file
+            .table("notify", |table| notify::all(table, environment))
+            .unwrap_or_default();
         let log = file.table("log", log).unwrap_or_default();
-        let probes = file.table("probes", networks::read).unwrap_or_else(|| Some(Networks::default()));
+        let probes = file
+            .table("probes", networks::read)
+            .unwrap_or_else(|| Some(Networks::default()));
         let dynamodb = file.table("dynamodb", |table| dynamodb::read(table, environment));
         let dynamodb = dynamodb.unwrap_or_else(|| Some(DynamodbSection::default()));
-        let history = file.table("history", history).unwrap_or_else(|| Some(Retention::default()));
+        let history = file
+            .table("history", history)
+            .unwrap_or_else(|| Some(Retention::default()));
         let build = move |controls| {
             let (node, tls, probes, dynamodb) = (node?, tls?, probes?, dynamodb?);
             Some(Config {
@@ -189,11 +221,20 @@ pub fn parse(text: &str, environment: Environment<'_>) -> Result<(Config, Vec<Di
 }
 
 /// Validates the controls. The whole file must have been read, so that unreadable keys are known.
-fn controls(document: &Document<'_>, drafts: &[ProbeDraft], warnings: &mut Vec<Diagnostic>) -> Option<Vec<Probe>> {
+fn controls(
+    document: &Document<'_>,
+    drafts: &[ProbeDraft],
+    warnings: &mut Vec<Diagnostic>,
+) -> Option<Vec<Probe>> {
     let list = draft::Path::default().key("control");
     if drafts.is_empty() {
-        let message = "without [[control]] a node tells its own isolation from an outage by its peers alone".to_owned();
-        warnings.push(document.place(Warning { path: list.clone(), message }));
+        let message =
+            "without [[control]] a node tells its own isolation from an outage by its peers alone"
+                .to_owned();
+        warnings.push(document.place(Warning {
+            path: list.clone(),
+            message,
+        }));
     }
     let mut probes = Vec::new();
     for (i, draft) in drafts.iter().enumerate() {
@@ -210,13 +251,25 @@ fn controls(document: &Document<'_>, drafts: &[ProbeDraft], warnings: &mut Vec<D
 fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
     let mut problems = Vec::new();
     for (i, control) in config.controls.iter().enumerate() {
-        let address = control.check.target().and_then(|target| target.host.parse().ok());
+        let address = control
+            .check
+            .target()
+            .and_then(|target| target.host.parse().ok());
         if let Some(message) = address.and_then(|address| config.probes.check(address).err()) {
             let path = draft::Path::default().key("control").index(i);
-            problems.push(Problem { path, message, hint: None, because: Vec::new() });
+            problems.push(Problem {
+                path,
+                message,
+                hint: None,
+                because: Vec::new(),
+            });
         }
     }
-    if problems.is_empty() { Ok(()) } else { Err(problems) }
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems)
+    }
 }
 
 fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
@@ -226,18 +279,26 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
     let data = table.need("data").and_then(|value| absolute(&value));
     let listen = table.need("listen").and_then(|value| socket(&value));
     let written = table.get("advertise");
-    let advertise = written.as_ref().map(|value| value.read(|text| url::target(text, None)));
+    let advertise = written
+        .as_ref()
+        .map(|value| value.read(|text| url::target(text, None)));
     let advertise = match (advertise, listen) {
         (Some(written), _) => written,
         (None, Some(listen)) if listen.ip().is_unspecified() => {
             table.need_one_of(
                 &["advertise"],
-                format!("`advertise` is missing: nobody can connect to {}", listen.ip()),
+                format!(
+                    "`advertise` is missing: nobody can connect to {}",
+                    listen.ip()
+                ),
                 Some("add advertise = \"host:port\", as peers and clients reach this node"),
             );
             None
         }
-        (None, listen) => listen.map(|listen| Target { host: listen.ip().to_string(), port: listen.port() }),
+        (None, listen) => listen.map(|listen| Target {
+            host: listen.ip().to_string(),
+            port: listen.port(),
+        }),
     };
     let http = match table.get("http") {
         None => Some(Some(SocketAddr::from(([127, 0, 0, 1], 7701)))),
@@ -248,7 +309,10 @@ fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
         && listen.port() == http.port()
         && (listen.ip() == http.ip() || listen.ip().is_unspecified() || http.ip().is_unspecified())
     {
-        table.refuse(format!("listen ({listen}) and http ({http}) cannot share a port"), None);
+        table.refuse(
+            format!("listen ({listen}) and http ({http}) cannot share a port"),
+            None,
+        );
     }
     Some(NodeSection {
         cluster: cluster?,
@@ -282,9 +346,16 @@ fn absolute(value: &Value<'_, '_>) -> Option<PathBuf> {
 }
 
 fn socket(value: &Value<'_, '_>) -> Option<SocketAddr> {
-    let address = value.text()?.parse::<SocketAddr>().ok().filter(|address| address.port() > 0);
+    let address = value
+        .text()?
+        .parse::<SocketAddr>()
+        .ok()
+        .filter(|address| address.port() > 0);
     if address.is_none() {
-        value.refuse("this is not an address and a port", Some("write \"0.0.0.0:7700\" or \"[::]:7700\""));
+        value.refuse(
+            "this is not an address and a port",
+            Some("write \"0.0.0.0:7700\" or \"[::]:7700\""),
+        );
     }
     address
 }
@@ -292,18 +363,33 @@ fn socket(value: &Value<'_, '_>) -> Option<SocketAddr> {
 fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
     let file = |key| table.need(key).and_then(|value| absolute(&value));
     let (ca, certificate, key) = (file("ca"), file("certificate"), file("key"));
-    Some(TlsSection { ca: ca?, certificate: certificate?, key: key? })
+    Some(TlsSection {
+        ca: ca?,
+        certificate: certificate?,
+        key: key?,
+    })
 }
 
 fn timing(table: &Table<'_, '_>) -> Timing {
     const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(5);
     let default = Timing::default();
-    let within = |key, low, high| table.get(key).and_then(|value| value.duration_within(low, high));
+    let within = |key, low, high| {
+        table
+            .get(key)
+            .and_then(|value| value.duration_within(low, high))
+    };
     let round_trip = within("round_trip", Duration::from_millis(10), LONGEST_ROUND_TRIP);
-    let choose = |asked_for: Duration| round_trip.unwrap_or(asked_for.clamp(default.round_trip, LONGEST_ROUND_TRIP));
+    let choose = |asked_for: Duration| {
+        round_trip.unwrap_or(asked_for.clamp(default.round_trip, LONGEST_ROUND_TRIP))
+    };
     Timing {
         round_trip: outdated::round_trip(table, choose),
-        report: within("report", Duration::from_millis(100), Duration::from_secs(10)).unwrap_or(default.report),
+        report: within(
+            "report",
+            Duration::from_millis(100),
+            Duration::from_secs(10),
+        )
+        .unwrap_or(default.report),
     }
 }
 
@@ -326,8 +412,16 @@ fn log(table: &Table<'_, '_>) -> LogSection {
         })
     };
     LogSection {
-        level: table.get("level").as_ref().and_then(level).unwrap_or(tracing::Level::INFO),
-        format: table.get("format").as_ref().and_then(format).unwrap_or(LogFormat::Text),
+        level: table
+            .get("level")
+            .as_ref()
+            .and_then(level)
+            .unwrap_or(tracing::Level::INFO),
+        format: table
+            .get("format")
+            .as_ref()
+            .and_then(format)
+            .unwrap_or(LogFormat::Text),
     }
 }
 
@@ -337,13 +431,25 @@ fn history(table: &Table<'_, '_>) -> Option<Retention> {
     let enabled = table.boolean("enabled").unwrap_or(true);
     let keep = table.get("keep");
     let (shortest, longest) = (Duration::from_hours(1), Duration::from_hours(400 * 24));
-    let keep = keep.map_or(Some(default.keep), |value| value.duration_within(shortest, longest));
+    let keep = keep.map_or(Some(default.keep), |value| {
+        value.duration_within(shortest, longest)
+    });
     let bytes = table.get("size_mib").map_or(Some(default.bytes), |value| {
-        let mib = value.integer().and_then(|mib| u64::try_from(mib).ok()).filter(|mib| (8..=65_536).contains(mib));
+        let mib = value
+            .integer()
+            .and_then(|mib| u64::try_from(mib).ok())
+            .filter(|mib| (8..=65_536).contains(mib));
         if mib.is_none() {
-            value.refuse("the history takes from 8 to 65536 MiB", Some("write enabled = false to have none"));
+            value.refuse(
+                "the history takes from 8 to 65536 MiB",
+                Some("write enabled = false to have none"),
+            );
         }
         mib.map(|mib| mib << 20)
     });
-    Some(Retention { keep: keep?, bytes: bytes? }).filter(|_| enabled)
+    Some(Retention {
+        keep: keep?,
+        bytes: bytes?,
+    })
+    .filter(|_| enabled)
 }

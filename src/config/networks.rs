@@ -49,7 +49,10 @@ static NOT_PUBLIC: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 });
 
 fn networks(texts: &[&str]) -> Vec<IpNet> {
-    texts.iter().map(|text| text.parse().expect("the network is written correctly")).collect()
+    texts
+        .iter()
+        .map(|text| text.parse().expect("the network is written correctly"))
+        .collect()
 }
 
 /// The networks that probes may reach: those of `allow` without those of `deny`. Link-local addresses and metadata services
@@ -64,7 +67,11 @@ pub struct Networks {
 
 impl Default for Networks {
     fn default() -> Self {
-        Self { public: true, allow: Vec::new(), deny: Vec::new() }
+        Self {
+            public: true,
+            allow: Vec::new(),
+            deny: Vec::new(),
+        }
     }
 }
 
@@ -72,29 +79,45 @@ impl Networks {
     /// The public addresses and these networks.
     #[must_use]
     pub fn public_and(allow: &[IpNet]) -> Self {
-        Self { allow: allow.to_vec(), ..Self::default() }
+        Self {
+            allow: allow.to_vec(),
+            ..Self::default()
+        }
     }
 
     /// Refuses an address that no probe may reach. The error names the setting that decided.
     pub fn check(&self, address: IpAddr) -> Result<(), String> {
         let judged = without_ipv6_form(address);
-        let find = |networks: &[IpNet]| networks.iter().find(|network| network.contains(&judged)).copied();
+        let find = |networks: &[IpNet]| {
+            networks
+                .iter()
+                .find(|network| network.contains(&judged))
+                .copied()
+        };
         if find(&NEVER).is_some() {
-            return Err(format!("no probe may reach {address}: it is link-local or a cloud's metadata service"));
+            return Err(format!(
+                "no probe may reach {address}: it is link-local or a cloud's metadata service"
+            ));
         }
         if let Some(network) = find(&self.deny) {
-            return Err(format!("probes may not reach {address}: {network} is in `deny` of [probes] in node.toml"));
+            return Err(format!(
+                "probes may not reach {address}: {network} is in `deny` of [probes] in node.toml"
+            ));
         }
         if find(&self.allow).is_some() || (self.public && find(&NOT_PUBLIC).is_none()) {
             return Ok(());
         }
-        Err(format!("probes may not reach {address}: it is not in `allow` of [probes] in node.toml"))
+        Err(format!(
+            "probes may not reach {address}: it is not in `allow` of [probes] in node.toml"
+        ))
     }
 }
 
 /// The IPv4 address that packets to this IPv6 address end at, if it contains one. Otherwise the address itself.
 fn without_ipv6_form(address: IpAddr) -> IpAddr {
-    let IpAddr::V6(written) = address else { return address };
+    let IpAddr::V6(written) = address else {
+        return address;
+    };
     let (high, low) = match written.segments() {
         // Mapped, compatible and translated addresses (RFC 4291 §2.5.5, RFC 2765 §2.1).
         [0, 0, 0, 0, 0, 0 | 0xffff, high, low] | [0, 0, 0, 0, 0xffff, 0, high, low] => (high, low),
@@ -105,29 +128,48 @@ fn without_ipv6_form(address: IpAddr) -> IpAddr {
         _ => return address,
     };
     // `::` and `::1` contain none.
-    if high == 0 { address } else { Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)).into() }
+    if high == 0 {
+        address
+    } else {
+        Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)).into()
+    }
 }
 
 /// Reads `[probes]`.
 pub(super) fn read(table: &Table<'_, '_>) -> Option<Networks> {
-    let list = |key| table.get(key).map(|value| value.items("a list of networks"));
+    let list = |key| {
+        table
+            .get(key)
+            .map(|value| value.items("a list of networks"))
+    };
     let mut networks = Networks::default();
     if let Some(allowed) = list("allow") {
-        let (public, others): (Vec<_>, Vec<_>) =
-            allowed.into_iter().partition(|item| item.raw().as_str() == Some("public"));
+        let (public, others): (Vec<_>, Vec<_>) = allowed
+            .into_iter()
+            .partition(|item| item.raw().as_str() == Some("public"));
         networks.public = !public.is_empty();
         networks.allow = others.iter().map(network).collect::<Option<_>>()?;
     }
-    networks.deny = list("deny").unwrap_or_default().iter().map(network).collect::<Option<_>>()?;
+    networks.deny = list("deny")
+        .unwrap_or_default()
+        .iter()
+        .map(network)
+        .collect::<Option<_>>()?;
     Some(networks)
 }
 
 /// Reads a network such as `10.0.0.0/8`, or one address.
 fn network(value: &Value<'_, '_>) -> Option<IpNet> {
     let text = value.text()?;
-    let network = text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
+    let network = text
+        .parse()
+        .ok()
+        .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
     if network.is_none() {
-        value.refuse("this is not a network", Some("write \"10.0.0.0/8\", \"2001:db8::/32\" or \"public\""));
+        value.refuse(
+            "this is not a network",
+            Some("write \"10.0.0.0/8\", \"2001:db8::/32\" or \"public\""),
+        );
     }
     network
 }
@@ -162,7 +204,8 @@ mod tests {
             "2002:a9fe:a9fe::1",
         ];
         for address in addresses {
-            let refusal = refusal(&everything(), address).unwrap_or_else(|| panic!("{address} is allowed"));
+            let refusal =
+                refusal(&everything(), address).unwrap_or_else(|| panic!("{address} is allowed"));
             assert!(refusal.contains("metadata"), "{refusal}");
         }
     }
@@ -170,7 +213,13 @@ mod tests {
     #[test]
     fn without_settings_only_public_addresses_are_allowed() {
         let networks = Networks::default();
-        for address in ["1.1.1.1", "203.0.113.10", "2606:4700::1111", "64:ff9b::1.1.1.1", "2001:4860:4860::8888"] {
+        for address in [
+            "1.1.1.1",
+            "203.0.113.10",
+            "2606:4700::1111",
+            "64:ff9b::1.1.1.1",
+            "2001:4860:4860::8888",
+        ] {
             assert_eq!(refusal(&networks, address), None, "{address}");
         }
         let private = [
@@ -192,19 +241,28 @@ mod tests {
             "ff02::1",
         ];
         for address in private {
-            let refusal = refusal(&networks, address).unwrap_or_else(|| panic!("{address} is allowed"));
-            assert!(refusal.contains("`allow` of [probes] in node.toml"), "{refusal}");
+            let refusal =
+                refusal(&networks, address).unwrap_or_else(|| panic!("{address} is allowed"));
+            assert!(
+                refusal.contains("`allow` of [probes] in node.toml"),
+                "{refusal}"
+            );
             assert_eq!(self::refusal(&everything(), address), None, "{address}");
         }
     }
 
     #[test]
     fn a_denied_network_wins_over_an_allowed_one() {
-        let networks = Networks { deny: super::networks(&["10.0.1.0/24"]), ..everything() };
+        let networks = Networks {
+            deny: super::networks(&["10.0.1.0/24"]),
+            ..everything()
+        };
         assert_eq!(refusal(&networks, "10.0.0.1"), None);
         assert_eq!(
             refusal(&networks, "::ffff:10.0.1.1").as_deref(),
-            Some("probes may not reach ::ffff:10.0.1.1: 10.0.1.0/24 is in `deny` of [probes] in node.toml")
+            Some(
+                "probes may not reach ::ffff:10.0.1.1: 10.0.1.0/24 is in `deny` of [probes] in node.toml"
+            )
         );
     }
 }

@@ -13,7 +13,9 @@ const TYPES: &str = "the types are slack, pagerduty, ntfy, webhook, exec and hea
 pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Channel> {
     let channel = |(name, value): (String, Value<'_, '_>)| {
         let config = value.table(|table| one(table, environment)).flatten()?;
-        Channel::new(&name, config).map_err(|why| value.refuse(why, None)).ok()
+        Channel::new(&name, config)
+            .map_err(|why| value.refuse(why, None))
+            .ok()
     };
     table.entries().into_iter().filter_map(channel).collect()
 }
@@ -25,18 +27,28 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
         Some("slack") => url().map(Target::Slack),
         Some("heartbeat") => url().map(Target::Heartbeat),
         Some("ntfy") => {
-            let token = is_written(table, "token").then(|| secret(table, "token", environment)).flatten();
+            let token = is_written(table, "token")
+                .then(|| secret(table, "token", environment))
+                .flatten();
             url().map(|url| Target::Ntfy { url, token })
         }
         Some("pagerduty") => {
             let default = || "https://events.pagerduty.com".parse().ok();
-            let base_url = table.get("base_url").map_or_else(default, |value| value.parse());
+            let base_url = table
+                .get("base_url")
+                .map_or_else(default, |value| value.parse());
             let routing_key = secret(table, "routing_key", environment);
-            routing_key.zip(base_url).map(|(routing_key, base_url)| Target::PagerDuty { routing_key, base_url })
+            routing_key
+                .zip(base_url)
+                .map(|(routing_key, base_url)| Target::PagerDuty {
+                    routing_key,
+                    base_url,
+                })
         }
         Some("webhook") => {
             let url = table.need("url").and_then(|value| value.parse());
-            url.zip(secret(table, "secret", environment)).map(|(url, secret)| Target::Webhook { url, secret })
+            url.zip(secret(table, "secret", environment))
+                .map(|(url, secret)| Target::Webhook { url, secret })
         }
         Some("exec") => {
             let program = table.need("program").and_then(|value| absolute(&value));
@@ -57,15 +69,22 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
         let topic = |item: &Value<'_, '_>| {
             item.read(|text| {
                 let is_known = Topic::WORDS.contains(&text);
-                is_known.then(|| text.to_owned()).ok_or_else(|| format!("the topics are {}", Topic::WORDS.join(", ")))
+                is_known
+                    .then(|| text.to_owned())
+                    .ok_or_else(|| format!("the topics are {}", Topic::WORDS.join(", ")))
             })
         };
         items.iter().filter_map(topic).collect()
     });
-    Some(ChannelConfig { target: target?, topics })
+    Some(ChannelConfig {
+        target: target?,
+        topics,
+    })
 }
 
 /// The URL of a chat, a topic or a dead man's switch. Everybody who knows it can write there, so it is a secret.
 fn secret_url(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<SecretUrl> {
-    SecretUrl::new(secret(table, "url", environment)?).map_err(|why| table.refuse(format!("`url`: {why}"), None)).ok()
+    SecretUrl::new(secret(table, "url", environment)?)
+        .map_err(|why| table.refuse(format!("`url`: {why}"), None))
+        .ok()
 }

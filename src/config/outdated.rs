@@ -9,7 +9,9 @@ use crate::upgrade::names::files::{self, ValueType};
 /// Accepts the outdated keys of `[policy]`.
 pub(super) fn accept_policy(table: &Table<'_, '_>) {
     for (key, value_type) in files::POLICY_KEYS {
-        let Some(value) = table.get_outdated(key) else { continue };
+        let Some(value) = table.get_outdated(key) else {
+            continue;
+        };
         let is_valid = match value_type {
             ValueType::Duration => value.duration().is_some(),
             ValueType::Integer => value.integer().is_some(),
@@ -21,11 +23,16 @@ pub(super) fn accept_policy(table: &Table<'_, '_>) {
 }
 
 /// The `round_trip` of a node. `choose` gets the one that the outdated keys of `[timing]` ask for, which is zero without them.
-pub(super) fn round_trip(table: &Table<'_, '_>, choose: impl FnOnce(Duration) -> Duration) -> Duration {
+pub(super) fn round_trip(
+    table: &Table<'_, '_>,
+    choose: impl FnOnce(Duration) -> Duration,
+) -> Duration {
     let heartbeat = table.get_outdated(files::HEARTBEAT);
     let election = table.get_outdated(files::ELECTION);
-    let asked_for =
-        files::round_trip(heartbeat.as_ref().and_then(Value::duration), election.as_ref().and_then(shorter_of_two));
+    let asked_for = files::round_trip(
+        heartbeat.as_ref().and_then(Value::duration),
+        election.as_ref().and_then(shorter_of_two),
+    );
     let round_trip = choose(asked_for);
     for (key, value) in [(files::HEARTBEAT, heartbeat), (files::ELECTION, election)] {
         if let Some(value) = value {
@@ -43,7 +50,10 @@ fn shorter_of_two(value: &Value<'_, '_>) -> Option<Duration> {
         }
         return None;
     };
-    first.duration().zip(second.duration()).map(|(first, second)| first.min(second))
+    first
+        .duration()
+        .zip(second.duration())
+        .map(|(first, second)| first.min(second))
 }
 
 /// The outdated key that names a secret as a credential of systemd, if the table has it.
@@ -59,5 +69,7 @@ pub(super) fn credential_source(
 ) -> Option<SecretSource> {
     value.warn_outdated(files::credential_warning(secret));
     let file = files::credential_file(&value.text()?, environment);
-    file.map(SecretSource::File).map_err(|error| value.refuse(error.to_string(), None)).ok()
+    file.map(SecretSource::File)
+        .map_err(|error| value.refuse(error.to_string(), None))
+        .ok()
 }

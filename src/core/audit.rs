@@ -33,7 +33,10 @@ pub struct Actor {
 impl Actor {
     /// The cluster itself, when a leader that cannot write hands over. No certificate has this role.
     pub fn cluster() -> Self {
-        Self { name: "quorate".to_owned(), role: "cluster".to_owned() }
+        Self {
+            name: "quorate".to_owned(),
+            role: "cluster".to_owned(),
+        }
     }
 }
 
@@ -46,13 +49,22 @@ pub enum MembershipChange {
         members: Vec<(NodeId, Site, String)>,
     },
     /// Adds a learner.
-    Add { id: NodeId, site: Site, address: String },
+    Add {
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
     /// Makes a learner a voter.
     Promote { id: NodeId },
     /// Removes a member.
     Remove { id: NodeId },
     /// Replaces a member by a new one.
-    Replace { old: NodeId, id: NodeId, site: Site, address: String },
+    Replace {
+        old: NodeId,
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
     /// Transfers leadership to a voter.
     Transfer {
         to: NodeId,
@@ -91,7 +103,10 @@ pub enum AuditAction {
         reason: String,
     },
     /// Start, pause or resume a rollout.
-    Rollout { service: ServiceName, change: RolloutChange },
+    Rollout {
+        service: ServiceName,
+        change: RolloutChange,
+    },
     /// Stop automatic switches.
     Freeze {
         /// The service; `None` for all.
@@ -162,28 +177,49 @@ impl Audit {
         self.entries.is_empty() && self.forgotten == 0
     }
 
-    pub(super) fn record(&mut self, at: Stamp, by: &Actor, action: AuditAction, outcome: AuditOutcome) {
+    pub(super) fn record(
+        &mut self,
+        at: Stamp,
+        by: &Actor,
+        action: AuditAction,
+        outcome: AuditOutcome,
+    ) {
         if self.entries.len() == AUDIT_LIMIT {
             self.entries.pop_front();
             self.forgotten += 1;
         }
-        self.entries.push_back(AuditEntry { at, by: by.clone(), action, outcome: outcome.bounded(), ended: None });
+        self.entries.push_back(AuditEntry {
+            at,
+            by: by.clone(),
+            action,
+            outcome: outcome.bounded(),
+            ended: None,
+        });
     }
 
     /// The membership changes that leaders of terms before `term` announced, and whose outcome is not logged.
     pub fn unfinished_changes(&self, term: u64) -> Vec<(u64, MembershipChange)> {
-        let unfinished = |entry: &&AuditEntry| entry.at.term < term && entry.outcome == AuditOutcome::Started;
+        let unfinished =
+            |entry: &&AuditEntry| entry.at.term < term && entry.outcome == AuditOutcome::Started;
         let change = |entry: &AuditEntry| match &entry.action {
             AuditAction::Membership(change) => Some((entry.at.index, change.clone())),
             _ => None,
         };
-        self.entries.iter().filter(unfinished).filter_map(change).collect()
+        self.entries
+            .iter()
+            .filter(unfinished)
+            .filter_map(change)
+            .collect()
     }
 
     /// Records how the action of entry `started` ended. False if the entry is gone or has its outcome already.
     pub(super) fn record_end(&mut self, at: Stamp, started: u64, outcome: AuditOutcome) -> bool {
-        let is_open = |entry: &&mut AuditEntry| entry.at.index == started && entry.outcome == AuditOutcome::Started;
-        let Some(entry) = self.entries.iter_mut().rev().find(is_open) else { return false };
+        let is_open = |entry: &&mut AuditEntry| {
+            entry.at.index == started && entry.outcome == AuditOutcome::Started
+        };
+        let Some(entry) = self.entries.iter_mut().rev().find(is_open) else {
+            return false;
+        };
         entry.outcome = outcome.bounded();
         entry.ended = Some(at);
         true
@@ -193,7 +229,9 @@ impl Audit {
 impl AuditOutcome {
     fn bounded(mut self) -> Self {
         match &mut self {
-            Self::Refused(why) | Self::Unknown(why) => why.truncate(why.floor_char_boundary(REASON_LIMIT)),
+            Self::Refused(why) | Self::Unknown(why) => {
+                why.truncate(why.floor_char_boundary(REASON_LIMIT))
+            }
             // A service file can change many records.
             Self::Forbidden(Refusal::Unconfirmed(effect)) => {
                 effect.answers.truncate(3);
@@ -257,7 +295,10 @@ impl AuditAction {
             | Self::Abort { service, .. }
             | Self::Rollout { service, .. } => Some(service),
             Self::Freeze { service, .. } | Self::Unfreeze { service } => service.as_ref(),
-            Self::Membership(_) | Self::RestoreCluster { .. } | Self::Revoke { .. } | Self::Reinstate { .. } => None,
+            Self::Membership(_)
+            | Self::RestoreCluster { .. }
+            | Self::Revoke { .. }
+            | Self::Reinstate { .. } => None,
         }
     }
 
@@ -266,7 +307,10 @@ impl AuditAction {
         match self {
             Self::Switch { reason, .. }
             | Self::Abort { reason, .. }
-            | Self::Rollout { change: RolloutChange::Start(RolloutPlan { reason, .. }), .. }
+            | Self::Rollout {
+                change: RolloutChange::Start(RolloutPlan { reason, .. }),
+                ..
+            }
             | Self::Freeze { reason, .. }
             | Self::RestoreCluster { reason, .. }
             | Self::Revoke { reason, .. } => reason,
@@ -288,7 +332,12 @@ impl fmt::Display for AuditAction {
             Self::ApplyService { changes, .. } => f.write_str(changes),
             Self::Rollout { change, .. } => change.fmt(f),
             Self::RemoveService { .. } => Ok(()),
-            Self::Switch { to, epoch, overrides, .. } => {
+            Self::Switch {
+                to,
+                epoch,
+                overrides,
+                ..
+            } => {
                 write!(f, "to {to} under epoch {epoch}")?;
                 for (i, rule) in overrides.iter().enumerate() {
                     write!(f, "{}{rule}", if i == 0 { ", overriding " } else { ", " })?;
@@ -297,10 +346,16 @@ impl fmt::Display for AuditAction {
             }
             Self::Abort { to, epoch, .. } => write!(f, "back to {to} under epoch {epoch}"),
             Self::Freeze { service, .. } | Self::Unfreeze { service } => {
-                f.write_str(if service.is_some() { "" } else { "the whole cluster" })
+                f.write_str(if service.is_some() {
+                    ""
+                } else {
+                    "the whole cluster"
+                })
             }
             Self::Membership(change) => change.fmt(f),
-            Self::RestoreCluster { node, source, .. } => write!(f, "node {node} alone, from {source}"),
+            Self::RestoreCluster { node, source, .. } => {
+                write!(f, "node {node} alone, from {source}")
+            }
             Self::Revoke { holder, .. } | Self::Reinstate { holder } => holder.fmt(f),
         }
     }
@@ -317,7 +372,12 @@ impl fmt::Display for MembershipChange {
             }
             Self::Add { id, site, address } => write!(f, "{id}={site}@{address}"),
             Self::Promote { id } | Self::Remove { id } => write!(f, "{id}"),
-            Self::Replace { old, id, site, address } => write!(f, "{old} by {id}={site}@{address}"),
+            Self::Replace {
+                old,
+                id,
+                site,
+                address,
+            } => write!(f, "{old} by {id}={site}@{address}"),
             Self::Transfer { to, .. } => write!(f, "to {to}"),
         }
     }

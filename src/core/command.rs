@@ -45,7 +45,11 @@ impl Command {
     /// An action with the leader's two clocks. The state decides by log time alone.
     #[must_use]
     pub fn stamped(log_time: LogTime, wall: u64, action: Action) -> Self {
-        let at = if Sabotage::WallClock.active() { LogTime(wall) } else { log_time };
+        let at = if Sabotage::WallClock.active() {
+            LogTime(wall)
+        } else {
+            log_time
+        };
         Self { at, wall, action }
     }
 }
@@ -149,7 +153,10 @@ pub enum Action {
         text: String,
     },
     /// A rollout begins, goes on or pauses.
-    Rollout { service: ServiceName, change: RolloutChange },
+    Rollout {
+        service: ServiceName,
+        change: RolloutChange,
+    },
     /// The notices up to this one were delivered to a channel.
     NoticesDelivered {
         /// The channel's name in the nodes' configuration.
@@ -177,37 +184,77 @@ impl Action {
     }
 
     /// What the audit log keeps of this action; `None` if no person asked for it. `file` has the present file of each service.
-    pub(super) fn to_audit<'f>(&self, file: impl Fn(&ServiceName) -> Option<&'f str>) -> Option<AuditAction> {
+    pub(super) fn to_audit<'f>(
+        &self,
+        file: impl Fn(&ServiceName) -> Option<&'f str>,
+    ) -> Option<AuditAction> {
         Some(match self {
-            Self::ApplyService { service, source, .. } => {
-                let changes = file(&service.name).map(|old| changed_lines(old, source)).unwrap_or_default();
-                AuditAction::ApplyService { service: service.name.clone(), changes }
+            Self::ApplyService {
+                service, source, ..
+            } => {
+                let changes = file(&service.name)
+                    .map(|old| changed_lines(old, source))
+                    .unwrap_or_default();
+                AuditAction::ApplyService {
+                    service: service.name.clone(),
+                    changes,
+                }
             }
-            Self::RemoveService { service } => AuditAction::RemoveService { service: service.clone() },
-            Self::Authorise(Intent { service, epoch, to, cause }) => {
+            Self::RemoveService { service } => AuditAction::RemoveService {
+                service: service.clone(),
+            },
+            Self::Authorise(Intent {
+                service,
+                epoch,
+                to,
+                cause,
+            }) => {
                 let (service, to, epoch) = (service.clone(), to.clone(), *epoch);
                 match cause {
-                    Cause::Manual { reason, overrides, .. } => {
+                    Cause::Manual {
+                        reason, overrides, ..
+                    } => {
                         let overrides = overrides.iter().map(ToString::to_string).collect();
-                        AuditAction::Switch { service, to, epoch, overrides, reason: reason.clone() }
+                        AuditAction::Switch {
+                            service,
+                            to,
+                            epoch,
+                            overrides,
+                            reason: reason.clone(),
+                        }
                     }
-                    Cause::Abort { reason, .. } => AuditAction::Abort { service, to, epoch, reason: reason.clone() },
+                    Cause::Abort { reason, .. } => AuditAction::Abort {
+                        service,
+                        to,
+                        epoch,
+                        reason: reason.clone(),
+                    },
                     _ => return None,
                 }
             }
-            Self::Freeze { service, freeze } => {
-                AuditAction::Freeze { service: service.clone(), reason: freeze.reason.to_string() }
-            }
-            Self::Unfreeze { service } => AuditAction::Unfreeze { service: service.clone() },
-            Self::Rollout { change: RolloutChange::Complete | RolloutChange::Guard { .. }, .. } => return None,
-            Self::Rollout { service, change } => {
-                AuditAction::Rollout { service: service.clone(), change: change.clone() }
-            }
+            Self::Freeze { service, freeze } => AuditAction::Freeze {
+                service: service.clone(),
+                reason: freeze.reason.to_string(),
+            },
+            Self::Unfreeze { service } => AuditAction::Unfreeze {
+                service: service.clone(),
+            },
+            Self::Rollout {
+                change: RolloutChange::Complete | RolloutChange::Guard { .. },
+                ..
+            } => return None,
+            Self::Rollout { service, change } => AuditAction::Rollout {
+                service: service.clone(),
+                change: change.clone(),
+            },
             Self::MembershipChangeStarted(change) => AuditAction::Membership(change.clone()),
-            Self::Revoke { holder, reason, .. } => {
-                AuditAction::Revoke { holder: holder.clone(), reason: reason.clone() }
-            }
-            Self::Reinstate { holder } => AuditAction::Reinstate { holder: holder.clone() },
+            Self::Revoke { holder, reason, .. } => AuditAction::Revoke {
+                holder: holder.clone(),
+                reason: reason.clone(),
+            },
+            Self::Reinstate { holder } => AuditAction::Reinstate {
+                holder: holder.clone(),
+            },
             _ => return None,
         })
     }

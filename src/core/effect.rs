@@ -35,7 +35,11 @@ pub struct AnswerChange {
 impl Effect {
     /// Identifies the effect, so that a caller can confirm it. Empty if nothing changes.
     pub fn digest(&self) -> Hash {
-        if *self == Self::default() { Hash::new() } else { seal::hash(self) }
+        if *self == Self::default() {
+            Hash::new()
+        } else {
+            seal::hash(self)
+        }
     }
 }
 
@@ -43,14 +47,33 @@ impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = vec![];
         for AnswerChange { record, old, new } in &self.answers {
-            let old = old.as_ref().map_or_else(|| "new".to_owned(), ToString::to_string);
+            let old = old
+                .as_ref()
+                .map_or_else(|| "new".to_owned(), ToString::to_string);
             parts.push(format!("{record}: {old} -> {new}"));
         }
-        parts.extend(self.dropped.iter().map(|(record, rrset)| format!("{record} is dropped at {rrset}")));
-        parts.extend(self.failback.iter().map(|region| format!("traffic returns to {region}")));
+        parts.extend(
+            self.dropped
+                .iter()
+                .map(|(record, rrset)| format!("{record} is dropped at {rrset}")),
+        );
+        parts.extend(
+            self.failback
+                .iter()
+                .map(|region| format!("traffic returns to {region}")),
+        );
         parts.extend(self.begins_to_write.map(|begins| {
-            if begins { "Quorate begins to write the records" } else { "Quorate only observes the records" }.to_owned()
+            if begins {
+                "Quorate begins to write the records"
+            } else {
+                "Quorate only observes the records"
+            }
+            .to_owned()
         }));
-        f.write_str(&if parts.is_empty() { "nothing changes in DNS".to_owned() } else { parts.join("; ") })
+        f.write_str(&if parts.is_empty() {
+            "nothing changes in DNS".to_owned()
+        } else {
+            parts.join("; ")
+        })
     }
 }

@@ -54,14 +54,21 @@ impl Eq for Number {}
 impl Limit {
     /// Compares the new region's value with the limit. `old` is needed only for `times`.
     /// `None`: a value is not known.
-    pub fn check(&self, new: Result<f64, String>, old: Result<f64, String>) -> (Option<bool>, String) {
+    pub fn check(
+        &self,
+        new: Result<f64, String>,
+        old: Result<f64, String>,
+    ) -> (Option<bool>, String) {
         let checked = new.and_then(|value| {
-            let most = self.most.map(|Number(most)| (value <= most, format!("{value}, at most {most} allowed")));
+            let most = self
+                .most
+                .map(|Number(most)| (value <= most, format!("{value}, at most {most} allowed")));
             match (most, self.times) {
                 (Some(checked), None) | (Some(checked @ (true, _)), Some(_)) => Ok(checked),
                 (_, times) => {
                     let (Number(times), old) = (times.ok_or("no limit")?, old?);
-                    let detail = format!("{value}, at most {times} times the old region's {old} allowed");
+                    let detail =
+                        format!("{value}, at most {times} times the old region's {old} allowed");
                     Ok((value <= times * old, detail))
                 }
             }
@@ -84,15 +91,26 @@ mod tests {
         let (most, times) = (Limit { most, times: None }, Limit { most: None, times });
         let outcome = |limit: &Limit, new, old| limit.check(new, old).0;
         let unknown = || Err("no answer".to_owned());
-        assert_eq!(most.check(Ok(0.08), unknown()), (Some(false), "0.08, at most 0.01 allowed".into()));
+        assert_eq!(
+            most.check(Ok(0.08), unknown()),
+            (Some(false), "0.08, at most 0.01 allowed".into())
+        );
         assert_eq!(outcome(&most, Ok(0.01), unknown()), Some(true));
         assert_eq!(outcome(&times, Ok(180.0), Ok(120.0)), Some(true));
         assert_eq!(outcome(&times, Ok(181.0), Ok(120.0)), Some(false));
         assert_eq!(outcome(&times, Ok(181.0), unknown()), None);
         assert_eq!(outcome(&most, unknown(), Ok(1.0)), None);
-        assert_eq!(outcome(&both, Ok(0.01), Ok(0.0)), Some(true), "the old region has no traffic any more");
+        assert_eq!(
+            outcome(&both, Ok(0.01), Ok(0.0)),
+            Some(true),
+            "the old region has no traffic any more"
+        );
         assert_eq!(outcome(&both, Ok(0.02), Ok(0.02)), Some(true));
         assert_eq!(outcome(&both, Ok(0.02), Ok(0.01)), Some(false));
-        assert_eq!(outcome(&most, Ok(f64::NAN), Ok(1.0)), Some(false), "never good by accident");
+        assert_eq!(
+            outcome(&most, Ok(f64::NAN), Ok(1.0)),
+            Some(false),
+            "never good by accident"
+        );
     }
 }

@@ -54,30 +54,35 @@ mod verdict;
 mod version;
 mod window;
 
-pub use self::audit::{AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange};
+pub use self::audit::{
+    AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
+};
 pub use self::command::{Action, Command, Freeze, Position, Response};
 pub use self::effect::{AnswerChange, Effect};
 pub use self::guard::{Guard, GuardSource, Limit, Number};
 pub use self::names::{
-    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName, RegionName,
-    ServiceName, Site, millis,
+    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName,
+    RegionName, ServiceName, Site, millis,
 };
 pub use self::notice::{Notice, Notices, Topic};
 pub use self::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
 pub use self::record::{
-    Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError, RecordType, RecordValue,
-    RrSet,
+    Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError,
+    RecordType, RecordValue, RrSet,
 };
 pub use self::refusal::Refusal;
 pub use self::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
 pub use self::report::{
-    Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint, Observation, Outcome, REPORT_LIMIT, Report,
-    Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, ZONES_LIMIT, clean,
+    Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint, Observation, Outcome,
+    REPORT_LIMIT, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, ZONES_LIMIT,
+    clean,
 };
 pub use self::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-pub use self::rollout::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share, Steps, StepsError};
+pub use self::rollout::{
+    GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share, Steps, StepsError,
+};
 pub use self::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
 pub use self::sabotage::Sabotage;
 #[cfg(feature = "testing")]
@@ -85,19 +90,20 @@ pub use self::sabotage::UnknownSabotage;
 pub use self::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
 pub use self::sentence::Sentence;
 pub use self::service::{
-    Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck, LONGEST_TIME, Policy,
-    Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
+    Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck,
+    LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table,
+    Target, TcpCheck, Tls,
 };
 pub use self::state::explain::Explanation;
 pub use self::state::{HISTORY, ServiceState, State};
 pub use self::steady::{FLAPPING, RecentSwitches, failback_wait};
 pub use self::switch::{
-    Cause, Evidence, Inherited, Intent, LagBound, NameserverLine, RULES_VERSION, RegionEvidence, RunEvidence,
-    SelfCheckEvidence, Stamp, Switch, SwitchStatus, Vote,
+    Cause, Evidence, Inherited, Intent, LagBound, NameserverLine, RULES_VERSION, RegionEvidence,
+    RunEvidence, SelfCheckEvidence, Stamp, Switch, SwitchStatus, Vote,
 };
 pub use self::text::{
-    changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration, innermost,
-    is_host_and_port,
+    changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,
+    innermost, is_host_and_port,
 };
 pub use self::verdict::{CurrentVerdict, Decided, Tally, Verdict};
 pub use self::version::{ClusterVersion, UnknownVersion};

@@ -47,10 +47,17 @@ pub struct NameError {
 fn parse_name(what: &'static str, text: &str) -> Result<SmolStr, NameError> {
     let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let has_good_length = (1..=63).contains(&text.len());
-    if has_good_length && text.bytes().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-') {
+    if has_good_length
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+    {
         Ok(text.into())
     } else {
-        Err(NameError { what, text: clip(text, 80) })
+        Err(NameError {
+            what,
+            text: clip(text, 80),
+        })
     }
 }
 

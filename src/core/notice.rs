@@ -20,7 +20,10 @@ const CHANNELS_LIMIT: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Topic {
     /// A region is down.
-    RegionDown { service: ServiceName, region: RegionName },
+    RegionDown {
+        service: ServiceName,
+        region: RegionName,
+    },
     /// Traffic moves.
     Switch { service: ServiceName, epoch: Epoch },
     /// A record cannot be written or read.
@@ -163,7 +166,12 @@ impl Notices {
 
     /// Something ended. `false`: it had not begun. An empty text ends it without a notice.
     pub(super) fn end(&mut self, stamp: Stamp, topic: &Topic, text: &str) -> bool {
-        let Some(began) = self.open.iter().find(|(_, open)| *open == topic).map(|(index, _)| *index) else {
+        let Some(began) = self
+            .open
+            .iter()
+            .find(|(_, open)| *open == topic)
+            .map(|(index, _)| *index)
+        else {
             return false;
         };
         self.open.remove(&began);
@@ -178,7 +186,13 @@ impl Notices {
             self.recent.pop_front();
         }
         let (index, topic, text) = (stamp.index, topic.clone(), text.to_owned());
-        self.recent.push_back(Notice { index, topic, ends, text, wall: stamp.wall });
+        self.recent.push_back(Notice {
+            index,
+            topic,
+            ends,
+            text,
+            wall: stamp.wall,
+        });
     }
 
     /// Records that all notices up to this one were delivered to a channel.
@@ -187,7 +201,11 @@ impl Notices {
         *last = up_to.max(*last);
         // Channels of an earlier configuration make room.
         while self.delivered.len() > CHANNELS_LIMIT {
-            let oldest = self.delivered.iter().min_by_key(|(_, last)| **last).map(|(name, _)| name.clone());
+            let oldest = self
+                .delivered
+                .iter()
+                .min_by_key(|(_, last)| **last)
+                .map(|(name, _)| name.clone());
             oldest.and_then(|name| self.delivered.remove(&name));
         }
     }

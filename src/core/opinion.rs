@@ -59,14 +59,22 @@ impl Opinion {
             any = true;
             all_up &= opinion == Self::Up;
         }
-        if any && all_up { Self::Up } else { Self::Unknown }
+        if any && all_up {
+            Self::Up
+        } else {
+            Self::Unknown
+        }
     }
 
     /// A site's opinion, from those of its nodes: unknown unless they agree.
     pub fn from_nodes(nodes: impl IntoIterator<Item = Self>) -> Self {
         let mut nodes = nodes.into_iter();
         let first = nodes.next().unwrap_or_default();
-        if nodes.all(|opinion| opinion == first) { first } else { Self::Unknown }
+        if nodes.all(|opinion| opinion == first) {
+            first
+        } else {
+            Self::Unknown
+        }
     }
 }
 
@@ -126,7 +134,12 @@ impl NodeObservations {
     ) -> bool {
         let accepted = match report.base {
             None => report.seq > self.seq,
-            Some(base) => self.term == term && base == self.seq && report.seq > base && self.all_runs_covered(report),
+            Some(base) => {
+                self.term == term
+                    && base == self.seq
+                    && report.seq > base
+                    && self.all_runs_covered(report)
+            }
         };
         if !accepted {
             return false;
@@ -137,12 +150,20 @@ impl NodeObservations {
         if new_term || self.blind.is_some() || report.blind.is_some() {
             known.clear();
         }
-        let mut runs = if is_full { BTreeMap::new() } else { std::mem::take(&mut known) };
+        let mut runs = if is_full {
+            BTreeMap::new()
+        } else {
+            std::mem::take(&mut known)
+        };
         for run in &report.runs {
-            let Some(thresholds) = thresholds(run.endpoint) else { continue };
+            let Some(thresholds) = thresholds(run.endpoint) else {
+                continue;
+            };
             let before = match runs.remove(&run.endpoint) {
                 Some(before) => Some(before),
-                None => known.remove(&run.endpoint).filter(|before| before.continues_as(run)),
+                None => known
+                    .remove(&run.endpoint)
+                    .filter(|before| before.continues_as(run)),
             };
             let opinion = before.map_or(Opinion::Unknown, |before| before.opinion);
             let logged = LoggedRun {
@@ -160,10 +181,20 @@ impl NodeObservations {
         for lost in &report.lost {
             runs.remove(lost);
         }
-        let self_check = report.self_check.clone().or_else(|| self.self_check.take().filter(|_| !is_full));
+        let self_check = report
+            .self_check
+            .clone()
+            .or_else(|| self.self_check.take().filter(|_| !is_full));
         // The wait for a quorum counts towards a report's age: a leader that was cut off must not treat it as fresh.
         let received_at = LogTime(now.0.saturating_sub(report.waited));
-        *self = Self { seq: report.seq, term, received_at, blind: report.blind.clone(), runs, self_check };
+        *self = Self {
+            seq: report.seq,
+            term,
+            received_at,
+            blind: report.blind.clone(),
+            runs,
+            self_check,
+        };
         true
     }
 
@@ -173,9 +204,14 @@ impl NodeObservations {
             return true;
         }
         let is_named = |endpoint: &EndpointId| {
-            report.lost.contains(endpoint) || report.runs.iter().any(|run| run.endpoint == *endpoint)
+            report.lost.contains(endpoint)
+                || report.runs.iter().any(|run| run.endpoint == *endpoint)
         };
-        let named = if report.is_heartbeat() { 0 } else { self.runs.keys().filter(|id| is_named(id)).count() };
+        let named = if report.is_heartbeat() {
+            0
+        } else {
+            self.runs.keys().filter(|id| is_named(id)).count()
+        };
         self.runs.len() - named <= report.unchanged as usize
     }
 }
@@ -199,7 +235,11 @@ mod tests {
             (Down, Pass, 1, Down),
             (Down, Pass, 2, Up),
         ] {
-            assert_eq!(before.after(outcome, count, THRESHOLDS), after, "{before:?} {outcome:?} {count}");
+            assert_eq!(
+                before.after(outcome, count, THRESHOLDS),
+                after,
+                "{before:?} {outcome:?} {count}"
+            );
         }
     }
 
@@ -214,7 +254,11 @@ mod tests {
             (vec![Unknown, Down], Down, Unknown),
             (vec![Down, Down], Down, Down),
         ] {
-            assert_eq!(Opinion::from_probes(opinions.clone()), region, "{opinions:?}");
+            assert_eq!(
+                Opinion::from_probes(opinions.clone()),
+                region,
+                "{opinions:?}"
+            );
             assert_eq!(Opinion::from_nodes(opinions.clone()), site, "{opinions:?}");
         }
     }
@@ -232,58 +276,145 @@ mod tests {
     }
 
     fn report(seq: u64, base: Option<u64>, runs: Vec<Run>, unchanged: u32) -> Report {
-        Report { node: 1, seq, base, runs, unchanged, ..Report::default() }
+        Report {
+            node: 1,
+            seq,
+            base,
+            runs,
+            unchanged,
+            ..Report::default()
+        }
     }
 
     fn apply(node: &mut NodeObservations, report: &Report, term: u64) -> bool {
-        node.apply(report, term, report.seq, LogTime(report.seq * 1000), |_| Some(THRESHOLDS))
+        node.apply(report, term, report.seq, LogTime(report.seq * 1000), |_| {
+            Some(THRESHOLDS)
+        })
     }
 
     #[test]
     fn a_delta_needs_its_base_and_a_new_term_needs_a_full_report() {
         let mut node = NodeObservations::default();
-        assert!(!apply(&mut node, &report(1, Some(0), vec![], 0), 1), "there is no base in this term");
-        assert!(apply(&mut node, &report(1, None, vec![run(1, Pass, 9), run(2, Pass, 9)], 0), 1));
-        assert!(apply(&mut node, &report(2, Some(1), vec![run(1, Fail, 3)], 1), 1));
-        assert_eq!((node.runs[&EndpointId(1)].opinion, node.runs[&EndpointId(2)].opinion), (Down, Up));
-        assert!(!apply(&mut node, &report(2, Some(1), vec![], 2), 1), "a duplicate");
-        assert!(!apply(&mut node, &report(4, Some(3), vec![], 2), 1), "report 3 was lost");
-        assert!(!apply(&mut node, &report(3, Some(2), vec![], 1), 1), "one run is missing");
-        assert!(!apply(&mut node, &report(3, Some(2), vec![], 2), 2), "the term is another");
-        assert!(apply(&mut node, &report(3, None, vec![run(1, Fail, 2)], 0), 2));
-        assert_eq!(node.runs[&EndpointId(1)].opinion, Unknown, "opinions do not outlive their term");
+        assert!(
+            !apply(&mut node, &report(1, Some(0), vec![], 0), 1),
+            "there is no base in this term"
+        );
+        assert!(apply(
+            &mut node,
+            &report(1, None, vec![run(1, Pass, 9), run(2, Pass, 9)], 0),
+            1
+        ));
+        assert!(apply(
+            &mut node,
+            &report(2, Some(1), vec![run(1, Fail, 3)], 1),
+            1
+        ));
+        assert_eq!(
+            (
+                node.runs[&EndpointId(1)].opinion,
+                node.runs[&EndpointId(2)].opinion
+            ),
+            (Down, Up)
+        );
+        assert!(
+            !apply(&mut node, &report(2, Some(1), vec![], 2), 1),
+            "a duplicate"
+        );
+        assert!(
+            !apply(&mut node, &report(4, Some(3), vec![], 2), 1),
+            "report 3 was lost"
+        );
+        assert!(
+            !apply(&mut node, &report(3, Some(2), vec![], 1), 1),
+            "one run is missing"
+        );
+        assert!(
+            !apply(&mut node, &report(3, Some(2), vec![], 2), 2),
+            "the term is another"
+        );
+        assert!(apply(
+            &mut node,
+            &report(3, None, vec![run(1, Fail, 2)], 0),
+            2
+        ));
+        assert_eq!(
+            node.runs[&EndpointId(1)].opinion,
+            Unknown,
+            "opinions do not outlive their term"
+        );
         assert!(!node.runs.contains_key(&EndpointId(2)));
     }
 
     #[test]
     fn a_report_that_waited_at_the_leader_is_older() {
         let mut node = NodeObservations::default();
-        let late = Report { waited: 3_500, ..report(5, None, vec![run(1, Fail, 3)], 0) };
+        let late = Report {
+            waited: 3_500,
+            ..report(5, None, vec![run(1, Fail, 3)], 0)
+        };
         assert!(apply(&mut node, &late, 1));
         assert_eq!(node.received_at, LogTime(1_500));
-        assert!(apply(&mut node, &Report { waited: u64::MAX, ..report(6, Some(5), vec![], 1) }, 1));
+        assert!(apply(
+            &mut node,
+            &Report {
+                waited: u64::MAX,
+                ..report(6, Some(5), vec![], 1)
+            },
+            1
+        ));
         assert_eq!(node.received_at, LogTime(0), "however long");
     }
 
     #[test]
     fn blindness_voids_earlier_opinions() {
         let mut node = NodeObservations::default();
-        assert!(apply(&mut node, &report(1, None, vec![run(1, Fail, 3)], 0), 1));
-        let blind = Report { blind: Some("2 of 3 controls fail".into()), ..report(2, Some(1), vec![], 0) };
+        assert!(apply(
+            &mut node,
+            &report(1, None, vec![run(1, Fail, 3)], 0),
+            1
+        ));
+        let blind = Report {
+            blind: Some("2 of 3 controls fail".into()),
+            ..report(2, Some(1), vec![], 0)
+        };
         assert!(apply(&mut node, &blind, 1));
         assert!(node.runs.is_empty());
-        assert!(apply(&mut node, &report(3, Some(2), vec![run(1, Fail, 1)], 0), 1));
+        assert!(apply(
+            &mut node,
+            &report(3, Some(2), vec![run(1, Fail, 1)], 0),
+            1
+        ));
         assert_eq!(node.runs[&EndpointId(1)].opinion, Unknown);
     }
 
     #[test]
     fn a_restarted_node_starts_from_unknown() {
         let mut node = NodeObservations::default();
-        assert!(apply(&mut node, &report(1, None, vec![run(1, Pass, 500)], 0), 1));
-        assert!(apply(&mut node, &report(2, None, vec![run(1, Pass, 1)], 0), 1));
+        assert!(apply(
+            &mut node,
+            &report(1, None, vec![run(1, Pass, 500)], 0),
+            1
+        ));
+        assert!(apply(
+            &mut node,
+            &report(2, None, vec![run(1, Pass, 1)], 0),
+            1
+        ));
         assert_eq!(node.runs[&EndpointId(1)].opinion, Unknown);
-        assert!(apply(&mut node, &report(3, Some(2), vec![run(1, Pass, 2)], 0), 1));
-        assert!(apply(&mut node, &report(4, None, vec![run(1, Pass, 2)], 0), 1));
-        assert_eq!(node.runs[&EndpointId(1)].opinion, Up, "the same run in a full report");
+        assert!(apply(
+            &mut node,
+            &report(3, Some(2), vec![run(1, Pass, 2)], 0),
+            1
+        ));
+        assert!(apply(
+            &mut node,
+            &report(4, None, vec![run(1, Pass, 2)], 0),
+            1
+        ));
+        assert_eq!(
+            node.runs[&EndpointId(1)].opinion,
+            Up,
+            "the same run in a full report"
+        );
     }
 }

@@ -22,7 +22,9 @@ pub struct DomainName(String);
 /// A text that is not a part of a DNS record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    #[error("`{0}` is not a domain name: labels of 1 to 63 letters, digits, '-' or '_', 253 characters at most in all")]
+    #[error(
+        "`{0}` is not a domain name: labels of 1 to 63 letters, digits, '-' or '_', 253 characters at most in all"
+    )]
     Domain(String),
     #[error(
         "`{0}` is not a record type that can fail over: use A, AAAA or CNAME, or POOL for a switch that is no DNS record"
@@ -35,7 +37,9 @@ pub enum RecordError {
         /// What a valid value looks like.
         expected: &'static str,
     },
-    #[error("`{0}` is not an alias: write alias:ZONE:NAME, with the id of the hosted zone that contains NAME")]
+    #[error(
+        "`{0}` is not an alias: write alias:ZONE:NAME, with the id of the hosted zone that contains NAME"
+    )]
     Alias(String),
 }
 
@@ -53,7 +57,11 @@ impl DomainName {
     /// The name without its zone: empty at the apex, `None` outside the zone.
     pub fn relative_to(&self, zone: &DomainName) -> Option<&str> {
         let rest = self.0.strip_suffix(zone.as_str())?;
-        if rest.is_empty() { Some("") } else { rest.strip_suffix('.') }
+        if rest.is_empty() {
+            Some("")
+        } else {
+            rest.strip_suffix('.')
+        }
     }
 
     /// `label.self`, if that is still a domain name.
@@ -79,7 +87,10 @@ impl FromStr for DomainName {
 fn is_label(text: &str) -> bool {
     let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-' || c == b'_';
     let has_good_length = (1..=63).contains(&text.len());
-    has_good_length && text.bytes().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-')
+    has_good_length
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
 }
 
 stored_as_text!(DomainName, RecordError);
@@ -138,7 +149,8 @@ impl RecordType {
 impl FromStr for RecordType {
     type Err = RecordError;
     fn from_str(text: &str) -> Result<Self, RecordError> {
-        Self::deserialize(text.into_deserializer()).map_err(|_: value::Error| RecordError::Type(clip(text, 20)))
+        Self::deserialize(text.into_deserializer())
+            .map_err(|_: value::Error| RecordError::Type(clip(text, 20)))
     }
 }
 
@@ -173,7 +185,9 @@ pub struct Part {
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}%", self.percent)?;
-        self.values.iter().try_for_each(|value| write!(f, " {value}"))
+        self.values
+            .iter()
+            .try_for_each(|value| write!(f, " {value}"))
     }
 }
 
@@ -198,10 +212,20 @@ impl FromStr for Alias {
 
     fn from_str(text: &str) -> Result<Self, RecordError> {
         let wrong = || RecordError::Alias(clip(text, 80));
-        let (zone, name) = text.strip_prefix("alias:").and_then(|rest| rest.split_once(':')).ok_or_else(wrong)?;
+        let (zone, name) = text
+            .strip_prefix("alias:")
+            .and_then(|rest| rest.split_once(':'))
+            .ok_or_else(wrong)?;
         let id = (1..=32).contains(&zone.len()) && zone.bytes().all(|c| c.is_ascii_alphanumeric());
         let name = name.parse().map_err(|_| wrong())?;
-        if id { Ok(Self { zone: zone.to_owned(), name }) } else { Err(wrong()) }
+        if id {
+            Ok(Self {
+                zone: zone.to_owned(),
+                name,
+            })
+        } else {
+            Err(wrong())
+        }
     }
 }
 
@@ -246,7 +270,10 @@ impl RecordValue {
     /// Whether a record of this type can hold it.
     pub fn fits(&self, rtype: RecordType) -> bool {
         if let Self::Part(part) = self {
-            return part.values.iter().all(|value| !matches!(value, Self::Part(_)) && value.fits(rtype));
+            return part
+                .values
+                .iter()
+                .all(|value| !matches!(value, Self::Part(_)) && value.fits(rtype));
         }
         matches!(
             (rtype, self),
@@ -259,15 +286,28 @@ impl RecordValue {
 
     /// Reads a value of the given type.
     pub fn parse(rtype: RecordType, text: &str) -> Result<Self, RecordError> {
-        let wrong = |expected| RecordError::Value { value: clip(text, 80), rtype, expected };
+        let wrong = |expected| RecordError::Value {
+            value: clip(text, 80),
+            rtype,
+            expected,
+        };
         match rtype {
-            RecordType::A | RecordType::Aaaa if text.starts_with("alias:") => text.parse().map(Self::Alias),
-            RecordType::Pool => text.parse().map(Self::Member),
-            RecordType::A => text.parse().map(Self::A).map_err(|_| wrong("an IPv4 address such as 203.0.113.10")),
-            RecordType::Aaaa => text.parse().map(Self::Aaaa).map_err(|_| wrong("an IPv6 address such as 2001:db8::10")),
-            RecordType::Cname => {
-                text.parse().map(Self::Cname).map_err(|_| wrong("a domain name such as eu.example.net"))
+            RecordType::A | RecordType::Aaaa if text.starts_with("alias:") => {
+                text.parse().map(Self::Alias)
             }
+            RecordType::Pool => text.parse().map(Self::Member),
+            RecordType::A => text
+                .parse()
+                .map(Self::A)
+                .map_err(|_| wrong("an IPv4 address such as 203.0.113.10")),
+            RecordType::Aaaa => text
+                .parse()
+                .map(Self::Aaaa)
+                .map_err(|_| wrong("an IPv6 address such as 2001:db8::10")),
+            RecordType::Cname => text
+                .parse()
+                .map(Self::Cname)
+                .map_err(|_| wrong("a domain name such as eu.example.net")),
         }
     }
 }
@@ -312,7 +352,11 @@ impl Record {
 
     /// Whether both are the same record, whatever their TTLs.
     pub fn is_same(&self, other: &Self) -> bool {
-        *self == Self { ttl: self.ttl, ..other.clone() }
+        *self
+            == Self {
+                ttl: self.ttl,
+                ..other.clone()
+            }
     }
 
     /// The place of its fence in words: a TXT record, or a text that the provider keeps beside a pool.
@@ -347,7 +391,10 @@ impl RrSet {
             return self;
         }
         let part = |percent, values| RecordValue::Part(Part { percent, values });
-        Self { values: [part(100 - percent, self.values), part(percent, others)].into(), ..self }
+        Self {
+            values: [part(100 - percent, self.values), part(percent, others)].into(),
+            ..self
+        }
     }
 
     /// The values of each part of the traffic, with its percentage. A record that is not divided is one part.
@@ -359,7 +406,10 @@ impl RrSet {
                 value => drop(whole.insert(value.clone())),
             }
         }
-        parts.extend((!whole.is_empty()).then_some(Part { percent: 100, values: whole }));
+        parts.extend((!whole.is_empty()).then_some(Part {
+            percent: 100,
+            values: whole,
+        }));
         parts
     }
 
@@ -371,19 +421,34 @@ impl RrSet {
             let (count, percent) = (part.values.len(), usize::from(part.percent));
             for (i, value) in part.values.into_iter().enumerate() {
                 // Rounded so that all of them together have exactly the percentage.
-                let own = u8::try_from(percent * (i + 1) / count - percent * i / count).unwrap_or_default();
-                let part = Part { percent: own, values: [value].into() };
+                let own = u8::try_from(percent * (i + 1) / count - percent * i / count)
+                    .unwrap_or_default();
+                let part = Part {
+                    percent: own,
+                    values: [value].into(),
+                };
                 values.extend((own > 0).then_some(RecordValue::Part(part)));
             }
         }
-        if values.is_empty() { self.clone() } else { Self { ttl: self.ttl, values } }
+        if values.is_empty() {
+            self.clone()
+        } else {
+            Self {
+                ttl: self.ttl,
+                values,
+            }
+        }
     }
 
     /// Whether nameservers answer with exactly these values, or with those of a part. They do not for a pool, nor for an alias, whose
     /// addresses the provider chooses.
     pub fn is_in_dns(&self) -> bool {
-        let is_elsewhere = |value: &RecordValue| matches!(value, RecordValue::Alias(_) | RecordValue::Member(_));
-        !self.parts().iter().any(|part| part.values.iter().any(is_elsewhere))
+        let is_elsewhere =
+            |value: &RecordValue| matches!(value, RecordValue::Alias(_) | RecordValue::Member(_));
+        !self
+            .parts()
+            .iter()
+            .any(|part| part.values.iter().any(is_elsewhere))
     }
 }
 
@@ -425,7 +490,10 @@ impl FromStr for Fence {
     fn from_str(text: &str) -> Result<Self, FenceError> {
         let parse = || {
             let (cluster, epoch) = text.strip_prefix("v=1 cluster=")?.split_once(" epoch=")?;
-            let fence = Self { cluster: cluster.parse().ok()?, epoch: Epoch(epoch.parse().ok()?) };
+            let fence = Self {
+                cluster: cluster.parse().ok()?,
+                epoch: Epoch(epoch.parse().ok()?),
+            };
             // Another spelling of the same number is another text, and providers compare texts.
             (fence.epoch <= Epoch::LAST && fence.to_string() == text).then_some(fence)
         };
@@ -439,7 +507,10 @@ mod tests {
 
     #[test]
     fn a_fence_reads_back_and_other_texts_are_refused() {
-        let fence = Fence { cluster: "prod".parse().unwrap(), epoch: Epoch(42) };
+        let fence = Fence {
+            cluster: "prod".parse().unwrap(),
+            epoch: Epoch(42),
+        };
         assert_eq!(fence.to_string(), "v=1 cluster=prod epoch=42");
         assert_eq!(fence.to_string().parse(), Ok(fence));
         for bad in [
@@ -461,27 +532,56 @@ mod tests {
         for rtype in [RecordType::A, RecordType::Aaaa] {
             let value = read(rtype, alias).unwrap();
             assert_eq!(value.to_string(), alias);
-            assert!(value.fits(rtype) && !value.fits(RecordType::Cname) && !value.fits(RecordType::Pool));
-            let rrset = RrSet { ttl: 60, values: [value].into() };
+            assert!(
+                value.fits(rtype)
+                    && !value.fits(RecordType::Cname)
+                    && !value.fits(RecordType::Pool)
+            );
+            let rrset = RrSet {
+                ttl: 60,
+                values: [value].into(),
+            };
             assert!(!rrset.is_in_dns() && rrset.to_string() == alias);
         }
-        for bad in ["alias:", "alias:Z1", "alias:Z1:", "alias::eu.example.com", "alias:Z-1:eu.example.com"] {
-            assert!(matches!(read(RecordType::A, bad), Err(RecordError::Alias(_))), "{bad}");
+        for bad in [
+            "alias:",
+            "alias:Z1",
+            "alias:Z1:",
+            "alias::eu.example.com",
+            "alias:Z-1:eu.example.com",
+        ] {
+            assert!(
+                matches!(read(RecordType::A, bad), Err(RecordError::Alias(_))),
+                "{bad}"
+            );
         }
         assert!(read(RecordType::Cname, alias).is_err());
 
         let member = read(RecordType::Pool, "farm/123").unwrap();
-        assert!(member.to_string() == "farm/123" && member.fits(RecordType::Pool) && !member.fits(RecordType::A));
+        assert!(
+            member.to_string() == "farm/123"
+                && member.fits(RecordType::Pool)
+                && !member.fits(RecordType::A)
+        );
         for bad in ["", "a b", "a\n", &"a".repeat(256)] {
             assert!(read(RecordType::Pool, bad).is_err(), "{bad}");
         }
-        assert!("POOL".parse() == Ok(RecordType::Pool) && !RecordType::Pool.is_in_dns() && RecordType::A.is_in_dns());
+        assert!(
+            "POOL".parse() == Ok(RecordType::Pool)
+                && !RecordType::Pool.is_in_dns()
+                && RecordType::A.is_in_dns()
+        );
     }
 
     #[test]
     fn names_lie_in_their_zones_by_whole_labels() {
         let zone: DomainName = "Example.com.".parse().unwrap();
-        let relative = |name: &str| name.parse::<DomainName>().unwrap().relative_to(&zone).map(str::to_owned);
+        let relative = |name: &str| {
+            name.parse::<DomainName>()
+                .unwrap()
+                .relative_to(&zone)
+                .map(str::to_owned)
+        };
         assert_eq!(relative("app.example.com"), Some("app".into()));
         assert_eq!(relative("example.com"), Some(String::new()));
         assert_eq!(relative("badexample.com"), None);

@@ -19,7 +19,10 @@ pub enum Refusal {
     #[error("there is no service `{0}`")]
     NoService(ServiceName),
     #[error("service `{service}` has no region `{region}`")]
-    NoRegion { service: ServiceName, region: RegionName },
+    NoRegion {
+        service: ServiceName,
+        region: RegionName,
+    },
     #[error("the service's epoch is {current}, not {expected}: another switch came first")]
     Epoch {
         /// The current epoch that the command expected.
@@ -75,7 +78,9 @@ pub enum Refusal {
         "node {0} is a member: `quoratectl member remove {0}` removes it, and then no node accepts its certificate"
     )]
     IsMember(NodeId),
-    #[error("{REVOCATIONS_LIMIT} revocations are in force, which is the limit: a new CA makes all of them unnecessary")]
+    #[error(
+        "{REVOCATIONS_LIMIT} revocations are in force, which is the limit: a new CA makes all of them unnecessary"
+    )]
     TooManyRevocations,
     #[error(
         "Quorate only observes `{0}` and writes nothing: to let it switch, remove `mode = \"observe\"` from the service file, then \
@@ -85,10 +90,16 @@ pub enum Refusal {
     /// Also returned when a leader proposes a step that is not due.
     #[error("`{0}` has no running rollout: see `quoratectl rollout status {0}`")]
     NoRollout(ServiceName),
-    #[error("a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort`")]
+    #[error(
+        "a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort`"
+    )]
     RolloutUnderWay(RegionName),
-    #[error("`{0}` is preferred, so traffic would return there by itself: set failback = \"manual\" first")]
+    #[error(
+        "`{0}` is preferred, so traffic would return there by itself: set failback = \"manual\" first"
+    )]
     WouldFailBack(RegionName),
-    #[error("this change takes {length} bytes in the log, and the limit is {limit}: make it smaller")]
+    #[error(
+        "this change takes {length} bytes in the log, and the limit is {limit}: make it smaller"
+    )]
     TooLong { length: usize, limit: usize },
 }

@@ -106,12 +106,18 @@ impl SlowHeartbeat {
 
     /// The settings that work.
     pub fn advice(&self) -> String {
-        let advice = format!("the smallest limit that works is \"{}\"", file_duration(self.smallest_limit()));
+        let advice = format!(
+            "the smallest limit that works is \"{}\"",
+            file_duration(self.smallest_limit())
+        );
         let slowest = self.limit.saturating_sub(HEALTHY_LAG) / 2;
         if slowest < FASTEST_HEARTBEAT {
             return advice;
         }
-        format!("{advice}; or set heartbeat = \"{}\" in [dynamodb] of every node", file_duration(slowest))
+        format!(
+            "{advice}; or set heartbeat = \"{}\" in [dynamodb] of every node",
+            file_duration(slowest)
+        )
     }
 }
 
@@ -143,10 +149,17 @@ impl Lag {
     fn class(&self, limit: Option<Duration>, now: LogTime) -> LagClass {
         match self {
             Self::Unknown(_) => LagClass::Unknown,
-            Self::Seen { seen, failing: Some(failing) } => LagClass::Outage { seen: *seen, failing: *failing },
-            Self::Seen { seen, failing: None } if limit.is_some_and(|limit| now.since(*seen) > limit) => {
-                LagClass::OverLimit
-            }
+            Self::Seen {
+                seen,
+                failing: Some(failing),
+            } => LagClass::Outage {
+                seen: *seen,
+                failing: *failing,
+            },
+            Self::Seen {
+                seen,
+                failing: None,
+            } if limit.is_some_and(|limit| now.since(*seen) > limit) => LagClass::OverLimit,
             Self::Seen { .. } | Self::Strong => LagClass::WithinLimit,
         }
     }
@@ -164,12 +177,25 @@ impl LoggedSample {
 
     /// Whether the new sample is the first to say that the active region takes no heartbeats.
     pub(super) fn misses_outage(&self, new: &ReplicationSample) -> bool {
-        let is_outage = |lag: &Lag| matches!(lag, Lag::Seen { failing: Some(_), .. });
+        let is_outage = |lag: &Lag| {
+            matches!(
+                lag,
+                Lag::Seen {
+                    failing: Some(_),
+                    ..
+                }
+            )
+        };
         is_outage(&new.lag) && !is_outage(&self.sample.lag)
     }
 
     /// Whether a new sample, taken at `now`, says something else to a rule or an operator than this one.
-    pub(super) fn is_outdated_by(&self, new: &ReplicationSample, limit: Option<Duration>, now: LogTime) -> bool {
+    pub(super) fn is_outdated_by(
+        &self,
+        new: &ReplicationSample,
+        limit: Option<Duration>,
+        now: LogTime,
+    ) -> bool {
         let same_replica = match (&self.sample.replica, &new.replica) {
             // Only the reasons may differ.
             (Replica::Unknown(_), Replica::Unknown(_)) => true,
@@ -182,7 +208,8 @@ impl LoggedSample {
 impl ReplicationSample {
     /// The sample with bounded texts: a provider wrote them, and they are replicated.
     pub(super) fn bounded(mut self) -> Self {
-        let (Replica::Usable(text) | Replica::Unusable(text) | Replica::Unknown(text)) = &mut self.replica;
+        let (Replica::Usable(text) | Replica::Unusable(text) | Replica::Unknown(text)) =
+            &mut self.replica;
         shorten(text);
         if let Lag::Unknown(text) = &mut self.lag {
             shorten(text);

@@ -75,7 +75,10 @@ impl Endpoint {
     /// How long the endpoint may go without a completed observation before the node reports it as lost: two intervals and a
     /// timeout, so that one skipped probe is not a loss.
     pub fn patience(&self) -> Duration {
-        self.probe.interval.saturating_mul(2).saturating_add(self.probe.timeout)
+        self.probe
+            .interval
+            .saturating_mul(2)
+            .saturating_add(self.probe.timeout)
     }
 }
 
@@ -111,13 +114,21 @@ impl Observation {
     /// Everything matched.
     #[must_use]
     pub fn pass() -> Self {
-        Self { outcome: Outcome::Pass, reason: String::new(), dependencies: Vec::new() }
+        Self {
+            outcome: Outcome::Pass,
+            reason: String::new(),
+            dependencies: Vec::new(),
+        }
     }
 
     /// Something did not match.
     #[must_use]
     pub fn fail(reason: &str) -> Self {
-        Self { outcome: Outcome::Fail, reason: clean(reason), dependencies: Vec::new() }
+        Self {
+            outcome: Outcome::Fail,
+            reason: clean(reason),
+            dependencies: Vec::new(),
+        }
     }
 
     /// The same with these failing dependencies: sorted, without duplicates, at most [`DEPENDENCIES_LIMIT`].
@@ -131,7 +142,11 @@ impl Observation {
 
 /// The text without control characters, cut to [`DETAIL_LIMIT`] bytes.
 pub fn clean(text: &str) -> String {
-    let mut kept: String = text.chars().filter(|c| !c.is_control()).take(DETAIL_LIMIT).collect();
+    let mut kept: String = text
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(DETAIL_LIMIT)
+        .collect();
     kept.truncate(kept.floor_char_boundary(DETAIL_LIMIT));
     kept
 }
@@ -232,7 +247,12 @@ pub struct Report {
 impl Run {
     /// About how many bytes it takes in a report.
     pub fn length(&self) -> usize {
-        32 + self.reason.len() + self.dependencies.iter().map(|name| 2 + name.len()).sum::<usize>()
+        32 + self.reason.len()
+            + self
+                .dependencies
+                .iter()
+                .map(|name| 2 + name.len())
+                .sum::<usize>()
     }
 }
 
@@ -247,17 +267,35 @@ impl Report {
         for run in &mut self.runs {
             run.reason = clean(&run.reason);
             run.dependencies.truncate(DEPENDENCIES_LIMIT);
-            run.dependencies.iter_mut().for_each(|name| *name = clean(name));
+            run.dependencies
+                .iter_mut()
+                .for_each(|name| *name = clean(name));
         }
-        if let Some(SelfCheck { controls, peers, zones, certificate_expires: _, heartbeat: _ }) = &mut self.self_check {
+        if let Some(SelfCheck {
+            controls,
+            peers,
+            zones,
+            certificate_expires: _,
+            heartbeat: _,
+        }) = &mut self.self_check
+        {
             controls.truncate(SELF_CHECK_LIMIT);
             for (name, error) in controls {
                 *name = clip(name, NAME_LIMIT);
                 *error = error.as_deref().map(clean);
             }
-            *peers = std::mem::take(peers).into_iter().take(SELF_CHECK_LIMIT).collect();
-            let zone = |(zone, error): (String, Option<String>)| (clip(&zone, NAME_LIMIT), error.as_deref().map(clean));
-            *zones = std::mem::take(zones).into_iter().take(ZONES_LIMIT + TABLES_LIMIT).map(zone).collect();
+            *peers = std::mem::take(peers)
+                .into_iter()
+                .take(SELF_CHECK_LIMIT)
+                .collect();
+            let zone = |(zone, error): (String, Option<String>)| {
+                (clip(&zone, NAME_LIMIT), error.as_deref().map(clean))
+            };
+            *zones = std::mem::take(zones)
+                .into_iter()
+                .take(ZONES_LIMIT + TABLES_LIMIT)
+                .map(zone)
+                .collect();
         }
         Some(self)
     }
@@ -273,7 +311,10 @@ impl Report {
     }
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }

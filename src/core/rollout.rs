@@ -26,7 +26,9 @@ pub struct Steps(Vec<u8>);
 
 /// A text that is not the steps of a rollout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` are not the steps of a rollout: write rising percentages that end with 100, such as 5,25,50,100")]
+#[error(
+    "`{0}` are not the steps of a rollout: write rising percentages that end with 100, such as 5,25,50,100"
+)]
 pub struct StepsError(String);
 
 impl Steps {
@@ -45,15 +47,31 @@ impl FromStr for Steps {
     type Err = StepsError;
 
     fn from_str(text: &str) -> Result<Self, StepsError> {
-        let steps: Result<Vec<u8>, _> = text.split(',').map(|step| step.trim().trim_end_matches('%').parse()).collect();
-        let rises = |steps: &Vec<u8>| steps.is_sorted_by(|a, b| a < b) && steps[0] > 0 && steps.last() == Some(&100);
-        steps.ok().filter(rises).map(Self).ok_or_else(|| StepsError(clip(text, 80)))
+        let steps: Result<Vec<u8>, _> = text
+            .split(',')
+            .map(|step| step.trim().trim_end_matches('%').parse())
+            .collect();
+        let rises = |steps: &Vec<u8>| {
+            steps.is_sorted_by(|a, b| a < b) && steps[0] > 0 && steps.last() == Some(&100)
+        };
+        steps
+            .ok()
+            .filter(rises)
+            .map(Self)
+            .ok_or_else(|| StepsError(clip(text, 80)))
     }
 }
 
 impl fmt::Display for Steps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(u8::to_string).collect::<Vec<_>>().join(","))
+        f.write_str(
+            &self
+                .0
+                .iter()
+                .map(u8::to_string)
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 }
 
@@ -95,7 +113,9 @@ pub enum RolloutChange {
 impl fmt::Display for RolloutChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Start(RolloutPlan { to, steps, .. }) => write!(f, "to {to} in steps of {steps} %"),
+            Self::Start(RolloutPlan { to, steps, .. }) => {
+                write!(f, "to {to} in steps of {steps} %")
+            }
             Self::Pause => f.write_str("pause"),
             Self::Resume => f.write_str("resume"),
             Self::Complete => f.write_str("complete"),
@@ -137,7 +157,10 @@ pub struct Rollout {
 impl Rollout {
     /// How much traffic the new region has, or gets by the step that is under way.
     pub fn percent(&self) -> u8 {
-        self.done.checked_sub(1).and_then(|last| self.plan.steps.get(last)).unwrap_or_default()
+        self.done
+            .checked_sub(1)
+            .and_then(|last| self.plan.steps.get(last))
+            .unwrap_or_default()
     }
 }
 
@@ -159,10 +182,16 @@ mod tests {
 
     #[test]
     fn steps_rise_to_100() {
-        for (text, read) in [("5,25,50,100", "5,25,50,100"), ("100", "100"), (" 5%, 100% ", "5,100")] {
+        for (text, read) in [
+            ("5,25,50,100", "5,25,50,100"),
+            ("100", "100"),
+            (" 5%, 100% ", "5,100"),
+        ] {
             assert_eq!(text.parse::<Steps>().unwrap().to_string(), read);
         }
-        for bad in ["", "0,100", "5,25", "25,5,100", "5,5,100", "5,101", "5;100", "100,100"] {
+        for bad in [
+            "", "0,100", "5,25", "25,5,100", "5,5,100", "5,101", "5;100", "100,100",
+        ] {
             assert!(bad.parse::<Steps>().is_err(), "{bad}");
         }
     }

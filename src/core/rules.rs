@@ -63,7 +63,10 @@ impl Rule {
 
     /// Whether another candidate could pass it.
     pub(super) fn is_about_candidate(self) -> bool {
-        matches!(self, Self::CandidateUp | Self::Steady | Self::GateReplica | Self::GateLag)
+        matches!(
+            self,
+            Self::CandidateUp | Self::Steady | Self::GateReplica | Self::GateLag
+        )
     }
 }
 
@@ -114,12 +117,25 @@ pub struct RuleResult<R = Rule> {
 
 impl RuleResult {
     pub(super) fn new(rule: Rule, passes: bool, detail: Sentence) -> Self {
-        let outcome = if passes { RuleOutcome::Pass } else { RuleOutcome::Fail };
-        Self { rule, outcome, detail, clears_at: None, overridden: false }
+        let outcome = if passes {
+            RuleOutcome::Pass
+        } else {
+            RuleOutcome::Fail
+        };
+        Self {
+            rule,
+            outcome,
+            detail,
+            clears_at: None,
+            overridden: false,
+        }
     }
 
     pub(super) fn unknown(rule: Rule, detail: Sentence) -> Self {
-        Self { outcome: RuleOutcome::Unknown, ..Self::new(rule, false, detail) }
+        Self {
+            outcome: RuleOutcome::Unknown,
+            ..Self::new(rule, false, detail)
+        }
     }
 
     /// Whether it lets the switch through.

@@ -45,7 +45,10 @@ pub fn seal(service: &ServiceName, previous: Option<&Hash>, switch: &impl Serial
     let mut bundle = serde_json::to_value(switch).unwrap_or_default();
     if let Value::Object(fields) = &mut bundle {
         fields.insert("service".to_owned(), Value::from(service.as_str()));
-        fields.insert("previous".to_owned(), previous.map_or(Value::Null, |hash| Value::from(hash.as_str())));
+        fields.insert(
+            "previous".to_owned(),
+            previous.map_or(Value::Null, |hash| Value::from(hash.as_str())),
+        );
     }
     let sums = sums(&bundle);
     let hash = hash(&sums);
@@ -54,7 +57,11 @@ pub fn seal(service: &ServiceName, previous: Option<&Hash>, switch: &impl Serial
 
 /// Seals a switch that is JSON already.
 pub fn seal_json(service: &ServiceName, previous: Option<&Hash>, switch: &str) -> Sealed {
-    seal(service, previous, &serde_json::from_str::<Value>(switch).unwrap_or_default())
+    seal(
+        service,
+        previous,
+        &serde_json::from_str::<Value>(switch).unwrap_or_default(),
+    )
 }
 
 /// The SHA-256 of a text.
@@ -106,5 +113,7 @@ fn collect_sums(value: &Value, pointer: String, depth: usize, sums: &mut BTreeMa
 
 /// JSON without blanks, keys sorted. It cannot fail: everything that is sealed has texts and numbers as keys.
 fn canonical(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_value(value).and_then(|sorted| serde_json::to_vec(&sorted)).unwrap_or_default()
+    serde_json::to_value(value)
+        .and_then(|sorted| serde_json::to_vec(&sorted))
+        .unwrap_or_default()
 }

@@ -31,10 +31,16 @@ pub enum Sentence {
     #[error("not frozen")]
     NotFrozen,
     #[error("{} frozen by {by}: {reason}", if *.is_whole_cluster { "cluster" } else { "service" })]
-    Frozen { is_whole_cluster: bool, by: String, reason: Box<Sentence> },
+    Frozen {
+        is_whole_cluster: bool,
+        by: String,
+        reason: Box<Sentence>,
+    },
     #[error("switched to {0}, which was down")]
     SwitchedToDown(RegionName),
-    #[error("this cluster was restored and writes nothing; check its services, then run `quoratectl unfreeze`")]
+    #[error(
+        "this cluster was restored and writes nothing; check its services, then run `quoratectl unfreeze`"
+    )]
     Restored,
     #[error("{} (frozen by {by} before: {reason})", Sentence::Restored)]
     RestoredFrozen { by: String, reason: Box<Sentence> },
@@ -44,14 +50,22 @@ pub enum Sentence {
     #[error("{region} {} up long enough", if Sabotage::NextRelease.active() { "has been" } else { "is" }, region = .0)]
     Steady(RegionName),
     #[error("{} left until {region} is up long enough ({switches} automatic switch{} in the last hour)", human_duration(*.left), if *.switches == 1 { "" } else { "es" })]
-    NotSteady { region: RegionName, left: Duration, switches: u32 },
+    NotSteady {
+        region: RegionName,
+        left: Duration,
+        switches: u32,
+    },
 
     #[error("no maintenance windows")]
     NoWindows,
     #[error("no wall time is known yet")]
     NoWallTime,
     #[error("`{window}` is open until {}, {} left", instant(*.until), human_duration(*.left))]
-    WindowOpen { window: Window, until: u64, left: Duration },
+    WindowOpen {
+        window: Window,
+        until: u64,
+        left: Duration,
+    },
     #[error("none open, the next at {}", instant(*.0))]
     NextWindow(u64),
     #[error("all maintenance windows are over")]
@@ -62,7 +76,12 @@ pub enum Sentence {
     #[error("manual: `quoratectl switch start`")]
     ManualFailback,
     #[error("{guard} of {region} is {detail}, as {site} sees it")]
-    Guard { guard: GuardName, region: RegionName, site: Site, detail: String },
+    Guard {
+        guard: GuardName,
+        region: RegionName,
+        site: Site,
+        detail: String,
+    },
     #[error("{0} is not preferred to the active region")]
     NotPreferred(RegionName),
     #[error("the record has values of a region")]
@@ -71,9 +90,17 @@ pub enum Sentence {
     OutdatedNameservers(Vec<String>),
 
     #[error("{table} in {region} is {status}")]
-    Replica { table: String, region: String, status: String },
+    Replica {
+        table: String,
+        region: String,
+        status: String,
+    },
     #[error("{table} in {region} is not known: {why}")]
-    UnknownReplica { table: String, region: String, why: Box<Sentence> },
+    UnknownReplica {
+        table: String,
+        region: String,
+        why: Box<Sentence>,
+    },
     #[error("{0} has no table")]
     NoTable(RegionName),
     #[error("not read yet")]
@@ -85,7 +112,11 @@ pub enum Sentence {
     #[error("last read {} ago", human_duration(*.0))]
     LastRead(Duration),
     #[error("last heartbeat seen in {region} is {} {age}", human_duration(*.bound))]
-    Heartbeat { region: String, bound: Duration, age: Box<Sentence> },
+    Heartbeat {
+        region: String,
+        bound: Duration,
+        age: Box<Sentence>,
+    },
     #[error("old")]
     Old,
     #[error("older than the verdict on {0}, and was read before it")]
@@ -95,9 +126,16 @@ pub enum Sentence {
     #[error("older than the outage, because heartbeat writes failed long before it")]
     MuchOlderThanOutage,
     #[error("old, and {region} has accepted no heartbeat for {}", human_duration(*.silent))]
-    OldAndRefused { region: RegionName, silent: Duration },
+    OldAndRefused {
+        region: RegionName,
+        silent: Duration,
+    },
     #[error("{} ({text})", compare(*.bound, *.limit))]
-    Lag { bound: Option<Duration>, limit: Option<Duration>, text: Box<Sentence> },
+    Lag {
+        bound: Option<Duration>,
+        limit: Option<Duration>,
+        text: Box<Sentence>,
+    },
     #[error("{why}; it was {} when it was last known", human_duration(*.lag))]
     LastKnownLag { why: String, lag: Duration },
     #[error("older than the first that failed, {} before the verdict; writes after that are not counted", human_duration(*.0))]
@@ -105,9 +143,15 @@ pub enum Sentence {
     #[error("the table is strongly consistent across regions")]
     StronglyConsistent,
     #[error("{gate}; it holds a failover for {} at most", human_duration(*.limit))]
-    HoldLimit { gate: Box<Sentence>, limit: Duration },
+    HoldLimit {
+        gate: Box<Sentence>,
+        limit: Duration,
+    },
     #[error("{gate}; it has held the failover for max_gate_hold ({})", human_duration(*.limit))]
-    HeldLongEnough { gate: Box<Sentence>, limit: Duration },
+    HeldLongEnough {
+        gate: Box<Sentence>,
+        limit: Duration,
+    },
 
     #[error("has not reported yet")]
     NotReported,
@@ -120,7 +164,11 @@ pub enum Sentence {
     #[error("silent for {}", human_duration(*.0))]
     Silent(Duration),
     #[error("{count} of {needed} failures: {reason}")]
-    Failures { count: u32, needed: u32, reason: String },
+    Failures {
+        count: u32,
+        needed: u32,
+        reason: String,
+    },
     #[error("{count} of {needed} successes")]
     Successes { count: u32, needed: u32 },
     #[error("{0} of {0} probes pass")]
@@ -137,7 +185,10 @@ fn compare(bound: Option<Duration>, limit: Option<Duration>) -> String {
     match limit.map(human_duration) {
         None => format!("{measured}, no limit"),
         Some(allowed) if bound.is_none() => format!("{measured}, {allowed} allowed"),
-        Some(allowed) => format!("{measured} {} {allowed}", if bound <= limit { '≤' } else { '>' }),
+        Some(allowed) => format!(
+            "{measured} {} {allowed}",
+            if bound <= limit { '≤' } else { '>' }
+        ),
     }
 }
 

@@ -45,27 +45,45 @@ impl Service {
 
     /// The tables of the regions that have one.
     pub fn tables(&self) -> impl Iterator<Item = &Table> {
-        self.regions.iter().filter_map(|region| region.dynamodb.as_ref())
+        self.regions
+            .iter()
+            .filter_map(|region| region.dynamodb.as_ref())
     }
 
     /// The names of all regions but this one.
     pub fn regions_beside(&self, name: &RegionName) -> Vec<RegionName> {
-        self.regions.iter().map(|region| region.name.clone()).filter(|other| other != name).collect()
+        self.regions
+            .iter()
+            .map(|region| region.name.clone())
+            .filter(|other| other != name)
+            .collect()
     }
 
     /// The values and TTL of `record` while `region` is active.
     pub fn rrset(&self, record: &Record, region: &Region) -> Option<RrSet> {
         let values = region.values.get(&record.rtype)?.clone();
-        Some(RrSet { ttl: record.ttl, values })
+        Some(RrSet {
+            ttl: record.ttl,
+            values,
+        })
     }
 
     /// The records whose fences both services would write. A name at a provider has one fence, whatever the types of its records,
     /// and that fence carries the epochs of one service.
     pub fn conflicts<'s>(&'s self, other: &'s Self) -> impl Iterator<Item = RecordConflict<'s>> {
-        self.records.iter().enumerate().filter_map(|(index, record)| {
-            let has_same_fence = |other: &&Record| (&other.provider, &other.name) == (&record.provider, &record.name);
-            Some(RecordConflict { index, record, other: other.records.iter().find(has_same_fence)? })
-        })
+        self.records
+            .iter()
+            .enumerate()
+            .filter_map(|(index, record)| {
+                let has_same_fence = |other: &&Record| {
+                    (&other.provider, &other.name) == (&record.provider, &record.name)
+                };
+                Some(RecordConflict {
+                    index,
+                    record,
+                    other: other.records.iter().find(has_same_fence)?,
+                })
+            })
     }
 }
 
@@ -130,7 +148,11 @@ pub struct Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port } = self;
-        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
     }
 }
 
@@ -295,7 +317,9 @@ impl Policy {
     /// The time between two probes while no site knows yet whether a failure lasts.
     pub fn confirm_interval(&self, probe: &Probe) -> Duration {
         let steps = self.fall.saturating_sub(1).max(1);
-        self.confirm.map_or(probe.interval, |confirm| probe.interval.min(confirm / steps))
+        self.confirm.map_or(probe.interval, |confirm| {
+            probe.interval.min(confirm / steps)
+        })
     }
 }
 

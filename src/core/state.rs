@@ -48,7 +48,9 @@ use serde::{Deserialize, Serialize};
 
 use super::audit::Audit;
 use super::command::{Freeze, Position, Refusal};
-use super::names::{EndpointId, Epoch, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site};
+use super::names::{
+    EndpointId, Epoch, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site,
+};
 use super::notice::Notices;
 use super::opinion::NodeObservations;
 use super::record::{Record, RecordValue, RrSet};
@@ -206,7 +208,10 @@ impl ServiceState {
 
     /// The region that the record answers, or will answer once the open switch is through.
     pub fn target(&self) -> Option<&RegionName> {
-        self.open.as_ref().map(|open| &open.to).or(self.active.as_ref())
+        self.open
+            .as_ref()
+            .map(|open| &open.to)
+            .or(self.active.as_ref())
     }
 
     /// The region that an abort of the rollout or of the open switch leads back to.
@@ -217,26 +222,40 @@ impl ServiceState {
         if let Some(rollout) = self.running_rollout() {
             return Ok(&rollout.from);
         }
-        let open = self.open.as_ref().ok_or(Refusal::NothingToAbort(self.epoch))?;
-        self.active.as_ref().filter(|active| **active != open.to).ok_or(Refusal::NothingToGoBackTo(open.epoch))
+        let open = self
+            .open
+            .as_ref()
+            .ok_or(Refusal::NothingToAbort(self.epoch))?;
+        self.active
+            .as_ref()
+            .filter(|active| **active != open.to)
+            .ok_or(Refusal::NothingToGoBackTo(open.epoch))
     }
 
     /// Why the service cannot switch to its own target.
     pub fn refuse_target(&self, target: &RegionName) -> Refusal {
         match &self.open {
-            Some(open) => Refusal::UnderWay { epoch: open.epoch, to: target.clone() },
+            Some(open) => Refusal::UnderWay {
+                epoch: open.epoch,
+                to: target.clone(),
+            },
             None => Refusal::AlreadyActive(target.clone()),
         }
     }
 
     /// The verdict on a region.
     pub fn verdict(&self, region: &RegionName) -> Verdict {
-        self.verdicts.get(region).map(|current| current.verdict).unwrap_or_default()
+        self.verdicts
+            .get(region)
+            .map(|current| current.verdict)
+            .unwrap_or_default()
     }
 
     /// Since when the region is up, if a quorum reported it so last.
     pub fn up_since(&self, region: &RegionName) -> Option<LogTime> {
-        self.decided(region).filter(|decided| decided.is_up).map(|decided| decided.since)
+        self.decided(region)
+            .filter(|decided| decided.is_up)
+            .map(|decided| decided.since)
     }
 
     /// Since when the region is down, if a quorum reported it so last.
@@ -250,54 +269,91 @@ impl ServiceState {
 
     /// What each record answers while `region` is active.
     pub fn answers(&self, region: &RegionName) -> Vec<(Record, RrSet)> {
-        let Some(region) = self.service.region(region) else { return vec![] };
+        let Some(region) = self.service.region(region) else {
+            return vec![];
+        };
         let answer = |record: &Record| Some((record.clone(), self.service.rrset(record, region)?));
         self.service.records.iter().filter_map(answer).collect()
     }
 
     /// As [`Self::answers`], when another region has a share of the traffic.
-    pub fn divided_answers(&self, region: &RegionName, share: Option<&Share>) -> Vec<(Record, RrSet)> {
-        let Some(share) = share else { return self.answers(region) };
-        let others = self.answers(&share.region).into_iter().map(|(_, rrset)| rrset.values);
+    pub fn divided_answers(
+        &self,
+        region: &RegionName,
+        share: Option<&Share>,
+    ) -> Vec<(Record, RrSet)> {
+        let Some(share) = share else {
+            return self.answers(region);
+        };
+        let others = self
+            .answers(&share.region)
+            .into_iter()
+            .map(|(_, rrset)| rrset.values);
         let both = self.answers(region).into_iter().zip(others);
-        both.map(|((record, rrset), others)| (record, rrset.divided(share.percent, others))).collect()
+        both.map(|((record, rrset), others)| (record, rrset.divided(share.percent, others)))
+            .collect()
     }
 
     /// The region beside the target that gets a part of the traffic, or will get it once the open switch is through.
     pub fn share(&self) -> Option<&Share> {
-        self.open.as_ref().map_or(self.share.as_ref(), |open| open.share.as_ref())
+        self.open
+            .as_ref()
+            .map_or(self.share.as_ref(), |open| open.share.as_ref())
     }
 
     /// Whether the record has the values of one region, or those that the cluster wrote last, or divides its traffic between regions.
     /// Quorate may replace such values.
     pub fn is_ours(&self, record: &Record, current: &RrSet) -> bool {
         let is_divided = current.parts().iter().any(|part| part.percent < 100);
-        self.known_values(record).any(|values| *values == current.values)
+        self.known_values(record)
+            .any(|values| *values == current.values)
             || is_divided && self.is_partial_switch(record, current)
     }
 
     /// The epoch that the records carried last, as far as the providers answered.
     pub fn written_epoch(&self) -> Option<Epoch> {
-        self.switches().find(|switch| switch.written.is_some()).map(|switch| switch.epoch)
+        self.switches()
+            .find(|switch| switch.written.is_some())
+            .map(|switch| switch.epoch)
     }
 
     /// The region whose values these are.
     pub fn answering_region(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
-        let has_values = |region: &&Region| region.values.get(&record.rtype) == Some(&current.values);
-        self.service.regions.iter().find(has_values).map(|region| &region.name)
+        let has_values =
+            |region: &&Region| region.values.get(&record.rtype) == Some(&current.values);
+        self.service
+            .regions
+            .iter()
+            .find(has_values)
+            .map(|region| &region.name)
     }
 
     /// Whether the record has only known values, perhaps of several regions as after an interrupted switch. A single share below 100% fails.
     pub fn is_partial_switch(&self, record: &Record, current: &RrSet) -> bool {
-        let (parts, known) = (current.parts(), self.known_values(record).flatten().collect::<BTreeSet<_>>());
+        let (parts, known) = (
+            current.parts(),
+            self.known_values(record).flatten().collect::<BTreeSet<_>>(),
+        );
         let is_all_traffic = parts.len() > 1 || parts.iter().all(|part| part.percent == 100);
-        is_all_traffic && parts.iter().flat_map(|part| &part.values).all(|value| known.contains(value))
+        is_all_traffic
+            && parts
+                .iter()
+                .flat_map(|part| &part.values)
+                .all(|value| known.contains(value))
     }
 
     fn known_values(&self, record: &Record) -> impl Iterator<Item = &BTreeSet<RecordValue>> {
-        let written =
-            self.written.iter().filter(|(written, _)| written.is_same(record)).map(|(_, rrset)| &rrset.values);
-        written.chain(self.service.regions.iter().filter_map(|region| region.values.get(&record.rtype)))
+        let written = self
+            .written
+            .iter()
+            .filter(|(written, _)| written.is_same(record))
+            .map(|(_, rrset)| &rrset.values);
+        written.chain(
+            self.service
+                .regions
+                .iter()
+                .filter_map(|region| region.values.get(&record.rtype)),
+        )
     }
 
     /// The open switch and the ended ones, the newest first.
@@ -307,7 +363,12 @@ impl ServiceState {
 
     /// Whether `region` comes before the target in the order of preference.
     pub fn prefers(&self, region: &RegionName) -> bool {
-        let place = |name: &RegionName| self.service.regions.iter().position(|region| region.name == *name);
+        let place = |name: &RegionName| {
+            self.service
+                .regions
+                .iter()
+                .position(|region| region.name == *name)
+        };
         match (place(region), self.target().and_then(place)) {
             (Some(region), Some(target)) => region < target,
             _ => false,
@@ -317,31 +378,54 @@ impl ServiceState {
     /// Since when traffic could be back in the preferred region, which is up. `None` if it is there, or if Quorate does not move it.
     pub fn away_since(&self) -> Option<LogTime> {
         let preferred = &self.service.regions.first()?.name;
-        let is_away = self.active.as_ref().is_some_and(|active| active != preferred);
-        let since = self.up_since(preferred).filter(|_| is_away && !self.is_only_observed())?;
+        let is_away = self
+            .active
+            .as_ref()
+            .is_some_and(|active| active != preferred);
+        let since = self
+            .up_since(preferred)
+            .filter(|_| is_away && !self.is_only_observed())?;
         Some(since.max(self.recent.last))
     }
 
     /// For how long (in log time) an observation of this probe counts.
     pub fn ttl(&self, probe: &Probe) -> Duration {
-        self.service.policy.opinion_ttl.unwrap_or(probe.interval.saturating_mul(3).saturating_add(probe.timeout))
+        self.service.policy.opinion_ttl.unwrap_or(
+            probe
+                .interval
+                .saturating_mul(3)
+                .saturating_add(probe.timeout),
+        )
     }
 
     /// The probes of a region with their endpoints.
     fn probes(&self, region: &RegionName) -> impl Iterator<Item = (&Probe, &EndpointId)> {
         let regions = self.service.regions.iter().zip(&self.endpoints);
-        let region = regions.into_iter().find(|(candidate, _)| candidate.name == *region);
-        region.into_iter().flat_map(|(region, endpoints)| region.probes.iter().zip(endpoints))
+        let region = regions
+            .into_iter()
+            .find(|(candidate, _)| candidate.name == *region);
+        region
+            .into_iter()
+            .flat_map(|(region, endpoints)| region.probes.iter().zip(endpoints))
     }
 
     /// The regions other than the target, by preference.
     fn others(&self) -> impl Iterator<Item = &RegionName> {
         let target = self.target();
-        self.service.regions.iter().map(|region| &region.name).filter(move |region| Some(*region) != target)
+        self.service
+            .regions
+            .iter()
+            .map(|region| &region.name)
+            .filter(move |region| Some(*region) != target)
     }
 
     /// The intent to switch to `to` under the next epoch.
     fn next_intent(&self, to: &RegionName, cause: Cause) -> Intent {
-        Intent { service: self.service.name.clone(), epoch: self.epoch.next(), to: to.clone(), cause }
+        Intent {
+            service: self.service.name.clone(),
+            epoch: self.epoch.next(),
+            to: to.clone(),
+            cause,
+        }
     }
 }

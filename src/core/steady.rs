@@ -49,7 +49,13 @@ impl RecentSwitches {
     }
 
     /// The earliest time for a failover. The candidate is up since `up_since`, the active region down since `down_since`.
-    pub fn failover_at(&self, now: LogTime, steady: Duration, up_since: LogTime, down_since: LogTime) -> LogTime {
+    pub fn failover_at(
+        &self,
+        now: LogTime,
+        steady: Duration,
+        up_since: LogTime,
+        down_since: LogTime,
+    ) -> LogTime {
         let since = up_since.min(down_since.max(self.last));
         since.after(steady.saturating_mul(FAILOVER_WAIT.min(1 << self.in_last_hour(now).min(2))))
     }
@@ -57,7 +63,9 @@ impl RecentSwitches {
     /// The earliest time for an automatic failback to a region that is up since `up_since`.
     pub fn failback_at(&self, now: LogTime, steady: Duration, up_since: LogTime) -> LogTime {
         let doublings = self.count(now, DAY).saturating_sub(1).min(15);
-        up_since.max(self.last).after(failback_wait(steady).saturating_mul(1 << doublings))
+        up_since
+            .max(self.last)
+            .after(failback_wait(steady).saturating_mul(1 << doublings))
     }
 
     fn count(&self, now: LogTime, window: Duration) -> u32 {
@@ -92,7 +100,10 @@ mod tests {
         let mut recent = RecentSwitches::default();
         recent.record(s(1000), true);
         // The old region came back at 1010, and the new one dies at 1030.
-        assert_eq!(recent.failover_at(s(1030), STEADY, s(1010), s(1030)), s(1040));
+        assert_eq!(
+            recent.failover_at(s(1030), STEADY, s(1010), s(1030)),
+            s(1040)
+        );
     }
 
     #[test]
@@ -100,11 +111,20 @@ mod tests {
         let mut recent = RecentSwitches::default();
         let mut waits = vec![];
         for _ in 0..5 {
-            waits.push(recent.failover_at(s(10_000), STEADY, s(10_000), s(10_000)).since(s(10_000)).as_secs());
+            waits.push(
+                recent
+                    .failover_at(s(10_000), STEADY, s(10_000), s(10_000))
+                    .since(s(10_000))
+                    .as_secs(),
+            );
             recent.record(s(10_000), true);
         }
         assert_eq!(waits, [15, 30, 60, 60, 60]);
-        assert_eq!(recent.failover_at(s(13_601), STEADY, s(13_601), s(13_601)), s(13_616), "an hour later");
+        assert_eq!(
+            recent.failover_at(s(13_601), STEADY, s(13_601), s(13_601)),
+            s(13_616),
+            "an hour later"
+        );
     }
 
     #[test]

@@ -107,7 +107,10 @@ impl Cause {
     /// The operator who asked for it; empty if the cluster decided it.
     pub fn by(&self) -> &str {
         match self {
-            Self::Manual { by, .. } | Self::Revise { by } | Self::Abort { by, .. } | Self::Rollout { by, .. } => by,
+            Self::Manual { by, .. }
+            | Self::Revise { by }
+            | Self::Abort { by, .. }
+            | Self::Rollout { by, .. } => by,
             _ => "",
         }
     }
@@ -115,7 +118,9 @@ impl Cause {
     /// In the operator's words; empty if none were given.
     pub fn reason(&self) -> &str {
         match self {
-            Self::Manual { reason, .. } | Self::Abort { reason, .. } | Self::Rollout { reason, .. } => reason,
+            Self::Manual { reason, .. }
+            | Self::Abort { reason, .. }
+            | Self::Rollout { reason, .. } => reason,
             _ => "",
         }
     }
@@ -214,9 +219,26 @@ impl Switch {
     /// Seals it after the switch with the hash `previous`. An inherited switch keeps the hash that it had.
     pub fn seal(&self, service: &ServiceName, previous: Option<&Hash>) -> Sealed {
         match &self.inherited {
-            None => seal(service, previous, &Decided { rules_version: RULES_VERSION, switch: self }),
-            Some(Inherited { sealed_json: Some(json), .. }) => seal_json(service, previous, json),
-            Some(_) => seal(service, previous, &Self { inherited: None, ..self.clone() }),
+            None => seal(
+                service,
+                previous,
+                &Decided {
+                    rules_version: RULES_VERSION,
+                    switch: self,
+                },
+            ),
+            Some(Inherited {
+                sealed_json: Some(json),
+                ..
+            }) => seal_json(service, previous, json),
+            Some(_) => seal(
+                service,
+                previous,
+                &Self {
+                    inherited: None,
+                    ..self.clone()
+                },
+            ),
         }
     }
 
@@ -246,20 +268,36 @@ impl Switch {
 
     /// The switch in an operator's words: `failover app: eu-west-3 -> us-east-1 (3 of 3 sites report eu-west-3 down)`.
     pub fn describe(&self, service: &ServiceName) -> String {
-        let Switch { from, to, cause, evidence, .. } = self;
+        let Switch {
+            from,
+            to,
+            cause,
+            evidence,
+            ..
+        } = self;
         let route = match from {
             Some(from) if from != to => format!("{from} -> {to}"),
             _ => self.traffic(),
         };
         let requested = |by: &str, reason: &str| {
-            if reason.is_empty() { format!("requested by {by}") } else { format!("requested by {by}: {reason}") }
+            if reason.is_empty() {
+                format!("requested by {by}")
+            } else {
+                format!("requested by {by}: {reason}")
+            }
         };
         let (word, reason) = match cause {
-            Cause::Adopt => ("adopt", "Quorate begins with what the record answers".to_owned()),
+            Cause::Adopt => (
+                "adopt",
+                "Quorate begins with what the record answers".to_owned(),
+            ),
             Cause::Failover => {
-                let left = from.as_ref().and_then(|from| Some((from, evidence.regions.get(from)?.tally)));
-                let reason =
-                    left.map(|(from, tally)| format!("{} of {} sites report {from} down", tally.down, tally.sites));
+                let left = from
+                    .as_ref()
+                    .and_then(|from| Some((from, evidence.regions.get(from)?.tally)));
+                let reason = left.map(|(from, tally)| {
+                    format!("{} of {} sites report {from} down", tally.down, tally.sites)
+                });
                 ("failover", reason.unwrap_or_default())
             }
             Cause::Failback => ("failback", format!("{to} is preferred and up again")),
@@ -267,17 +305,28 @@ impl Switch {
             Cause::Abort { by, reason } => ("abort", requested(by, reason)),
             Cause::Rollout { by, reason } => ("rollout", requested(by, reason)),
             Cause::TakeBack { why } => ("take back", why.to_string()),
-            Cause::Practice { by, is_return: false } => ("practice", format!("{by} chose this window for it")),
-            Cause::Practice { is_return: true, .. } => ("practice", "the way back".to_owned()),
+            Cause::Practice {
+                by,
+                is_return: false,
+            } => ("practice", format!("{by} chose this window for it")),
+            Cause::Practice {
+                is_return: true, ..
+            } => ("practice", "the way back".to_owned()),
             Cause::Withdraw => ("withdraw", "the reason of the switch is gone".to_owned()),
-            Cause::Outside => ("follow", format!("the record was changed to {to} outside Quorate")),
-            Cause::Restore { changed_to } => {
-                ("restore", format!("the record was changed to {changed_to}, which is down"))
-            }
+            Cause::Outside => (
+                "follow",
+                format!("the record was changed to {to} outside Quorate"),
+            ),
+            Cause::Restore { changed_to } => (
+                "restore",
+                format!("the record was changed to {changed_to}, which is down"),
+            ),
             Cause::Revise { by } => ("revise", format!("{by} changed the service file")),
         };
         if self.simulated {
-            return format!("{service}: would have switched {route}, because {reason}; nothing was written");
+            return format!(
+                "{service}: would have switched {route}, because {reason}; nothing was written"
+            );
         }
         format!("{word} {service}: {route} ({reason})")
     }

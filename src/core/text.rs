@@ -7,8 +7,15 @@ const EXCERPT_LIMIT: usize = 300;
 
 /// The beginning of a text that came from outside, fit for one line of a message: without line breaks and control characters.
 pub fn excerpt(text: &str) -> String {
-    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ").chars().take(EXCERPT_LIMIT).collect()
+    let words = text
+        .split(|c: char| c.is_whitespace() || c.is_control())
+        .filter(|word| !word.is_empty());
+    words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .chars()
+        .take(EXCERPT_LIMIT)
+        .collect()
 }
 
 /// The cause at the end of an error's chain: the outer ones often only say that there was an error.
@@ -22,7 +29,8 @@ pub fn innermost(error: &dyn Error) -> String {
 
 /// Whether a text is `HOST:PORT`.
 pub fn is_host_and_port(text: &str) -> bool {
-    text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && matches!(port.parse::<u16>(), Ok(1..)))
+    text.rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && matches!(port.parse::<u16>(), Ok(1..)))
 }
 
 /// How far the clock of `server` is from this node's: `AWS's clock is 400 s behind`.
@@ -59,7 +67,11 @@ pub fn human_duration(span: Duration) -> String {
 
 /// When something can happen: `in 3 s at the earliest`, `at any moment`.
 pub fn earliest(left: Duration) -> String {
-    if left.is_zero() { "at any moment".to_owned() } else { format!("in {} at the earliest", human_duration(left)) }
+    if left.is_zero() {
+        "at any moment".to_owned()
+    } else {
+        format!("in {} at the earliest", human_duration(left))
+    }
 }
 
 /// A duration as service files write it: `1m 30s`, `500ms`.
@@ -78,7 +90,11 @@ pub fn file_duration(span: Duration) -> String {
         nanos if nanos % 1_000_000 == 0 => parts.push(format!("{}ms", nanos / 1_000_000)),
         nanos => parts.push(format!("{nanos}ns")),
     }
-    if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
+    if parts.is_empty() {
+        "0s".to_owned()
+    } else {
+        parts.join(" ")
+    }
 }
 
 /// The first `length` characters of a text that others wrote, so that an error message stays readable.
@@ -88,9 +104,16 @@ pub fn clip(text: &str, length: usize) -> String {
 
 /// The lines that a file lost and got: `-fall = 3, +fall = 2`. It does not mention lines that only moved.
 pub fn changed_lines(old: &str, new: &str) -> String {
-    let lost = missing_lines(old, new).into_iter().map(|line| format!("-{line}"));
-    let got = missing_lines(new, old).into_iter().map(|line| format!("+{line}"));
-    clip(&lost.chain(got).collect::<Vec<_>>().join(", "), EXCERPT_LIMIT)
+    let lost = missing_lines(old, new)
+        .into_iter()
+        .map(|line| format!("-{line}"));
+    let got = missing_lines(new, old)
+        .into_iter()
+        .map(|line| format!("+{line}"));
+    clip(
+        &lost.chain(got).collect::<Vec<_>>().join(", "),
+        EXCERPT_LIMIT,
+    )
 }
 
 /// The lines of `text` that `other` lacks.
@@ -117,19 +140,31 @@ mod tests {
     #[test]
     fn changed_lines_are_those_that_are_lost_and_got() {
         let old = "name = 'app'\n[policy]\nfall = 3\nrise = 2\n";
-        assert_eq!(changed_lines(old, "name = 'app'\n\n[policy]\n  rise = 2\nfall = 2\n"), "-fall = 3, +fall = 2");
+        assert_eq!(
+            changed_lines(old, "name = 'app'\n\n[policy]\n  rise = 2\nfall = 2\n"),
+            "-fall = 3, +fall = 2"
+        );
         assert_eq!(changed_lines(old, old), "");
         assert_eq!(changed_lines("a\na", "a"), "-a");
     }
 
     #[test]
     fn no_time_left_means_at_any_moment() {
-        assert_eq!([0, 3].map(Duration::from_secs).map(earliest), ["at any moment", "in 3 s at the earliest"]);
+        assert_eq!(
+            [0, 3].map(Duration::from_secs).map(earliest),
+            ["at any moment", "in 3 s at the earliest"]
+        );
     }
 
     #[test]
     fn durations_read_as_people_write_them() {
-        for (millis, text) in [(0, "0s"), (1, "1ms"), (1_500, "1s 500ms"), (90_000, "1m 30s"), (90_000_000, "1d 1h")] {
+        for (millis, text) in [
+            (0, "0s"),
+            (1, "1ms"),
+            (1_500, "1s 500ms"),
+            (90_000, "1m 30s"),
+            (90_000_000, "1d 1h"),
+        ] {
             assert_eq!(file_duration(Duration::from_millis(millis)), text);
         }
         assert_eq!(file_duration(Duration::from_nanos(1_000_000_001)), "1s 1ns");

@@ -50,16 +50,27 @@ impl CurrentVerdict {
         };
         let decided = match (is_up, decided) {
             // A region that was never down may take over at once.
-            (Some(true), None) => Some(Decided { is_up: true, since: LogTime::default() }),
-            (Some(is_up), last) if last.is_none_or(|last| last.is_up != is_up) => Some(Decided { is_up, since }),
+            (Some(true), None) => Some(Decided {
+                is_up: true,
+                since: LogTime::default(),
+            }),
+            (Some(is_up), last) if last.is_none_or(|last| last.is_up != is_up) => {
+                Some(Decided { is_up, since })
+            }
             _ => decided,
         };
-        Self { verdict, since, decided }
+        Self {
+            verdict,
+            since,
+            decided,
+        }
     }
 
     /// Since when the region is down, if a quorum reported it so last.
     pub fn down_since(&self) -> Option<LogTime> {
-        self.decided.filter(|decided| !decided.is_up).map(|decided| decided.since)
+        self.decided
+            .filter(|decided| !decided.is_up)
+            .map(|decided| decided.since)
     }
 }
 
@@ -101,7 +112,12 @@ impl Tally {
                 Opinion::Unknown => {}
             }
         }
-        Self { up, down, sites, needed: quorum.size(sites) }
+        Self {
+            up,
+            down,
+            sites,
+            needed: quorum.size(sites),
+        }
     }
 
     /// The verdict. An empty electorate decides nothing, because it still needs one site.
@@ -123,8 +139,13 @@ mod tests {
     use super::*;
 
     fn tally(opinions: &[Opinion], quorum: Quorum) -> Tally {
-        let sites: Vec<Site> = (0..opinions.len()).map(|i| format!("s{i}").parse().unwrap()).collect();
-        Tally::count(&sites.iter().zip(opinions.iter().copied()).collect(), quorum)
+        let sites: Vec<Site> = (0..opinions.len())
+            .map(|i| format!("s{i}").parse().unwrap())
+            .collect();
+        Tally::count(
+            &sites.iter().zip(opinions.iter().copied()).collect(),
+            quorum,
+        )
     }
 
     #[test]
@@ -146,7 +167,11 @@ mod tests {
             (&[D, U, U, U, U], Quorum::AtLeast(1), Verdict::Up),
             (&[D, D, D], Quorum::AtLeast(9), Verdict::Down),
         ] {
-            assert_eq!(tally(opinions, quorum).verdict(), verdict, "{opinions:?} {quorum:?}");
+            assert_eq!(
+                tally(opinions, quorum).verdict(),
+                verdict,
+                "{opinions:?} {quorum:?}"
+            );
         }
     }
 

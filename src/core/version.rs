@@ -30,19 +30,32 @@ pub struct ClusterVersion {
 
 /// The cluster has a version that this program does not know.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the cluster applies rules that this program does not know: install Quorate {0}, and start this node again")]
+#[error(
+    "the cluster applies rules that this program does not know: install Quorate {0}, and start this node again"
+)]
 pub struct UnknownVersion(String);
 
 impl ClusterVersion {
     /// The newest version that this program can apply.
     pub fn known() -> u32 {
-        if Sabotage::LastRelease.active() { 0 } else { KNOWN }
+        if Sabotage::LastRelease.active() {
+            0
+        } else {
+            KNOWN
+        }
     }
 
     /// What a leader with this program proposes.
     pub fn proposed() -> Self {
-        let number = if Sabotage::NextRelease.active() { 1 } else { PROPOSED };
-        Self { number, release: env!("CARGO_PKG_VERSION").to_owned() }
+        let number = if Sabotage::NextRelease.active() {
+            1
+        } else {
+            PROPOSED
+        };
+        Self {
+            number,
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+        }
     }
 
     /// Whether this program can apply it.
@@ -50,6 +63,10 @@ impl ClusterVersion {
     /// # Errors
     /// Which release can.
     pub fn check(&self) -> Result<(), UnknownVersion> {
-        if self.number <= Self::known() { Ok(()) } else { Err(UnknownVersion(self.release.clone())) }
+        if self.number <= Self::known() {
+            Ok(())
+        } else {
+            Err(UnknownVersion(self.release.clone()))
+        }
     }
 }

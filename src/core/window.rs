@@ -69,7 +69,10 @@ impl Window {
                 let today = wall / DAY_MS;
                 let days = (today.saturating_sub(1)..=today).filter(|day| self.has_day(*day));
                 let spans = days.map(|day| (at_minute(day, start), at_minute(day, start + length)));
-                spans.filter(|(from, until)| (*from..*until).contains(&wall)).map(|(_, until)| until).max()
+                spans
+                    .filter(|(from, until)| (*from..*until).contains(&wall))
+                    .map(|(_, until)| until)
+                    .max()
             }
         }
     }
@@ -81,7 +84,8 @@ impl Window {
             Self::Weekly { start, .. } => {
                 let today = wall / DAY_MS;
                 let days = (today..=today.saturating_add(7)).filter(|day| self.has_day(*day));
-                days.map(|day| at_minute(day, start)).find(|from| *from > wall)
+                days.map(|day| at_minute(day, start))
+                    .find(|from| *from > wall)
             }
         }
     }
@@ -98,16 +102,23 @@ fn weekday(day: u64) -> u64 {
 
 /// The instant so many minutes after the midnight at which a day begins. It saturates, because any clock can be wrong.
 fn at_minute(day: u64, minute: u64) -> u64 {
-    day.saturating_mul(DAY_MS).saturating_add(minute * MINUTE_MS)
+    day.saturating_mul(DAY_MS)
+        .saturating_add(minute * MINUTE_MS)
 }
 
 /// The window that is open at `wall`, and when it closes. Windows that follow without a gap count as one.
 pub fn open_at(windows: &[Window], wall: u64) -> Option<(&Window, u64)> {
-    let latest =
-        |at| windows.iter().filter_map(|window| Some((window, window.open_at(at)?))).max_by_key(|(_, until)| *until);
+    let latest = |at| {
+        windows
+            .iter()
+            .filter_map(|window| Some((window, window.open_at(at)?)))
+            .max_by_key(|(_, until)| *until)
+    };
     let (first, mut until) = latest(wall)?;
     for _ in 0..CHAIN {
-        let Some((_, later)) = latest(until) else { break };
+        let Some((_, later)) = latest(until) else {
+            break;
+        };
         until = later;
     }
     Some((first, until))
@@ -115,9 +126,16 @@ pub fn open_at(windows: &[Window], wall: u64) -> Option<(&Window, u64)> {
 
 /// Whether every week has an instant outside all windows.
 pub fn leave_time(windows: &[Window]) -> bool {
-    let weekly: Vec<_> = windows.iter().filter(|window| matches!(window, Window::Weekly { .. })).collect();
+    let weekly: Vec<_> = windows
+        .iter()
+        .filter(|window| matches!(window, Window::Weekly { .. }))
+        .collect();
     // In the first week, windows of the Sunday before it would be missing.
-    (0..7 * DAY).any(|minute| weekly.iter().all(|window| window.open_at(7 * DAY_MS + minute * MINUTE_MS).is_none()))
+    (0..7 * DAY).any(|minute| {
+        weekly
+            .iter()
+            .all(|window| window.open_at(7 * DAY_MS + minute * MINUTE_MS).is_none())
+    })
 }
 
 /// An instant as people read it: `Sat 2026-12-26 04:00 UTC`.
@@ -128,19 +146,30 @@ pub fn instant(wall: u64) -> String {
 
 fn stamp(wall: u64, between: char) -> String {
     let minute = wall % DAY_MS / MINUTE_MS;
-    format!("{}{between}{:02}:{:02}", date(wall / DAY_MS), minute / 60, minute % 60)
+    format!(
+        "{}{between}{:02}:{:02}",
+        date(wall / DAY_MS),
+        minute / 60,
+        minute % 60
+    )
 }
 
 /// The date of a day since 1970, or the last date of the calendar: any clock can be wrong.
 fn date(day: u64) -> time::Date {
-    let julian = i32::try_from(day).ok().and_then(|day| day.checked_add(JULIAN_1970));
-    julian.and_then(|day| time::Date::from_julian_day(day).ok()).unwrap_or(time::Date::MAX)
+    let julian = i32::try_from(day)
+        .ok()
+        .and_then(|day| day.checked_add(JULIAN_1970));
+    julian
+        .and_then(|day| time::Date::from_julian_day(day).ok())
+        .unwrap_or(time::Date::MAX)
 }
 
 /// The day since 1970 of a date; `None` if the date does not exist.
 fn day_of(year: u64, month: u64, day: u64) -> Option<u64> {
     let month = time::Month::try_from(u8::try_from(month).ok()?).ok()?;
-    let date = time::Date::from_calendar_date(i32::try_from(year).ok()?, month, u8::try_from(day).ok()?).ok()?;
+    let date =
+        time::Date::from_calendar_date(i32::try_from(year).ok()?, month, u8::try_from(day).ok()?)
+            .ok()?;
     u64::try_from(date.to_julian_day() - JULIAN_1970).ok()
 }
 
@@ -148,8 +177,15 @@ impl FromStr for Window {
     type Err = WindowError;
 
     fn from_str(text: &str) -> Result<Self, WindowError> {
-        let window = if text.contains('/') { once(text) } else { weekly(text) };
-        window.map_err(|why| WindowError { text: clip(text, 60), why })
+        let window = if text.contains('/') {
+            once(text)
+        } else {
+            weekly(text)
+        };
+        window.map_err(|why| WindowError {
+            text: clip(text, 60),
+            why,
+        })
     }
 }
 
@@ -162,11 +198,18 @@ fn weekly(text: &str) -> Result<Window, &'static str> {
         (minute < 60 && hour * 60 + minute <= DAY).then_some(hour * 60 + minute)
     };
     let wrong = ": the times are HH:MM from 00:00 to 24:00";
-    let (start, end) = (clock(start).filter(|start| *start < DAY).ok_or(wrong)?, clock(end).ok_or(wrong)?);
+    let (start, end) = (
+        clock(start).filter(|start| *start < DAY).ok_or(wrong)?,
+        clock(end).ok_or(wrong)?,
+    );
     if start == end {
         return Err(": it has no length; a whole day is 00:00-24:00");
     }
-    let length = if end > start { end - start } else { end + DAY - start };
+    let length = if end > start {
+        end - start
+    } else {
+        end + DAY - start
+    };
     Ok(Window::Weekly {
         days: days_of(days).ok_or(": the days are Mon, Tue, Wed, Thu, Fri, Sat, Sun or daily")?,
         start,
@@ -179,7 +222,10 @@ fn days_of(text: &str) -> Option<u8> {
     if text.eq_ignore_ascii_case("daily") {
         return Some(0x7f);
     }
-    let day = |text: &str| DAYS.iter().position(|day| day.eq_ignore_ascii_case(text.trim()));
+    let day = |text: &str| {
+        DAYS.iter()
+            .position(|day| day.eq_ignore_ascii_case(text.trim()))
+    };
     text.split(',').try_fold(0, |days, part| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         let (first, last) = (day(first)?, day(last)?);
@@ -195,9 +241,9 @@ fn once(text: &str) -> Result<Window, &'static str> {
     let zone = ": an instant is written like 2026-12-24T22:00Z";
     let from = instant_of(from).ok_or(zone)?;
     let until = match end.trim().strip_prefix('P') {
-        Some(span) => {
-            span_of(span).and_then(|ms| from.checked_add(ms)).ok_or(": a duration is written like PT2H30M")?
-        }
+        Some(span) => span_of(span)
+            .and_then(|ms| from.checked_add(ms))
+            .ok_or(": a duration is written like PT2H30M")?,
         None => instant_of(end).ok_or(zone)?,
     };
     match until {
@@ -210,7 +256,11 @@ fn once(text: &str) -> Result<Window, &'static str> {
 fn instant_of(text: &str) -> Option<u64> {
     let (date, time) = text.trim().strip_suffix('Z')?.split_once('T')?;
     let mut date = date.splitn(3, '-');
-    let (year, month, day) = (digits(date.next()?, 4)?, digits(date.next()?, 2)?, digits(date.next()?, 2)?);
+    let (year, month, day) = (
+        digits(date.next()?, 4)?,
+        digits(date.next()?, 2)?,
+        digits(date.next()?, 2)?,
+    );
     let mut time = time.splitn(3, ':');
     let (hour, minute) = (digits(time.next()?, 2)?, digits(time.next()?, 2)?);
     let second = time.next().map_or(Some(0), |second| digits(second, 2))?;
@@ -224,11 +274,16 @@ fn instant_of(text: &str) -> Option<u64> {
 fn span_of(text: &str) -> Option<u64> {
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
     let mut minutes = 0_u64;
-    for (mut rest, units) in [(date, &[('D', DAY)][..]), (time, &[('H', 60), ('M', 1)][..])] {
+    for (mut rest, units) in [
+        (date, &[('D', DAY)][..]),
+        (time, &[('H', 60), ('M', 1)][..]),
+    ] {
         for (unit, unit_minutes) in units {
             if let Some((number, after)) = rest.split_once(*unit) {
-                let number: u64 =
-                    Some(number).filter(|number| number.bytes().all(|c| c.is_ascii_digit()))?.parse().ok()?;
+                let number: u64 = Some(number)
+                    .filter(|number| number.bytes().all(|c| c.is_ascii_digit()))?
+                    .parse()
+                    .ok()?;
                 minutes = minutes.checked_add(number.checked_mul(*unit_minutes)?)?;
                 rest = after;
             }
@@ -248,12 +303,30 @@ impl fmt::Display for Window {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Once { from, until } => write!(f, "{}Z/{}Z", stamp(from, 'T'), stamp(until, 'T')),
-            Self::Weekly { days, start, length } => {
-                let named: Vec<_> = (0..7).filter(|i| days >> i & 1 == 1).map(|i| DAYS[i]).collect();
-                let days = if named.len() == 7 { "daily".to_owned() } else { named.join(",") };
+            Self::Weekly {
+                days,
+                start,
+                length,
+            } => {
+                let named: Vec<_> = (0..7)
+                    .filter(|i| days >> i & 1 == 1)
+                    .map(|i| DAYS[i])
+                    .collect();
+                let days = if named.len() == 7 {
+                    "daily".to_owned()
+                } else {
+                    named.join(",")
+                };
                 let end = start + length;
                 let end = if end > DAY { end - DAY } else { end };
-                write!(f, "{days} {:02}:{:02}-{:02}:{:02}", start / 60, start % 60, end / 60, end % 60)
+                write!(
+                    f,
+                    "{days} {:02}:{:02}-{:02}:{:02}",
+                    start / 60,
+                    start % 60,
+                    end / 60,
+                    end % 60
+                )
             }
         }
     }
@@ -280,20 +353,56 @@ mod tests {
         // 26 December 2026 is a Saturday.
         for (text, at, closes) in [
             ("Sat 02:00-04:00", "2026-12-26T01:59Z", None),
-            ("Sat 02:00-04:00", "2026-12-26T02:00Z", Some("2026-12-26T04:00Z")),
-            ("Sat 02:00-04:00", "2026-12-26T03:59Z", Some("2026-12-26T04:00Z")),
+            (
+                "Sat 02:00-04:00",
+                "2026-12-26T02:00Z",
+                Some("2026-12-26T04:00Z"),
+            ),
+            (
+                "Sat 02:00-04:00",
+                "2026-12-26T03:59Z",
+                Some("2026-12-26T04:00Z"),
+            ),
             ("Sat 02:00-04:00", "2026-12-26T04:00Z", None),
             ("Sat 02:00-04:00", "2026-12-27T03:00Z", None),
-            ("sat 23:00-01:00", "2026-12-27T00:30Z", Some("2026-12-27T01:00Z")),
-            ("Fri-Mon 00:00-24:00", "2026-12-28T10:00Z", Some("2026-12-29T00:00Z")),
+            (
+                "sat 23:00-01:00",
+                "2026-12-27T00:30Z",
+                Some("2026-12-27T01:00Z"),
+            ),
+            (
+                "Fri-Mon 00:00-24:00",
+                "2026-12-28T10:00Z",
+                Some("2026-12-29T00:00Z"),
+            ),
             ("Fri-Mon 00:00-24:00", "2026-12-29T00:00Z", None),
-            ("Tue,Thu 06:00-07:00", "2026-12-24T06:30Z", Some("2026-12-24T07:00Z")),
-            ("daily 03:00-03:30", "2024-02-29T03:29Z", Some("2024-02-29T03:30Z")),
-            ("2026-12-24T22:00Z/2026-12-25T02:00Z", "2026-12-25T01:00Z", Some("2026-12-25T02:00Z")),
-            ("2026-12-24T22:00Z/PT2H30M", "2026-12-25T00:29Z", Some("2026-12-25T00:30Z")),
+            (
+                "Tue,Thu 06:00-07:00",
+                "2026-12-24T06:30Z",
+                Some("2026-12-24T07:00Z"),
+            ),
+            (
+                "daily 03:00-03:30",
+                "2024-02-29T03:29Z",
+                Some("2024-02-29T03:30Z"),
+            ),
+            (
+                "2026-12-24T22:00Z/2026-12-25T02:00Z",
+                "2026-12-25T01:00Z",
+                Some("2026-12-25T02:00Z"),
+            ),
+            (
+                "2026-12-24T22:00Z/PT2H30M",
+                "2026-12-25T00:29Z",
+                Some("2026-12-25T00:30Z"),
+            ),
             ("2026-12-24T22:00Z/P1DT1H", "2026-12-25T23:30Z", None),
         ] {
-            assert_eq!(window(text).open_at(wall(at)), closes.map(wall), "{text} at {at}");
+            assert_eq!(
+                window(text).open_at(wall(at)),
+                closes.map(wall),
+                "{text} at {at}"
+            );
         }
     }
 
@@ -314,20 +423,34 @@ mod tests {
             ("1969-12-24T22:00Z/PT2H", "an instant"),
         ] {
             let error = text.parse::<Window>().expect_err(text).to_string();
-            assert!(error.contains("is not a maintenance window") && error.contains(why), "{error}");
+            assert!(
+                error.contains("is not a maintenance window") && error.contains(why),
+                "{error}"
+            );
         }
     }
 
     #[test]
     fn windows_that_touch_are_one_and_the_next_opening_is_known() {
-        let windows = [window("Sat 02:00-04:00"), window("Sat 04:00-05:00"), window("Sun 02:00-03:00")];
+        let windows = [
+            window("Sat 02:00-04:00"),
+            window("Sat 04:00-05:00"),
+            window("Sun 02:00-03:00"),
+        ];
         let at = wall("2026-12-26T02:30Z");
-        assert_eq!(open_at(&windows, at), Some((&windows[0], wall("2026-12-26T05:00Z"))));
+        assert_eq!(
+            open_at(&windows, at),
+            Some((&windows[0], wall("2026-12-26T05:00Z")))
+        );
         assert_eq!(windows[0].opens_after(at), Some(wall("2027-01-02T02:00Z")));
         assert_eq!(window("2026-12-24T22:00Z/PT2H").opens_after(at), None);
         assert_eq!(instant(at), "Sat 2026-12-26 02:30 UTC");
         assert!(leave_time(&windows));
-        assert!(!leave_time(&[window("Mon-Sat 00:00-24:00"), window("Sun 00:00-12:00"), window("Sun 12:00-00:00")]));
+        assert!(!leave_time(&[
+            window("Mon-Sat 00:00-24:00"),
+            window("Sun 00:00-12:00"),
+            window("Sun 12:00-00:00")
+        ]));
         // Windows without an end still have an answer.
         assert!(open_at(&[window("daily 00:00-24:00")], at).is_some());
     }

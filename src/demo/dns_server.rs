@@ -29,14 +29,22 @@ const FUDGE: u16 = 300;
 pub struct Zone(BTreeMap<(String, RecordType), Vec<Record>>);
 
 fn key(name: &Name, rtype: RecordType) -> (String, RecordType) {
-    (name.to_lowercase().to_ascii().trim_end_matches('.').to_owned(), rtype)
+    (
+        name.to_lowercase()
+            .to_ascii()
+            .trim_end_matches('.')
+            .to_owned(),
+        rtype,
+    )
 }
 
 impl Zone {
     /// The values at a name, as text.
     pub fn values(&self, name: &str, rtype: RecordType) -> Vec<String> {
         let records = self.0.get(&(name.to_owned(), rtype)).into_iter().flatten();
-        records.map(|record| read_text(&record.data).unwrap_or_else(|_| record.data.to_string())).collect()
+        records
+            .map(|record| read_text(&record.data).unwrap_or_else(|_| record.data.to_string()))
+            .collect()
     }
 
     /// A zone with one record and its fence.
@@ -45,8 +53,13 @@ impl Zone {
         use hickory_proto::rr::rdata::{A, TXT};
         let mut zone = Self::default();
         let fence_name = format!("{}.{record}", crate::core::FENCE_LABEL);
-        let records = values.iter().map(|value| (record, RData::A(A(value.parse().unwrap()))));
-        for (name, data) in records.chain([(fence_name.as_str(), RData::TXT(TXT::new(vec![fence.to_owned()])))]) {
+        let records = values
+            .iter()
+            .map(|value| (record, RData::A(A(value.parse().unwrap()))));
+        for (name, data) in records.chain([(
+            fence_name.as_str(),
+            RData::TXT(TXT::new(vec![fence.to_owned()])),
+        )]) {
             let record = Record::from_rdata(Name::from_ascii(name).unwrap(), 5, data);
             assert_eq!(zone.update(&[], &[record]), ResponseCode::NoError);
         }
@@ -68,7 +81,13 @@ impl Zone {
             }
         }
         for (key, expected) in expected {
-            let found: Vec<_> = self.0.get(&key).into_iter().flatten().map(|record| &record.data).collect();
+            let found: Vec<_> = self
+                .0
+                .get(&key)
+                .into_iter()
+                .flatten()
+                .map(|record| &record.data)
+                .collect();
             if found.len() != expected.len() || !found.iter().all(|data| expected.contains(data)) {
                 return ResponseCode::NXRRSet;
             }
@@ -156,18 +175,38 @@ impl DnsServer {
         let origin = Name::from_ascii(format!("{origin}."))?;
         let key_name = Name::from_ascii(format!("{key_name}."))?;
         let signer = TSigner::new(secret.to_vec(), TsigAlgorithm::HmacSha256, key_name, FUDGE)?;
-        let soa = RData::SOA(SOA::new(origin.clone(), origin.clone(), 1, 3600, 600, 86_400, 1));
+        let soa = RData::SOA(SOA::new(
+            origin.clone(),
+            origin.clone(),
+            1,
+            3600,
+            600,
+            86_400,
+            1,
+        ));
         let mut zone = Zone::default();
-        zone.0.insert(key(&origin, RecordType::SOA), vec![Record::from_rdata(origin, 60, soa)]);
+        zone.0.insert(
+            key(&origin, RecordType::SOA),
+            vec![Record::from_rdata(origin, 60, soa)],
+        );
 
         let (udp, tcp) = bind_both().await?;
         let address = udp.local_addr()?;
         let updates = watch::Sender::new(vec![]);
-        let shared = Arc::new(Shared { signer, zone: Mutex::new(zone), updates, trap: Mutex::default() });
+        let shared = Arc::new(Shared {
+            signer,
+            zone: Mutex::new(zone),
+            updates,
+            trap: Mutex::default(),
+        });
         let mut listeners = JoinSet::new();
         listeners.spawn(serve_udp(shared.clone(), udp));
         listeners.spawn(serve_tcp(shared.clone(), tcp));
-        Ok(Self { address, shared, _listeners: listeners })
+        Ok(Self {
+            address,
+            shared,
+            _listeners: listeners,
+        })
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -183,8 +222,15 @@ impl DnsServer {
     pub fn hold_next(&self, at: HoldAt) -> Hold {
         let (arrived, on_arrival) = oneshot::channel();
         let (release, released) = oneshot::channel();
-        *lock(&self.shared.trap) = Some(Trap { at, arrived, released });
-        Hold { arrived: on_arrival, _release: release }
+        *lock(&self.shared.trap) = Some(Trap {
+            at,
+            arrived,
+            released,
+        });
+        Hold {
+            arrived: on_arrival,
+            _release: release,
+        }
     }
 }
 
@@ -227,9 +273,13 @@ async fn serve_connection(server: Arc<Shared>, mut stream: TcpStream) -> io::Res
     loop {
         let mut message = vec![0; stream.read_u16().await?.into()];
         stream.read_exact(&mut message).await?;
-        let Some(answer) = server.answer(&message).await else { return Ok(()) };
+        let Some(answer) = server.answer(&message).await else {
+            return Ok(());
+        };
         let length = u16::try_from(answer.len()).map_err(io::Error::other)?;
-        stream.write_all(&[&length.to_be_bytes(), answer.as_slice()].concat()).await?;
+        stream
+            .write_all(&[&length.to_be_bytes(), answer.as_slice()].concat())
+            .await?;
     }
 }
 
@@ -239,7 +289,11 @@ impl Shared {
         let request = Message::from_vec(bytes).ok()?;
         let (id, op_code) = (request.metadata.id, request.metadata.op_code);
         let is_signed = request.signature.is_some();
-        let mac = if is_signed { self.signer.verify_message_byte(bytes, None, true).ok() } else { None };
+        let mac = if is_signed {
+            self.signer.verify_message_byte(bytes, None, true).ok()
+        } else {
+            None
+        };
         let mac = mac.map(|(mac, ..)| mac);
 
         let mut answers = vec![];
@@ -248,7 +302,10 @@ impl Shared {
             OpCode::Update if is_signed => self.update(&request).await,
             OpCode::Query => {
                 for query in &request.queries {
-                    let found = lock(&self.zone).0.get(&key(query.name(), query.query_type())).cloned();
+                    let found = lock(&self.zone)
+                        .0
+                        .get(&key(query.name(), query.query_type()))
+                        .cloned();
                     answers.extend(found.unwrap_or_default());
                 }
                 ResponseCode::NoError
@@ -283,7 +340,11 @@ impl Shared {
             let mut zone = lock(&self.zone);
             // The sections of an update are called prerequisites and updates, and are sent as answers and authorities.
             let outcome = zone.update(&request.answers, &request.authorities);
-            let update = Update { at: Instant::now(), outcome, zone: zone.clone() };
+            let update = Update {
+                at: Instant::now(),
+                outcome,
+                zone: zone.clone(),
+            };
             self.updates.send_modify(|updates| updates.push(update));
             outcome
         };

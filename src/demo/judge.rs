@@ -25,14 +25,23 @@ pub struct Expected {
 pub type Hashes = BTreeMap<u64, BTreeMap<NodeId, String>>;
 
 /// Describes each violation of an invariant.
-pub fn violations(expected: &Expected, updates: &[Update], switches: &[SwitchLine], hashes: &Hashes) -> Vec<String> {
+pub fn violations(
+    expected: &Expected,
+    updates: &[Update],
+    switches: &[SwitchLine],
+    hashes: &Hashes,
+) -> Vec<String> {
     let mut found = vec![];
     let written = judge_updates(expected, updates, &mut found);
     judge_switches(expected, switches, &written, &mut found);
     for (index, by_node) in hashes {
-        let Some((first, hash)) = by_node.first_key_value() else { continue };
+        let Some((first, hash)) = by_node.first_key_value() else {
+            continue;
+        };
         for (other, _) in by_node.iter().filter(|(_, other)| *other != hash) {
-            found.push(format!("nodes {first} and {other} have different states at index {index} (8)"));
+            found.push(format!(
+                "nodes {first} and {other} have different states at index {index} (8)"
+            ));
         }
     }
     found
@@ -45,7 +54,9 @@ pub fn values(update: &Update, record: &str) -> Vec<String> {
 
 /// The record's fence after an update, or the texts that are not one fence.
 pub fn fence(update: &Update, record: &str) -> Result<Fence, String> {
-    let texts = update.zone.values(&format!("{FENCE_LABEL}.{record}"), RecordType::TXT);
+    let texts = update
+        .zone
+        .values(&format!("{FENCE_LABEL}.{record}"), RecordType::TXT);
     match texts.as_slice() {
         [text] => text.parse().map_err(|_| text.clone()),
         _ => Err(texts.join(" | ")),
@@ -53,7 +64,11 @@ pub fn fence(update: &Update, record: &str) -> Result<Fence, String> {
 }
 
 /// Judges the updates in their order; returns the value that each epoch wrote.
-fn judge_updates(expected: &Expected, updates: &[Update], found: &mut Vec<String>) -> BTreeMap<u64, String> {
+fn judge_updates(
+    expected: &Expected,
+    updates: &[Update],
+    found: &mut Vec<String>,
+) -> BTreeMap<u64, String> {
     let mut written: BTreeMap<u64, String> = BTreeMap::new();
     for (number, update) in (1..).zip(updates) {
         match update.outcome {
@@ -61,39 +76,58 @@ fn judge_updates(expected: &Expected, updates: &[Update], found: &mut Vec<String
             // The update's condition was false, so this refusal is correct.
             ResponseCode::NXRRSet | ResponseCode::YXRRSet => continue,
             other => {
-                found.push(format!("update {number} was refused with {other}, not for its condition (2)"));
+                found.push(format!(
+                    "update {number} was refused with {other}, not for its condition (2)"
+                ));
                 continue;
             }
         }
         let values = values(update, &expected.record);
         let [value] = values.as_slice() else {
-            found.push(format!("update {number} left {} values at {} (5)", values.len(), expected.record));
+            found.push(format!(
+                "update {number} left {} values at {} (5)",
+                values.len(),
+                expected.record
+            ));
             continue;
         };
         if !expected.values.values().any(|known| known == value) {
-            found.push(format!("update {number} wrote {value}, which belongs to no region (5)"));
+            found.push(format!(
+                "update {number} wrote {value}, which belongs to no region (5)"
+            ));
         }
         let fence = match fence(update, &expected.record) {
             Ok(fence) => fence,
             Err(text) => {
-                found.push(format!("update {number} wrote `{text}`, which is not a fence (2)"));
+                found.push(format!(
+                    "update {number} wrote `{text}`, which is not a fence (2)"
+                ));
                 continue;
             }
         };
         if fence.cluster.as_str() != expected.cluster {
-            found.push(format!("update {number} wrote as the cluster `{}` (2)", fence.cluster));
+            found.push(format!(
+                "update {number} wrote as the cluster `{}` (2)",
+                fence.cluster
+            ));
         }
         let epoch = fence.epoch.0;
         match written.last_key_value() {
             None if epoch != 1 => found.push(format!("the first update had epoch {epoch} (1)")),
             Some((last, before)) if *last == epoch && before != value => {
-                found.push(format!("update {number} changed {before} to {value} within epoch {epoch} (1)"));
+                found.push(format!(
+                    "update {number} changed {before} to {value} within epoch {epoch} (1)"
+                ));
             }
             Some((last, _)) if epoch < *last => {
-                found.push(format!("update {number} of epoch {epoch} overwrote epoch {last} (6)"));
+                found.push(format!(
+                    "update {number} of epoch {epoch} overwrote epoch {last} (6)"
+                ));
             }
             Some((last, _)) if epoch > last + 1 => {
-                found.push(format!("update {number} went from epoch {last} to epoch {epoch} (1)"));
+                found.push(format!(
+                    "update {number} went from epoch {last} to epoch {epoch} (1)"
+                ));
             }
             _ => {}
         }
@@ -109,28 +143,50 @@ fn judge_switches(
     written: &BTreeMap<u64, String>,
     found: &mut Vec<String>,
 ) {
-    let automatic = switches.iter().filter(|switch| switch.cause == "failover").count();
+    let automatic = switches
+        .iter()
+        .filter(|switch| switch.cause == "failover")
+        .count();
     if automatic != 1 {
-        found.push(format!("one outage caused {automatic} automatic switches (11)"));
+        found.push(format!(
+            "one outage caused {automatic} automatic switches (11)"
+        ));
     }
-    let listed: Vec<_> = switches.iter().map(|switch| (switch.cause.clone(), switch.to.clone())).collect();
+    let listed: Vec<_> = switches
+        .iter()
+        .map(|switch| (switch.cause.clone(), switch.to.clone()))
+        .collect();
     if listed != expected.switches {
-        found.push(format!("the switches are {listed:?}, not {:?} (11)", expected.switches));
+        found.push(format!(
+            "the switches are {listed:?}, not {:?} (11)",
+            expected.switches
+        ));
     }
     for (epoch, switch) in (1..).zip(switches) {
         if switch.epoch != epoch {
             found.push(format!("switch {epoch} has epoch {} (1)", switch.epoch));
         }
         if switch.status != "observed" {
-            found.push(format!("the switch of epoch {} ended as {} (10)", switch.epoch, switch.status));
+            found.push(format!(
+                "the switch of epoch {} ended as {} (10)",
+                switch.epoch, switch.status
+            ));
         }
         if written.get(&switch.epoch) != expected.values.get(&switch.to) {
             let wrote = written.get(&switch.epoch).map_or("nothing", String::as_str);
-            found.push(format!("epoch {} switched to {}, but wrote {wrote} (2)", switch.epoch, switch.to));
+            found.push(format!(
+                "epoch {} switched to {}, but wrote {wrote} (2)",
+                switch.epoch, switch.to
+            ));
         }
     }
-    for epoch in written.keys().filter(|epoch| !switches.iter().any(|switch| switch.epoch == **epoch)) {
-        found.push(format!("epoch {epoch} was written without a committed intent (2)"));
+    for epoch in written
+        .keys()
+        .filter(|epoch| !switches.iter().any(|switch| switch.epoch == **epoch))
+    {
+        found.push(format!(
+            "epoch {epoch} was written without a committed intent (2)"
+        ));
     }
 }
 
@@ -147,16 +203,26 @@ mod tests {
             record: "app.example.test".into(),
             cluster: "demo".into(),
             values: [("eu", "127.0.3.1"), ("us", "127.0.1.1")].map(text).into(),
-            switches: [("adopt", "eu"), ("failover", "us"), ("manual", "eu")].map(text).into(),
+            switches: [("adopt", "eu"), ("failover", "us"), ("manual", "eu")]
+                .map(text)
+                .into(),
         }
     }
 
     fn update(outcome: ResponseCode, values: &[&str], fence: &str) -> Update {
-        Update { at: Instant::now(), outcome, zone: Zone::of("app.example.test", values, fence) }
+        Update {
+            at: Instant::now(),
+            outcome,
+            zone: Zone::of("app.example.test", values, fence),
+        }
     }
 
     fn accepted(value: &str, epoch: u64) -> Update {
-        update(ResponseCode::NoError, &[value], &format!("v=1 cluster=demo epoch={epoch}"))
+        update(
+            ResponseCode::NoError,
+            &[value],
+            &format!("v=1 cluster=demo epoch={epoch}"),
+        )
     }
 
     fn switches() -> Vec<SwitchLine> {
@@ -167,21 +233,41 @@ mod tests {
             cause: cause.into(),
             status: "observed".into(),
         };
-        vec![line(1, "", "eu", "adopt"), line(2, "eu", "us", "failover"), line(3, "us", "eu", "manual")]
+        vec![
+            line(1, "", "eu", "adopt"),
+            line(2, "eu", "us", "failover"),
+            line(3, "us", "eu", "manual"),
+        ]
     }
 
     fn good() -> Vec<Update> {
-        let refused = update(ResponseCode::NXRRSet, &["127.0.3.1"], "v=1 cluster=demo epoch=3");
-        vec![accepted("127.0.3.1", 1), accepted("127.0.1.1", 2), accepted("127.0.3.1", 3), refused]
+        let refused = update(
+            ResponseCode::NXRRSet,
+            &["127.0.3.1"],
+            "v=1 cluster=demo epoch=3",
+        );
+        vec![
+            accepted("127.0.3.1", 1),
+            accepted("127.0.1.1", 2),
+            accepted("127.0.3.1", 3),
+            refused,
+        ]
     }
 
     #[test]
     fn a_good_run_has_no_violation() {
         let hashes = [(7, [(1, "a".to_owned()), (2, "a".to_owned())].into())].into();
-        assert_eq!(violations(&expected(), &good(), &switches(), &hashes), Vec::<String>::new());
+        assert_eq!(
+            violations(&expected(), &good(), &switches(), &hashes),
+            Vec::<String>::new()
+        );
         let mut twice = good();
         twice.insert(2, accepted("127.0.1.1", 2));
-        assert_eq!(violations(&expected(), &twice, &switches(), &hashes), Vec::<String>::new(), "written twice");
+        assert_eq!(
+            violations(&expected(), &twice, &switches(), &hashes),
+            Vec::<String>::new(),
+            "written twice"
+        );
     }
 
     #[test]
@@ -190,23 +276,45 @@ mod tests {
         let cases = [
             (update(ResponseCode::NoError, &[], epoch2), "left 0 values"),
             (accepted("127.0.9.9", 2), "belongs to no region"),
-            (accepted("127.0.3.1", 2), "epoch 2 switched to us, but wrote 127.0.3.1"),
+            (
+                accepted("127.0.3.1", 2),
+                "epoch 2 switched to us, but wrote 127.0.3.1",
+            ),
             (accepted("127.0.1.1", 4), "from epoch 1 to epoch 4"),
             (accepted("127.0.1.1", 1), "within epoch 1"),
-            (update(ResponseCode::NoError, &["127.0.1.1"], "v=1 cluster=other epoch=2"), "cluster `other`"),
-            (update(ResponseCode::NoError, &["127.0.1.1"], "hello"), "not a fence"),
-            (update(ResponseCode::NotAuth, &["127.0.3.1"], epoch2), "not for its condition"),
+            (
+                update(
+                    ResponseCode::NoError,
+                    &["127.0.1.1"],
+                    "v=1 cluster=other epoch=2",
+                ),
+                "cluster `other`",
+            ),
+            (
+                update(ResponseCode::NoError, &["127.0.1.1"], "hello"),
+                "not a fence",
+            ),
+            (
+                update(ResponseCode::NotAuth, &["127.0.3.1"], epoch2),
+                "not for its condition",
+            ),
         ];
         for (wrong, part) in cases {
             let mut updates = good();
             updates[1] = wrong;
             let found = violations(&expected(), &updates, &switches(), &Hashes::new());
-            assert!(found.iter().any(|text| text.contains(part)), "{part}: {found:?}");
+            assert!(
+                found.iter().any(|text| text.contains(part)),
+                "{part}: {found:?}"
+            );
         }
         let mut late = good();
         late.push(accepted("127.0.1.1", 2));
         let found = violations(&expected(), &late, &switches(), &Hashes::new());
-        assert!(found.iter().any(|text| text.contains("overwrote epoch 3")), "{found:?}");
+        assert!(
+            found.iter().any(|text| text.contains("overwrote epoch 3")),
+            "{found:?}"
+        );
     }
 
     #[test]
@@ -222,6 +330,9 @@ mod tests {
         assert!(with(|s| drop(s.pop())).contains("epoch 3 was written without a committed intent"));
         let hashes = [(7, [(1, "a".to_owned()), (2, "b".to_owned())].into())].into();
         let found = violations(&expected(), &good(), &switches(), &hashes);
-        assert_eq!(found, ["nodes 1 and 2 have different states at index 7 (8)"]);
+        assert_eq!(
+            found,
+            ["nodes 1 and 2 have different states at index 7 (8)"]
+        );
     }
 }

@@ -97,7 +97,9 @@ async fn perform(args: &DemoArgs) -> Result<ExitCode> {
             ExitCode::from(u8::from(!summary.violations.is_empty()))
         }
         Err(error) => {
-            let waiting_for = error.downcast_ref::<story::WaitedInVain>().map_or("", |stuck| &stuck.what);
+            let waiting_for = error
+                .downcast_ref::<story::WaitedInVain>()
+                .map_or("", |stuck| &stuck.what);
             output.event(
                 Instant::now(),
                 Kind::Failed,

@@ -66,28 +66,60 @@ impl Nodes {
         let cluster: ClusterId = CLUSTER.parse()?;
         let pki = path.join("pki");
         let ca = pki::init(&pki, &cluster, DAYS)?;
-        let admin = Identity::Person { cluster: cluster.clone(), role: Role::Admin, name: "demo".to_owned() };
+        let admin = Identity::Person {
+            cluster: cluster.clone(),
+            role: Role::Admin,
+            name: "demo".to_owned(),
+        };
         let admin = pki::issue(&pki, &admin, &[], DAYS)?;
         let tls = PeerTls::load(&ca.certificate, &admin.certificate, &admin.key)?.client(ANY_NODE);
-        let mut secret_file =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(path.join("tsig.secret"))?;
+        let mut secret_file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path.join("tsig.secret"))?;
         secret_file.write_all(BASE64.encode(secret).as_bytes())?;
 
         // All ports are bound before any is released, so that no two are equal.
         let ports: Vec<_> = (0..2 * SITES.len())
             .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
             .collect::<std::io::Result<_>>()?;
-        let addresses: Vec<_> = ports.iter().map(TcpListener::local_addr).collect::<std::io::Result<_>>()?;
+        let addresses: Vec<_> = ports
+            .iter()
+            .map(TcpListener::local_addr)
+            .collect::<std::io::Result<_>>()?;
         let mut nodes = vec![];
         for ((id, site), addresses) in (1..).zip(SITES).zip(addresses.chunks(2)) {
             let (grpc, http) = (addresses[0], addresses[1]);
-            pki::issue(&pki, &Identity::Node { cluster: cluster.clone(), id }, &["127.0.0.1".to_owned()], DAYS)?;
+            pki::issue(
+                &pki,
+                &Identity::Node {
+                    cluster: cluster.clone(),
+                    id,
+                },
+                &["127.0.0.1".to_owned()],
+                DAYS,
+            )?;
             let home = path.join(format!("node-{id}"));
             raft::create_store(&home.join("data"), &cluster, id)?;
-            fs::write(home.join("node.toml"), node_toml(path, dns_server, id, site, grpc, http))?;
+            fs::write(
+                home.join("node.toml"),
+                node_toml(path, dns_server, id, site, grpc, http),
+            )?;
             let endpoint = Endpoint::from_shared(format!("https://{grpc}"))?.timeout(CALL_TIMEOUT);
-            let channel = endpoint.connect_timeout(CALL_TIMEOUT).tls_config(tls.clone())?.connect_lazy();
-            nodes.push(Node { id, site, grpc, http, home, channel, process: None });
+            let channel = endpoint
+                .connect_timeout(CALL_TIMEOUT)
+                .tls_config(tls.clone())?
+                .connect_lazy();
+            nodes.push(Node {
+                id,
+                site,
+                grpc,
+                http,
+                home,
+                channel,
+                process: None,
+            });
         }
         Ok(Self { nodes, directory })
     }
@@ -104,7 +136,10 @@ impl Nodes {
     /// Starts a node; returns its process id.
     pub fn start(&mut self, id: NodeId) -> Result<u32> {
         let node = self.node(id)?;
-        let log = OpenOptions::new().create(true).append(true).open(node.home.join("log"))?;
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(node.home.join("log"))?;
         // This program, even if its file was replaced by a newer build.
         let program = std::env::current_exe().ok().filter(|path| path.exists());
         let process = Command::new(program.unwrap_or_else(|| PathBuf::from("/proc/self/exe")))
@@ -123,7 +158,11 @@ impl Nodes {
 
     /// Kills a node with `kill -9`; returns its process id and the instant after.
     pub async fn kill(&mut self, id: NodeId) -> Result<(u32, Instant)> {
-        let mut process = self.node(id)?.process.take().context("the node does not run")?;
+        let mut process = self
+            .node(id)?
+            .process
+            .take()
+            .context("the node does not run")?;
         let pid = process.id().context("the node has ended by itself")?;
         process.kill().await?;
         Ok((pid, Instant::now()))
@@ -131,13 +170,20 @@ impl Nodes {
 
     /// Kills all nodes and waits until they are gone.
     pub async fn stop(&mut self) {
-        for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
+        for process in self
+            .nodes
+            .iter_mut()
+            .filter_map(|node| node.process.as_mut())
+        {
             let _ = process.kill().await;
         }
     }
 
     fn node(&mut self, id: NodeId) -> Result<&mut Node> {
-        self.nodes.iter_mut().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
+        self.nodes
+            .iter_mut()
+            .find(|node| node.id == id)
+            .with_context(|| format!("there is no node {id}"))
     }
 
     /// Fails if a node ended by itself.
@@ -154,8 +200,15 @@ impl Nodes {
 
     /// What each running node that answers says of the cluster.
     pub async fn members(&self) -> Vec<ListMembersResponse> {
-        let calls = self.running().map(async |node| node.admin().list_members(ListMembersRequest {}).await);
-        join_all(calls).await.into_iter().filter_map(Result::ok).map(tonic::Response::into_inner).collect()
+        let calls = self
+            .running()
+            .map(async |node| node.admin().list_members(ListMembersRequest {}).await);
+        join_all(calls)
+            .await
+            .into_iter()
+            .filter_map(Result::ok)
+            .map(tonic::Response::into_inner)
+            .collect()
     }
 
     /// The leader and its term, if all running nodes agree.
@@ -163,7 +216,9 @@ impl Nodes {
         let answers = self.members().await;
         let (leader, term) = answers.first().map(|answer| (answer.leader, answer.term))?;
         let all_agree = answers.len() == self.running().count()
-            && answers.iter().all(|answer| (answer.leader, answer.term) == (leader, term));
+            && answers
+                .iter()
+                .all(|answer| (answer.leader, answer.term) == (leader, term));
         leader.filter(|_| all_agree).map(|leader| (leader, term))
     }
 
@@ -174,20 +229,31 @@ impl Nodes {
             let log = fs::read_to_string(node.home.join("log")).unwrap_or_default();
             let lines: Vec<_> = log.lines().collect();
             let tail = &lines[lines.len().saturating_sub(30)..];
-            tails += &format!("--- the end of node {}'s log ---\n{}\n", node.id, tail.join("\n"));
+            tails += &format!(
+                "--- the end of node {}'s log ---\n{}\n",
+                node.id,
+                tail.join("\n")
+            );
         }
         tails
     }
 
     /// How to ask the cluster, for an operator's shell.
     pub fn commands(&self, dns_server: SocketAddr, record: &str) -> String {
-        let addresses: Vec<_> = self.nodes.iter().map(|node| node.grpc.to_string()).collect();
+        let addresses: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|node| node.grpc.to_string())
+            .collect();
         let pki = self.directory.path().join("pki").display().to_string();
         // `cargo run` builds `quorated` alone.
-        let quoratectl = std::env::current_exe().ok().map(|path| path.with_file_name("quoratectl"));
-        let quoratectl = quoratectl
-            .filter(|path| path.exists())
-            .map_or_else(|| "cargo run --bin quoratectl --".to_owned(), |path| path.display().to_string());
+        let quoratectl = std::env::current_exe()
+            .ok()
+            .map(|path| path.with_file_name("quoratectl"));
+        let quoratectl = quoratectl.filter(|path| path.exists()).map_or_else(
+            || "cargo run --bin quoratectl --".to_owned(),
+            |path| path.display().to_string(),
+        );
         let dig = format!("dig @{} -p {}", dns_server.ip(), dns_server.port());
         format!(
             "export QUORATE_NODES={} QUORATE_CA={pki}/ca.crt QUORATE_CERT={pki}/admin-demo.crt \
@@ -216,7 +282,10 @@ impl Node {
 
 /// Whether a call may succeed later: the nodes are starting, or electing a leader.
 pub fn is_transient(status: &tonic::Status) -> bool {
-    matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Aborted)
+    matches!(
+        status.code(),
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Aborted
+    )
 }
 
 /// Runs one of the demo's nodes in this process. It ends with the demo, even if that is killed: the kernel then closes the pipe

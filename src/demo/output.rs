@@ -133,7 +133,11 @@ impl Output {
     /// Colours are for terminals, unless `NO_COLOR` is set (<https://no-color.org>).
     pub fn new(format: Format) -> Self {
         let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        Self { format, has_colours: io::stdout().is_terminal() && !no_color, start: Instant::now() }
+        Self {
+            format,
+            has_colours: io::stdout().is_terminal() && !no_color,
+            start: Instant::now(),
+        }
     }
 
     /// Prints an event that happened at this instant. `fields` is a JSON object for programs.
@@ -141,10 +145,19 @@ impl Output {
         let word = kind.word();
         let at = at.saturating_duration_since(self.start);
         print(&match self.format {
-            Format::Json => serde_json::to_string(&Event { event: &word, at_ms: Some(millis(at)), text, fields })?,
+            Format::Json => serde_json::to_string(&Event {
+                event: &word,
+                at_ms: Some(millis(at)),
+                text,
+                fields,
+            })?,
             Format::Text if kind == Kind::Step => format!("\n{}", self.paint(kind, text)),
             Format::Text => {
-                format!("{:>8.3} s  {} {text}", at.as_secs_f64(), self.paint(kind, &format!("{word:<8}")))
+                format!(
+                    "{:>8.3} s  {} {text}",
+                    at.as_secs_f64(),
+                    self.paint(kind, &format!("{word:<8}"))
+                )
             }
         })
     }
@@ -159,30 +172,60 @@ impl Output {
 
     pub fn summary(&self, summary: &Summary) -> io::Result<()> {
         if self.format == Format::Json {
-            let event = Event { event: &Kind::Summary.word(), at_ms: None, text: "", fields: summary };
+            let event = Event {
+                event: &Kind::Summary.word(),
+                at_ms: None,
+                text: "",
+                fields: summary,
+            };
             return print(&serde_json::to_string(&event)?);
         }
-        let Summary { outage_to_verdict_ms, outage_to_dns_ms, floor_ms, ratio, switches, violations } = summary;
+        let Summary {
+            outage_to_verdict_ms,
+            outage_to_dns_ms,
+            floor_ms,
+            ratio,
+            switches,
+            violations,
+        } = summary;
         let mut text = format!(
             "\n{}\n  outage to verdict  {outage_to_verdict_ms:>6} ms\n  outage to DNS      {outage_to_dns_ms:>6} ms  \
              ({ratio:.3} times the policy's floor of {floor_ms} ms)\n",
             self.paint(Kind::Step, "Summary")
         );
-        for SwitchLine { epoch, from, to, cause, status } in switches {
-            let route = if from.is_empty() { to.clone() } else { format!("{from} → {to}") };
+        for SwitchLine {
+            epoch,
+            from,
+            to,
+            cause,
+            status,
+        } in switches
+        {
+            let route = if from.is_empty() {
+                to.clone()
+            } else {
+                format!("{from} → {to}")
+            };
             text += &format!("  epoch {epoch}            {cause:<9} {route}, {status}\n");
         }
         for violation in violations {
             text += &format!("  {} {violation}\n", self.paint(Kind::Failed, "VIOLATION"));
         }
         if violations.is_empty() {
-            text += &format!("  violations         {}\n", self.paint(Kind::Summary, "none"));
+            text += &format!(
+                "  violations         {}\n",
+                self.paint(Kind::Summary, "none")
+            );
         }
         print(text.trim_end())
     }
 
     fn paint(&self, kind: Kind, text: &str) -> String {
-        if self.has_colours { format!("\x1b[{}m{text}\x1b[0m", kind.colour()) } else { text.to_owned() }
+        if self.has_colours {
+            format!("\x1b[{}m{text}\x1b[0m", kind.colour())
+        } else {
+            text.to_owned()
+        }
     }
 }
 
@@ -213,7 +256,13 @@ mod tests {
             switches: vec![switch],
             violations: vec![],
         };
-        let json = serde_json::to_string(&Event { event: "summary", at_ms: None, text: "", fields: &summary }).unwrap();
+        let json = serde_json::to_string(&Event {
+            event: "summary",
+            at_ms: None,
+            text: "",
+            fields: &summary,
+        })
+        .unwrap();
         assert_eq!(
             json,
             "{\"event\":\"summary\",\"outage_to_verdict_ms\":2900,\"outage_to_dns_ms\":2950,\"floor_ms\":2600,\

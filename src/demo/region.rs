@@ -44,9 +44,17 @@ impl Region {
     pub async fn start(name: &str, ip: Ipv4Addr) -> io::Result<Self> {
         let listener = TcpListener::bind((ip, 0)).await?;
         let address = listener.local_addr()?;
-        let status = Arc::new(watch::Sender::new(Status { health: Health::Up, probes: vec![] }));
+        let status = Arc::new(watch::Sender::new(Status {
+            health: Health::Up,
+            probes: vec![],
+        }));
         let server = tokio::spawn(serve(listener, name.to_owned(), status.clone()));
-        Ok(Self { name: name.to_owned(), address, status, server })
+        Ok(Self {
+            name: name.to_owned(),
+            address,
+            status,
+            server,
+        })
     }
 
     pub fn name(&self) -> &str {
@@ -60,7 +68,10 @@ impl Region {
     /// Kills or revives it; returns the instant just before.
     pub fn set(&self, health: Health) -> Instant {
         let now = Instant::now();
-        self.status.send_replace(Status { health, probes: vec![] });
+        self.status.send_replace(Status {
+            health,
+            probes: vec![],
+        });
         now
     }
 
@@ -125,8 +136,10 @@ async fn answer_requests(
         }
         let body =
             serde_json::json!({ "status": "UP", "dependencies": { "dynamodb": "UP" }, "region": name }).to_string();
-        let head =
-            format!("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
         stream.write_all((head + &body).as_bytes()).await?;
     }
 }

@@ -73,12 +73,17 @@ struct Wait {
 
 impl Wait {
     fn new(what: &str) -> Self {
-        Self { what: what.to_owned(), since: Instant::now() }
+        Self {
+            what: what.to_owned(),
+            since: Instant::now(),
+        }
     }
 
     fn check(&self) -> Result<()> {
         if self.since.elapsed() > PATIENCE {
-            bail!(WaitedInVain { what: self.what.clone() });
+            bail!(WaitedInVain {
+                what: self.what.clone()
+            });
         }
         Ok(())
     }
@@ -88,22 +93,50 @@ impl Story {
     /// Starts the regions and the DNS server, and prepares the nodes.
     pub async fn prepare(output: Output, keep: bool) -> Result<Self> {
         let secret: [u8; 32] = rand::random();
-        let dns = DnsServer::start(ZONE, KEY_NAME, &secret).await.context("cannot start the DNS server")?;
-        let first = Region::start(FIRST.0, FIRST.1).await.context("cannot start the first region")?;
-        let second = Region::start(SECOND.0, SECOND.1).await.context("cannot start the second region")?;
+        let dns = DnsServer::start(ZONE, KEY_NAME, &secret)
+            .await
+            .context("cannot start the DNS server")?;
+        let first = Region::start(FIRST.0, FIRST.1)
+            .await
+            .context("cannot start the first region")?;
+        let second = Region::start(SECOND.0, SECOND.1)
+            .await
+            .context("cannot start the second region")?;
         let nodes = Nodes::prepare(dns.address(), &secret, keep)?;
         let verdicts = VerdictWatch::start(nodes.all().iter().map(Node::verdicts), SERVICE);
         let updates = dns.updates();
         let (printed_updates, violations) = (0, vec![]);
-        Ok(Self { nodes, dns, output, first, second, verdicts, updates, printed_updates, violations })
+        Ok(Self {
+            nodes,
+            dns,
+            output,
+            first,
+            second,
+            verdicts,
+            updates,
+            printed_updates,
+            violations,
+        })
     }
 
     /// Starts the nodes, forms the cluster and applies the service.
     pub async fn form_cluster(&mut self) -> Result<()> {
-        self.print(Kind::Step, "1. Three nodes, two regions and a DNS server that accepts signed updates", &json!({}))?;
+        self.print(
+            Kind::Step,
+            "1. Three nodes, two regions and a DNS server that accepts signed updates",
+            &json!({}),
+        )?;
         for region in [&self.first, &self.second] {
-            let text = format!("{} serves http://{}/health", region.name(), region.address());
-            self.print(Kind::Region, &text, &json!({ "region": region.name(), "state": "up" }))?;
+            let text = format!(
+                "{} serves http://{}/health",
+                region.name(),
+                region.address()
+            );
+            self.print(
+                Kind::Region,
+                &text,
+                &json!({ "region": region.name(), "state": "up" }),
+            )?;
         }
         for id in 1..=self.nodes.all().len() as NodeId {
             self.start_node(id, "started")?;
@@ -113,24 +146,42 @@ impl Story {
             site: node.site.to_owned(),
             address: node.grpc.to_string(),
         });
-        let request = v1::InitClusterRequest { members: members.collect() };
-        self.call("the nodes form a cluster", Some(1), async |node| node.admin().init_cluster(request.clone()).await)
-            .await?;
+        let request = v1::InitClusterRequest {
+            members: members.collect(),
+        };
+        self.call("the nodes form a cluster", Some(1), async |node| {
+            node.admin().init_cluster(request.clone()).await
+        })
+        .await?;
         self.elected(None).await?;
 
         let toml = self.service_toml();
-        let request = v1::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+        let request = v1::PreviewServiceRequest {
+            toml: toml.clone(),
+            ..Default::default()
+        };
         let ask = async |node: &Node| node.admin().preview_service(request.clone()).await;
         let preview = self.call("the service is previewed", None, ask).await?;
         let request = v1::ApplyServiceRequest::confirming(toml, &preview);
-        self.call("the service is applied", None, async |node| node.admin().apply_service(request.clone()).await)
-            .await?;
+        self.call("the service is applied", None, async |node| {
+            node.admin().apply_service(request.clone()).await
+        })
+        .await?;
         let (_, warnings) = service_file::parse(&self.service_toml())?;
         let warnings: Vec<_> = warnings.iter().map(|warning| &warning.message).collect();
-        self.print(Kind::Service, &format!("{SERVICE} applied"), &json!({ "service": SERVICE, "warnings": warnings }))?;
-        self.until("every site reports both regions up, and the record is adopted", |verdicts| {
-            verdicts.is_serving(FIRST.0, 1) && verdicts.sites_up(FIRST.0) == 3 && verdicts.sites_up(SECOND.0) == 3
-        })
+        self.print(
+            Kind::Service,
+            &format!("{SERVICE} applied"),
+            &json!({ "service": SERVICE, "warnings": warnings }),
+        )?;
+        self.until(
+            "every site reports both regions up, and the record is adopted",
+            |verdicts| {
+                verdicts.is_serving(FIRST.0, 1)
+                    && verdicts.sites_up(FIRST.0) == 3
+                    && verdicts.sites_up(SECOND.0) == 3
+            },
+        )
         .await?;
         self.check_dns(FIRST).await?;
         self.steady().await
@@ -138,21 +189,40 @@ impl Story {
 
     /// Kills the first region and watches the failover.
     pub async fn fail_over(&mut self, health: Health) -> Result<Times> {
-        self.print(Kind::Step, &format!("2. {} dies: a quorum of sites must agree", FIRST.0), &json!({}))?;
+        self.print(
+            Kind::Step,
+            &format!("2. {} dies: a quorum of sites must agree", FIRST.0),
+            &json!({}),
+        )?;
         let known = self.updates.borrow().len();
         let outage = self.first.set(health);
         let (how, timeout) = match health {
-            Health::BlackHole => ("accepts connections, and answers nothing from now on", PROBE_TIMEOUT),
+            Health::BlackHole => (
+                "accepts connections, and answers nothing from now on",
+                PROBE_TIMEOUT,
+            ),
             _ => ("resets every connection from now on", Duration::ZERO),
         };
         let fields = json!({ "region": FIRST.0, "state": "dead" });
-        self.output.event(outage, Kind::Region, &format!("{} {how}", FIRST.0), &fields)?;
-        let verdict = self.until("the region is down", |verdicts| verdicts.verdict(FIRST.0) == Verdict::Down).await?;
+        self.output
+            .event(outage, Kind::Region, &format!("{} {how}", FIRST.0), &fields)?;
+        let verdict = self
+            .until("the region is down", |verdicts| {
+                verdicts.verdict(FIRST.0) == Verdict::Down
+            })
+            .await?;
         let update = self.updated(known, SECOND).await?;
-        self.until("the failover is complete", |verdicts| verdicts.is_serving(SECOND.0, 2)).await?;
+        self.until("the failover is complete", |verdicts| {
+            verdicts.is_serving(SECOND.0, 2)
+        })
+        .await?;
         self.check_dns(SECOND).await?;
         // The sites probe one after the other, so the second probe is another site's: two of three are a quorum.
-        let probed = *self.first.probes().get(1).context("no quorum of sites probed the dead region")?;
+        let probed = *self
+            .first
+            .probes()
+            .get(1)
+            .context("no quorum of sites probed the dead region")?;
         Ok(Times {
             to_verdict: verdict.saturating_duration_since(outage),
             to_dns: update.at.saturating_duration_since(outage),
@@ -162,13 +232,18 @@ impl Story {
 
     /// Switches back as an operator, and kills the leader while the DNS server holds its update back.
     pub async fn kill_leader_during_switch(&mut self, hold_at: HoldAt) -> Result<()> {
-        let title =
-            format!("3. {} is back: an operator switches to it, and the leader dies during the switch", FIRST.0);
+        let title = format!(
+            "3. {} is back: an operator switches to it, and the leader dies during the switch",
+            FIRST.0
+        );
         self.print(Kind::Step, &title, &json!({}))?;
         self.first.set(Health::Up);
         let fields = json!({ "region": FIRST.0, "state": "up" });
         self.print(Kind::Region, &format!("{} answers again", FIRST.0), &fields)?;
-        self.until("every site reports the region up again", |verdicts| verdicts.sites_up(FIRST.0) == 3).await?;
+        self.until("every site reports the region up again", |verdicts| {
+            verdicts.sites_up(FIRST.0) == 3
+        })
+        .await?;
 
         let known = self.updates.borrow().len();
         let mut hold = self.dns.hold_next(hold_at);
@@ -180,8 +255,15 @@ impl Story {
             expected_epoch: Some(2),
             reason: "the preferred region is back".to_owned(),
         };
-        let node = self.nodes.running().find(|node| node.id == leader).context("the leader does not run")?;
-        node.admin().start_switch(request).await.context("the switch was refused")?;
+        let node = self
+            .nodes
+            .running()
+            .find(|node| node.id == leader)
+            .context("the leader does not run")?;
+        node.admin()
+            .start_switch(request)
+            .await
+            .context("the switch was refused")?;
         let wait = Wait::new("the switch's update reaches the DNS server");
         loop {
             tokio::select! {
@@ -191,20 +273,40 @@ impl Story {
             wait.check()?;
         }
         // The leader confirms that the intent is committed and open, just before it dies.
-        let intent = self.switches(Some(leader)).await?.pop().context("no switch is listed")?;
+        let intent = self
+            .switches(Some(leader))
+            .await?
+            .pop()
+            .context("no switch is listed")?;
         let (pid, at) = self.nodes.kill(leader).await?;
         if intent.epoch != 3 || intent.status() != SwitchStatus::Authorised {
-            bail!("the leader was killed too late: epoch {} is {}", intent.epoch, SwitchLine::from(&intent).status);
+            bail!(
+                "the leader was killed too late: epoch {} is {}",
+                intent.epoch,
+                SwitchLine::from(&intent).status
+            );
         }
         self.print_updates()?;
-        let applied = if hold_at == HoldAt::BeforeApply { "not applied yet" } else { "applied, not answered" };
-        let text =
-            format!("kill -9 of node {leader} (pid {pid}), the leader: epoch 3 is authorised, its update {applied}");
-        self.output.event(at, Kind::Node, &text, &json!({ "node": leader, "pid": pid, "state": "killed" }))?;
+        let applied = if hold_at == HoldAt::BeforeApply {
+            "not applied yet"
+        } else {
+            "applied, not answered"
+        };
+        let text = format!(
+            "kill -9 of node {leader} (pid {pid}), the leader: epoch 3 is authorised, its update {applied}"
+        );
+        self.output.event(
+            at,
+            Kind::Node,
+            &text,
+            &json!({ "node": leader, "pid": pid, "state": "killed" }),
+        )?;
 
         let (successor, new_term) = self.elected(Some(leader)).await?;
         if new_term <= term {
-            self.violations.push(format!("node {successor} leads in term {new_term}, not after term {term} (2)"));
+            self.violations.push(format!(
+                "node {successor} leads in term {new_term}, not after term {term} (2)"
+            ));
         }
         self.updated(known, FIRST).await?;
         let before_release = self.updates.borrow().len();
@@ -212,25 +314,45 @@ impl Story {
         if hold_at == HoldAt::BeforeApply {
             self.late_update_refused(before_release).await?;
         }
-        self.until("the successor completes the switch", |verdicts| verdicts.is_serving(FIRST.0, 3)).await?;
+        self.until("the successor completes the switch", |verdicts| {
+            verdicts.is_serving(FIRST.0, 3)
+        })
+        .await?;
         self.check_dns(FIRST).await?;
 
-        let completed = self.switches(None).await?.pop().context("no switch is listed")?;
+        let completed = self
+            .switches(None)
+            .await?
+            .pop()
+            .context("no switch is listed")?;
         let place = |switch: &v1::Switch| (switch.epoch, switch.term, switch.index);
         let is_same = place(&completed) == place(&intent);
         if !is_same {
-            let text =
-                format!("the successor completed {:?}, not the intent {:?} (10)", place(&completed), place(&intent));
+            let text = format!(
+                "the successor completed {:?}, not the intent {:?} (10)",
+                place(&completed),
+                place(&intent)
+            );
             self.violations.push(text);
         }
-        let text =
-            format!("the successor completed the same intent: epoch {} of term {}", completed.epoch, completed.term);
-        self.print(Kind::Check, &text, &json!({ "epoch": completed.epoch, "term": completed.term, "same": is_same }))
+        let text = format!(
+            "the successor completed the same intent: epoch {} of term {}",
+            completed.epoch, completed.term
+        );
+        self.print(
+            Kind::Check,
+            &text,
+            &json!({ "epoch": completed.epoch, "term": completed.term, "same": is_same }),
+        )
     }
 
     /// Starts the killed node again, compares the states of all nodes, and judges everything.
     pub async fn check(&mut self, times: &Times) -> Result<Summary> {
-        self.print(Kind::Step, "4. The killed node comes back, and the demo checks everything", &json!({}))?;
+        self.print(
+            Kind::Step,
+            "4. The killed node comes back, and the demo checks everything",
+            &json!({}),
+        )?;
         let running: Vec<_> = self.nodes.running().map(|node| node.id).collect();
         for id in (1..=self.nodes.all().len() as NodeId).filter(|id| !running.contains(id)) {
             self.start_node(id, "started again")?;
@@ -240,7 +362,10 @@ impl Story {
         let mut hashes = Hashes::new();
         let index = loop {
             for answer in self.nodes.members().await {
-                hashes.entry(answer.applied_index).or_default().insert(answer.answered_by, answer.state_hash);
+                hashes
+                    .entry(answer.applied_index)
+                    .or_default()
+                    .insert(answer.answered_by, answer.state_hash);
             }
             if let Some((index, _)) = hashes.iter().find(|(_, by_node)| by_node.len() == count) {
                 break *index;
@@ -251,18 +376,32 @@ impl Story {
         let text = format!("all {count} nodes reported their state at index {index}");
         self.print(Kind::Check, &text, &json!({ "index": index }))?;
 
-        let switches: Vec<_> = self.switches(None).await?.iter().map(SwitchLine::from).collect();
+        let switches: Vec<_> = self
+            .switches(None)
+            .await?
+            .iter()
+            .map(SwitchLine::from)
+            .collect();
         let updates = self.updates.borrow().clone();
         let mut found = std::mem::take(&mut self.violations);
         found.extend(violations(&expected(), &updates, &switches, &hashes));
-        let text = format!("{} updates at the DNS server judged: {} violations", updates.len(), found.len());
-        self.print(Kind::Check, &text, &json!({ "updates": updates.len(), "violations": found.len() }))?;
+        let text = format!(
+            "{} updates at the DNS server judged: {} violations",
+            updates.len(),
+            found.len()
+        );
+        self.print(
+            Kind::Check,
+            &text,
+            &json!({ "updates": updates.len(), "violations": found.len() }),
+        )?;
         Ok(Summary {
             outage_to_verdict_ms: millis(times.to_verdict),
             outage_to_dns_ms: millis(times.to_dns),
             floor_ms: millis(times.floor),
             // The clock of a busy machine is good for three digits.
-            ratio: (times.to_dns.as_secs_f64() / times.floor.as_secs_f64() * 1000.0).round() / 1000.0,
+            ratio: (times.to_dns.as_secs_f64() / times.floor.as_secs_f64() * 1000.0).round()
+                / 1000.0,
             switches,
             violations: found,
         })
@@ -274,9 +413,20 @@ impl Story {
 
     fn start_node(&mut self, id: NodeId, started: &str) -> Result<()> {
         let pid = self.nodes.start(id)?;
-        let node = self.nodes.running().find(|node| node.id == id).context("the node runs")?;
-        let text = format!("node {id} {started}: {:<9} http://{}/ (pid {pid})", node.site, node.http);
-        self.print(Kind::Node, &text, &json!({ "node": id, "site": node.site, "pid": pid, "state": "started" }))
+        let node = self
+            .nodes
+            .running()
+            .find(|node| node.id == id)
+            .context("the node runs")?;
+        let text = format!(
+            "node {id} {started}: {:<9} http://{}/ (pid {pid})",
+            node.site, node.http
+        );
+        self.print(
+            Kind::Node,
+            &text,
+            &json!({ "node": id, "site": node.site, "pid": pid, "state": "started" }),
+        )
     }
 
     fn service_toml(&self) -> String {
@@ -322,17 +472,25 @@ impl Story {
         let updates = self.updates.borrow_and_update().clone();
         for (i, update) in updates.iter().enumerate().skip(self.printed_updates) {
             let epoch = fence(update, RECORD).ok().map(|fence| fence.epoch.0);
-            let after = epoch.map_or_else(|| "no fence".to_owned(), |epoch| format!("epoch {epoch}"));
+            let after =
+                epoch.map_or_else(|| "no fence".to_owned(), |epoch| format!("epoch {epoch}"));
             let code = format!("{:?}", update.outcome).to_uppercase();
             let values = values(update, RECORD);
             let text = if update.outcome == ResponseCode::NoError {
-                format!("the DNS server accepted an update: {RECORD} is now {}, {after}", values.join(" "))
+                format!(
+                    "the DNS server accepted an update: {RECORD} is now {}, {after}",
+                    values.join(" ")
+                )
             } else {
                 format!("the DNS server refused an update ({code}): {after} stays")
             };
             // The number of the zone's version: each accepted update makes a new one.
-            let serial = 1 + updates[..=i].iter().filter(|update| update.outcome == ResponseCode::NoError).count();
-            let fields = json!({ "outcome": code, "values": values, "serial": serial, "epoch": epoch });
+            let serial = 1 + updates[..=i]
+                .iter()
+                .filter(|update| update.outcome == ResponseCode::NoError)
+                .count();
+            let fields =
+                json!({ "outcome": code, "values": values, "serial": serial, "epoch": epoch });
             self.output.event(update.at, Kind::Update, &text, &fields)?;
         }
         self.printed_updates = updates.len();
@@ -340,8 +498,15 @@ impl Story {
     }
 
     /// Waits until the verdicts are as wanted; returns when they arrived.
-    async fn until(&mut self, what: &str, is_done: impl Fn(&VerdictWatch) -> bool) -> Result<Instant> {
-        self.wait_for(what, |story| is_done(&story.verdicts).then_some(story.verdicts.at)).await
+    async fn until(
+        &mut self,
+        what: &str,
+        is_done: impl Fn(&VerdictWatch) -> bool,
+    ) -> Result<Instant> {
+        self.wait_for(what, |story| {
+            is_done(&story.verdicts).then_some(story.verdicts.at)
+        })
+        .await
     }
 
     /// Waits until `find` returns a value.
@@ -389,7 +554,11 @@ impl Story {
                 && Some(leader) != dead
             {
                 let fields = json!({ "node": leader, "term": term });
-                self.print(Kind::Leader, &format!("node {leader} leads in term {term}"), &fields)?;
+                self.print(
+                    Kind::Leader,
+                    &format!("node {leader} leads in term {term}"),
+                    &fields,
+                )?;
                 return Ok((leader, term));
             }
             wait.check()?;
@@ -408,7 +577,11 @@ impl Story {
         loop {
             let explain = async |node: &Node| node.verdicts().explain(request.clone()).await;
             let answer = self.call("the rules are explained", None, explain).await?;
-            if answer.rules.iter().any(|rule| rule.rule == "steady" && rule.outcome() == RuleOutcome::Pass) {
+            if answer
+                .rules
+                .iter()
+                .any(|rule| rule.rule == "steady" && rule.outcome() == RuleOutcome::Pass)
+            {
                 return Ok(());
             }
             wait.check()?;
@@ -424,48 +597,94 @@ impl Story {
             consistency: Consistency::Linearizable.into(),
         };
         let list = async |node: &Node| node.verdicts().list_switches(request.clone()).await;
-        let mut switches = self.call("the switches are listed", first, list).await?.switches;
+        let mut switches = self
+            .call("the switches are listed", first, list)
+            .await?
+            .switches;
         switches.sort_by_key(|switch| switch.epoch);
         Ok(switches)
     }
 
     /// Waits for an accepted update after the first `known` ones that left the region's value.
-    async fn updated(&mut self, known: usize, (region, address): (&str, Ipv4Addr)) -> Result<Update> {
+    async fn updated(
+        &mut self,
+        known: usize,
+        (region, address): (&str, Ipv4Addr),
+    ) -> Result<Update> {
         let is_wanted = |update: &&Update| {
-            update.outcome == ResponseCode::NoError && values(update, RECORD) == [address.to_string()]
+            update.outcome == ResponseCode::NoError
+                && values(update, RECORD) == [address.to_string()]
         };
-        let find = |story: &Self| story.updates.borrow().iter().skip(known).find(is_wanted).cloned();
-        self.wait_for(&format!("the DNS server accepts an update to {region}"), find).await
+        let find = |story: &Self| {
+            story
+                .updates
+                .borrow()
+                .iter()
+                .skip(known)
+                .find(is_wanted)
+                .cloned()
+        };
+        self.wait_for(
+            &format!("the DNS server accepts an update to {region}"),
+            find,
+        )
+        .await
     }
 
     /// Waits until the dead leader's update, which was held back, is refused.
     async fn late_update_refused(&mut self, known: usize) -> Result<()> {
         let find = |story: &Self| story.updates.borrow().get(known).cloned();
-        let update = self.wait_for("the dead leader's update is refused", find).await?;
-        let is_refused = matches!(update.outcome, ResponseCode::NXRRSet | ResponseCode::YXRRSet);
+        let update = self
+            .wait_for("the dead leader's update is refused", find)
+            .await?;
+        let is_refused = matches!(
+            update.outcome,
+            ResponseCode::NXRRSet | ResponseCode::YXRRSet
+        );
         if !is_refused {
-            self.violations.push(format!("the dead leader's update ended with {}, not refused (6)", update.outcome));
+            self.violations.push(format!(
+                "the dead leader's update ended with {}, not refused (6)",
+                update.outcome
+            ));
         }
         self.print_updates()?;
         let text = "the dead leader's update arrived late, and its condition no longer held";
         let epoch = fence(&update, RECORD).ok().map(|fence| fence.epoch.0);
-        self.print(Kind::Check, text, &json!({ "refused": is_refused, "epoch": epoch }))
+        self.print(
+            Kind::Check,
+            text,
+            &json!({ "refused": is_refused, "epoch": epoch }),
+        )
     }
 
     /// Asks the DNS server as any resolver does, and checks the answer.
     async fn check_dns(&mut self, (region, address): (&str, Ipv4Addr)) -> Result<()> {
         let provider: crate::core::ProviderName = PROVIDER.parse()?;
         let servers = [(provider.clone(), vec![self.dns.address().into()])];
-        let record = Record { provider, zone: ZONE.parse()?, name: RECORD.parse()?, rtype: "A".parse()?, ttl: 5 };
-        let answers = NameserverClient::new(servers.into(), vec![]).ask_all(&record).await;
+        let record = Record {
+            provider,
+            zone: ZONE.parse()?,
+            name: RECORD.parse()?,
+            rtype: "A".parse()?,
+            ttl: 5,
+        };
+        let answers = NameserverClient::new(servers.into(), vec![])
+            .ask_all(&record)
+            .await;
         let answer: Vec<String> = match answers.into_iter().next().map(|answer| answer.answer) {
             Some(Answer::Values { values, .. }) => values.iter().map(ToString::to_string).collect(),
             other => bail!("the DNS server gave no values: {other:?}"),
         };
         let text = format!("{RECORD} answers {} ({region})", answer.join(" "));
-        self.print(Kind::Dns, &text, &json!({ "name": RECORD, "answer": answer, "region": region }))?;
+        self.print(
+            Kind::Dns,
+            &text,
+            &json!({ "name": RECORD, "answer": answer, "region": region }),
+        )?;
         if answer != [address.to_string()] {
-            self.violations.push(format!("DNS answers {answer:?}, not {address} of {region} (5)"));
+            self.violations.push(format!(
+                "DNS answers {answer:?}, not {address} of {region} (5)"
+            ));
         }
         Ok(())
     }
@@ -474,11 +693,17 @@ impl Story {
 /// What the judge compares with.
 fn expected() -> Expected {
     let value = |(region, address): (&str, Ipv4Addr)| (region.to_owned(), address.to_string());
-    let switches = [("adopt", FIRST.0), ("failover", SECOND.0), ("manual", FIRST.0)];
+    let switches = [
+        ("adopt", FIRST.0),
+        ("failover", SECOND.0),
+        ("manual", FIRST.0),
+    ];
     Expected {
         record: RECORD.to_owned(),
         cluster: CLUSTER.to_owned(),
         values: BTreeMap::from([value(FIRST), value(SECOND)]),
-        switches: switches.map(|(cause, to)| (cause.to_owned(), to.to_owned())).into(),
+        switches: switches
+            .map(|(cause, to)| (cause.to_owned(), to.to_owned()))
+            .into(),
     }
 }

@@ -9,7 +9,9 @@ use tonic::transport::Channel;
 
 use super::output::{Kind, Output};
 use crate::proto::v1::verdict_service_client::VerdictServiceClient;
-use crate::proto::v1::{Opinion, Phase, RegionVerdict, ServiceVerdict, Verdict, WatchVerdictsRequest};
+use crate::proto::v1::{
+    Opinion, Phase, RegionVerdict, ServiceVerdict, Verdict, WatchVerdictsRequest,
+};
 
 /// How soon a lost stream is opened again.
 const RETRY: Duration = Duration::from_millis(200);
@@ -29,13 +31,22 @@ pub struct VerdictWatch {
 
 impl VerdictWatch {
     /// Follows `service` on every node.
-    pub fn start(nodes: impl Iterator<Item = VerdictServiceClient<Channel>>, service: &str) -> Self {
+    pub fn start(
+        nodes: impl Iterator<Item = VerdictServiceClient<Channel>>,
+        service: &str,
+    ) -> Self {
         let (sender, messages) = mpsc::channel(256);
         let mut followers = JoinSet::new();
         for node in nodes {
             followers.spawn(follow(node, service.to_owned(), sender.clone()));
         }
-        Self { messages, index: 0, at: Instant::now(), now: ServiceVerdict::default(), _followers: followers }
+        Self {
+            messages,
+            index: 0,
+            at: Instant::now(),
+            now: ServiceVerdict::default(),
+            _followers: followers,
+        }
     }
 
     /// Waits for newer verdicts, and returns the previous ones.
@@ -61,7 +72,9 @@ impl VerdictWatch {
 
     /// Whether `region` is active under this epoch, and no switch is open.
     pub fn is_serving(&self, region: &str, epoch: u64) -> bool {
-        self.now.phase() == Phase::Serving && self.now.epoch == epoch && self.now.active_region() == region
+        self.now.phase() == Phase::Serving
+            && self.now.epoch == epoch
+            && self.now.active_region() == region
     }
 }
 
@@ -71,7 +84,12 @@ async fn follow(
     sender: mpsc::Sender<(u64, Instant, ServiceVerdict)>,
 ) {
     loop {
-        if let Ok(stream) = node.watch_verdicts(WatchVerdictsRequest { services: vec![service.clone()] }).await {
+        if let Ok(stream) = node
+            .watch_verdicts(WatchVerdictsRequest {
+                services: vec![service.clone()],
+            })
+            .await
+        {
             let mut stream = stream.into_inner();
             while let Ok(Some(message)) = stream.message().await {
                 let index = message.read.map_or(0, |read| read.applied_index);
@@ -91,17 +109,28 @@ fn find<'a>(verdict: &'a ServiceVerdict, region: &str) -> Option<&'a RegionVerdi
 }
 
 /// Prints what differs between two states of the service.
-pub fn print_changes(output: &Output, at: Instant, before: &ServiceVerdict, after: &ServiceVerdict) -> io::Result<()> {
+pub fn print_changes(
+    output: &Output,
+    at: Instant,
+    before: &ServiceVerdict,
+    after: &ServiceVerdict,
+) -> io::Result<()> {
     for region in &after.regions {
         let name = &region.region;
         let old = find(before, name);
         for vote in &region.opinions {
             let old = old.and_then(|old| old.opinions.iter().find(|other| other.site == vote.site));
-            if old.map_or(Opinion::Unknown, crate::proto::v1::SiteOpinion::opinion) == vote.opinion() {
+            if old.map_or(Opinion::Unknown, crate::proto::v1::SiteOpinion::opinion)
+                == vote.opinion()
+            {
                 continue;
             }
             let opinion = vote.opinion();
-            let reason = if vote.reason.is_empty() { String::new() } else { format!(" ({})", vote.reason) };
+            let reason = if vote.reason.is_empty() {
+                String::new()
+            } else {
+                format!(" ({})", vote.reason)
+            };
             let text = format!("{:<9} says {name} is {opinion}{reason}", vote.site);
             let fields = json!({ "site": vote.site, "region": name, "opinion": opinion, "reason": vote.reason });
             output.event(at, Kind::Vote, &text, &fields)?;
@@ -109,12 +138,22 @@ pub fn print_changes(output: &Output, at: Instant, before: &ServiceVerdict, afte
         if old.map_or(Verdict::Undecided, RegionVerdict::verdict) == region.verdict() {
             continue;
         }
-        let RegionVerdict { sites_up, sites_down, sites_total, sites_needed, .. } = region;
+        let RegionVerdict {
+            sites_up,
+            sites_down,
+            sites_total,
+            sites_needed,
+            ..
+        } = region;
         let verdict = region.verdict();
         let text = match region.verdict() {
-            Verdict::Up => format!("{name} is up: {sites_up} of {sites_total} sites say so, {sites_needed} needed"),
+            Verdict::Up => format!(
+                "{name} is up: {sites_up} of {sites_total} sites say so, {sites_needed} needed"
+            ),
             Verdict::Down => {
-                format!("{name} is down: {sites_down} of {sites_total} sites say so, {sites_needed} needed")
+                format!(
+                    "{name} is down: {sites_down} of {sites_total} sites say so, {sites_needed} needed"
+                )
             }
             _ => format!("{name} is {verdict}: no quorum of sites agrees"),
         };
@@ -128,9 +167,13 @@ pub fn print_changes(output: &Output, at: Instant, before: &ServiceVerdict, afte
     let (epoch, region) = (after.epoch, after.active_region());
     if (before.phase, before.epoch) != (after.phase, after.epoch) {
         let text = match after.phase() {
-            Phase::Authorised => format!("epoch {epoch} to {region} is authorised: the switch is in the log"),
+            Phase::Authorised => {
+                format!("epoch {epoch} to {region} is authorised: the switch is in the log")
+            }
             Phase::Written => format!("epoch {epoch} is written: the DNS server accepted it"),
-            Phase::Serving => format!("epoch {epoch} is complete: every nameserver answers {region}"),
+            Phase::Serving => {
+                format!("epoch {epoch} is complete: every nameserver answers {region}")
+            }
             Phase::Adopting | Phase::Observing | Phase::Unspecified => {
                 "the cluster is about to adopt the record".to_owned()
             }
@@ -140,7 +183,12 @@ pub fn print_changes(output: &Output, at: Instant, before: &ServiceVerdict, afte
     }
     if before.stalled != after.stalled && after.stalled.is_some() {
         let fields = json!({ "epoch": epoch, "phase": "stalled", "region": region });
-        output.event(at, Kind::Switch, &format!("epoch {epoch} is stalled: {}", after.stalled()), &fields)?;
+        output.event(
+            at,
+            Kind::Switch,
+            &format!("epoch {epoch} is stalled: {}", after.stalled()),
+            &fields,
+        )?;
     }
     Ok(())
 }

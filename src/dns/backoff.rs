@@ -16,7 +16,11 @@ impl Backoff {
     /// `first` and `longest` are pauses.
     #[must_use]
     pub fn new(first: Duration, longest: Duration, deadline: Instant) -> Self {
-        Self { pause: first, longest, deadline }
+        Self {
+            pause: first,
+            longest,
+            deadline,
+        }
     }
 
     /// Waits before the next question. Returns `false` at once if that question would come too late.

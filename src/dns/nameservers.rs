@@ -58,7 +58,14 @@ pub enum Answer {
 impl Answer {
     /// Whether this is an authority's answer with the wanted TTL and values, or those of a part of the traffic.
     pub fn agrees_with(&self, wanted: &RrSet) -> bool {
-        let Self::Values { ttl, values, authoritative: true } = self else { return false };
+        let Self::Values {
+            ttl,
+            values,
+            authoritative: true,
+        } = self
+        else {
+            return false;
+        };
         *ttl == wanted.ttl && wanted.parts().iter().any(|part| part.values == *values)
     }
 }
@@ -90,8 +97,14 @@ impl NameserverClient {
     /// `configured` lists nameservers by provider. For other providers, the client asks `resolvers` for the NS records.
     /// If `resolvers` is empty, it uses those of the system.
     #[must_use]
-    pub fn new(configured: BTreeMap<ProviderName, Vec<ServerAddress>>, resolvers: Vec<ServerAddress>) -> Self {
-        Self { configured, resolvers }
+    pub fn new(
+        configured: BTreeMap<ProviderName, Vec<ServerAddress>>,
+        resolvers: Vec<ServerAddress>,
+    ) -> Self {
+        Self {
+            configured,
+            resolvers,
+        }
     }
 
     /// Asks all nameservers once, at the same time. If none can be found, the only answer says why.
@@ -105,19 +118,35 @@ impl NameserverClient {
 
     /// Asks until every nameserver answers with `wanted`, or until `deadline`. Asks at least once, and never waits past
     /// the deadline.
-    pub async fn wait_for_agreement(&self, record: &Record, wanted: &RrSet, deadline: Instant) -> Agreement {
+    pub async fn wait_for_agreement(
+        &self,
+        record: &Record,
+        wanted: &RrSet,
+        deadline: Instant,
+    ) -> Agreement {
         // Nameservers do not know pools, and the provider chooses what an alias answers.
         if !wanted.is_in_dns() {
-            return Agreement { agreed: true, answers: vec![] };
+            return Agreement {
+                agreed: true,
+                answers: vec![],
+            };
         }
         let targets = match self.targets(record, deadline).await {
             Ok(targets) => targets,
-            Err(error) => return Agreement { agreed: false, answers: vec![error] },
+            Err(error) => {
+                return Agreement {
+                    agreed: false,
+                    answers: vec![error],
+                };
+            }
         };
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE, deadline);
         loop {
             let answers = ask_round(&targets, record, deadline).await;
-            let agreed = !answers.is_empty() && answers.iter().all(|answer| answer.answer.agrees_with(wanted));
+            let agreed = !answers.is_empty()
+                && answers
+                    .iter()
+                    .all(|answer| answer.answer.agrees_with(wanted));
             if agreed || !backoff.wait().await {
                 return Agreement { agreed, answers };
             }
@@ -125,7 +154,11 @@ impl NameserverClient {
     }
 
     /// Every address to ask, or an answer that says why there are none.
-    async fn targets(&self, record: &Record, deadline: Instant) -> Result<Vec<Target>, NameserverAnswer> {
+    async fn targets(
+        &self,
+        record: &Record,
+        deadline: Instant,
+    ) -> Result<Vec<Target>, NameserverAnswer> {
         let started = Instant::now();
         let failed = |server: String, error: String| NameserverAnswer {
             server,
@@ -140,14 +173,22 @@ impl NameserverClient {
             }
         };
         let mut targets: Vec<Target> = Vec::new();
-        for (server, addresses) in
-            join_all(servers.iter().map(|server| async move { (server, server.addresses(deadline).await) })).await
+        for (server, addresses) in join_all(
+            servers
+                .iter()
+                .map(|server| async move { (server, server.addresses(deadline).await) }),
+        )
+        .await
         {
             // Without its address a nameserver cannot be asked, so nobody can say that all agree.
             let addresses = addresses.map_err(|error| failed(server.to_string(), error))?;
             targets.extend(addresses.into_iter().map(|address| {
                 let (server, address_text) = (server.to_string(), address.to_string());
-                let label = if server == address_text { server } else { format!("{server} ({address_text})") };
+                let label = if server == address_text {
+                    server
+                } else {
+                    format!("{server} ({address_text})")
+                };
                 Target { label, address }
             }));
         }
@@ -156,8 +197,16 @@ impl NameserverClient {
     }
 
     /// The zone's NS records, from the first resolver that has them.
-    async fn look_up_nameservers(&self, zone: &DomainName, deadline: Instant) -> Result<Vec<ServerAddress>, String> {
-        let resolvers = if self.resolvers.is_empty() { system_resolvers().await? } else { self.resolvers.clone() };
+    async fn look_up_nameservers(
+        &self,
+        zone: &DomainName,
+        deadline: Instant,
+    ) -> Result<Vec<ServerAddress>, String> {
+        let resolvers = if self.resolvers.is_empty() {
+            system_resolvers().await?
+        } else {
+            self.resolvers.clone()
+        };
         let question = wire::question(wire::wire_name(zone)?, WireType::NS, true);
         let mut last = format!("no resolver in {RESOLV_CONF}");
         for resolver in resolvers {
@@ -166,7 +215,9 @@ impl NameserverClient {
                 Err(error) => last = format!("resolver {resolver}: {error}"),
             }
         }
-        Err(format!("the nameservers of {zone} are unknown: {last}; name them as `nameservers`"))
+        Err(format!(
+            "the nameservers of {zone} are unknown: {last}; name them as `nameservers`"
+        ))
     }
 }
 
@@ -176,25 +227,39 @@ async fn look_up_through(
     deadline: Instant,
 ) -> Result<Vec<ServerAddress>, String> {
     let deadline = deadline.min(Instant::now() + ANSWER_TIMEOUT);
-    let address = *resolver.addresses(deadline).await?.first().ok_or("it has no address")?;
+    let address = *resolver
+        .addresses(deadline)
+        .await?
+        .first()
+        .ok_or("it has no address")?;
     let answer = exchange(address, question, deadline).await?;
     match wire::read_answer(question, &answer, false) {
         Ok(LookupResult::Records { data, .. }) => nameservers(&data),
-        Ok(LookupResult::Nothing | LookupResult::Alias(_)) => Err("there is no such zone".to_owned()),
+        Ok(LookupResult::Nothing | LookupResult::Alias(_)) => {
+            Err("there is no such zone".to_owned())
+        }
         Err(unusable) => Err(describe(&unusable)),
     }
 }
 
 /// The servers that NS records name.
 pub(crate) fn nameservers(data: &[RData]) -> Result<Vec<ServerAddress>, String> {
-    let names = data.iter().filter_map(|data| if let RData::NS(ns) = data { Some(ns.0.to_ascii()) } else { None });
+    let names = data.iter().filter_map(|data| {
+        if let RData::NS(ns) = data {
+            Some(ns.0.to_ascii())
+        } else {
+            None
+        }
+    });
     let servers: Result<Vec<ServerAddress>, _> = names.map(|name| name.parse()).collect();
     servers.map_err(|error| error.to_string())
 }
 
 /// The system's resolvers from resolv.conf(5), at most three.
 async fn system_resolvers() -> Result<Vec<ServerAddress>, String> {
-    let text = tokio::fs::read_to_string(RESOLV_CONF).await.map_err(|error| format!("{RESOLV_CONF}: {error}"))?;
+    let text = tokio::fs::read_to_string(RESOLV_CONF)
+        .await
+        .map_err(|error| format!("{RESOLV_CONF}: {error}"))?;
     Ok(parse_resolv_conf(&text))
 }
 
@@ -207,31 +272,59 @@ pub(crate) fn parse_resolv_conf(text: &str) -> Vec<ServerAddress> {
     text.lines().filter_map(entry).take(3).collect()
 }
 
-async fn ask_round(targets: &[Target], record: &Record, deadline: Instant) -> Vec<NameserverAnswer> {
+async fn ask_round(
+    targets: &[Target],
+    record: &Record,
+    deadline: Instant,
+) -> Vec<NameserverAnswer> {
     join_all(targets.iter().map(|target| async move {
         let started = Instant::now();
-        let answer = ask(target.address, record, deadline.min(started + ANSWER_TIMEOUT)).await;
-        NameserverAnswer { server: target.label.clone(), answer, elapsed: started.elapsed() }
+        let answer = ask(
+            target.address,
+            record,
+            deadline.min(started + ANSWER_TIMEOUT),
+        )
+        .await;
+        NameserverAnswer {
+            server: target.label.clone(),
+            answer,
+            elapsed: started.elapsed(),
+        }
     }))
     .await
 }
 
 async fn ask(server: SocketAddr, record: &Record, deadline: Instant) -> Answer {
     let asked = async {
-        let question = wire::question(wire::wire_name(&record.name)?, wire::wire_type(record.rtype)?, false);
+        let question = wire::question(
+            wire::wire_name(&record.name)?,
+            wire::wire_type(record.rtype)?,
+            false,
+        );
         let answer = exchange(server, &question, deadline).await?;
         let authoritative = answer.metadata.authoritative;
-        match wire::read_answer(&question, &answer, false).map_err(|unusable| describe(&unusable))? {
+        match wire::read_answer(&question, &answer, false)
+            .map_err(|unusable| describe(&unusable))?
+        {
             LookupResult::Records { ttl, data } => {
-                let values = data.iter().map(wire::read_value).collect::<Result<_, _>>()?;
-                Ok(Answer::Values { ttl, values, authoritative })
+                let values = data
+                    .iter()
+                    .map(wire::read_value)
+                    .collect::<Result<_, _>>()?;
+                Ok(Answer::Values {
+                    ttl,
+                    values,
+                    authoritative,
+                })
             }
             LookupResult::Nothing if authoritative => Ok(Answer::NoData),
             LookupResult::Nothing => Err("not an authority for the zone".to_owned()),
             LookupResult::Alias(target) => Err(format!("the name is a CNAME to {target}")),
         }
     };
-    asked.await.unwrap_or_else(|error: String| Answer::Error(error))
+    asked
+        .await
+        .unwrap_or_else(|error: String| Answer::Error(error))
 }
 
 pub(crate) fn describe(unusable: &UnusableAnswer) -> String {
@@ -244,11 +337,17 @@ pub(crate) fn describe(unusable: &UnusableAnswer) -> String {
 }
 
 /// As a resolver asks: by UDP, twice, and by TCP when the answer is cut short or never comes.
-async fn exchange(server: SocketAddr, question: &Message, deadline: Instant) -> Result<Message, String> {
+async fn exchange(
+    server: SocketAddr,
+    question: &Message,
+    deadline: Instant,
+) -> Result<Message, String> {
     let bytes = question.to_vec().map_err(|error| error.to_string())?;
     for _ in 0..2 {
         let patience = deadline.min(Instant::now() + DATAGRAM_TIMEOUT);
-        let Ok(answer) = wire::ask_udp(server, &bytes, patience).await else { continue };
+        let Ok(answer) = wire::ask_udp(server, &bytes, patience).await else {
+            continue;
+        };
         match Message::from_vec(&answer) {
             Ok(answer) if !answer.metadata.truncation => return Ok(answer),
             _ => break,
@@ -267,15 +366,25 @@ mod tests {
     fn resolv_conf_gives_the_first_three_resolvers() {
         let text = "# nameserver 192.0.2.9\nsearch example.net\nnameserver 192.0.2.1\n nameserver\t2001:db8::1 # x\n\
                     nameserver fe80::1%eth0\nnameserver 192.0.2.3\nnameserver 192.0.2.4\n";
-        let shown: Vec<_> = parse_resolv_conf(text).iter().map(ToString::to_string).collect();
+        let shown: Vec<_> = parse_resolv_conf(text)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(shown, ["192.0.2.1:53", "[2001:db8::1]:53", "192.0.2.3:53"]);
     }
 
     #[test]
     fn only_an_authority_with_the_same_values_and_ttl_agrees() {
         let values: BTreeSet<_> = [RecordValue::A([192, 0, 2, 1].into())].into();
-        let wanted = RrSet { ttl: 60, values: values.clone() };
-        let answer = |ttl, authoritative| Answer::Values { ttl, values: values.clone(), authoritative };
+        let wanted = RrSet {
+            ttl: 60,
+            values: values.clone(),
+        };
+        let answer = |ttl, authoritative| Answer::Values {
+            ttl,
+            values: values.clone(),
+            authoritative,
+        };
         assert!(answer(60, true).agrees_with(&wanted));
         assert!(!answer(60, false).agrees_with(&wanted));
         assert!(!answer(59, true).agrees_with(&wanted));

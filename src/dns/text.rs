@@ -33,8 +33,14 @@ mod tests {
         for text in ["v=1 cluster=prod epoch=42", r#"a "b" \c"#, ""] {
             assert_eq!(unquote(&quote(text)), text);
         }
-        assert_eq!(unquote("v=1 cluster=prod epoch=42"), "v=1 cluster=prod epoch=42");
-        assert_eq!(unquote(r#""v=1 cluster=" "prod epoch=42""#), "v=1 cluster=prod epoch=42");
+        assert_eq!(
+            unquote("v=1 cluster=prod epoch=42"),
+            "v=1 cluster=prod epoch=42"
+        );
+        assert_eq!(
+            unquote(r#""v=1 cluster=" "prod epoch=42""#),
+            "v=1 cluster=prod epoch=42"
+        );
         assert_eq!(unquote("\"unfinished\\"), "unfinished");
     }
 }

@@ -34,7 +34,12 @@ impl FromStr for Algorithm {
     type Err = AlgorithmError;
 
     fn from_str(text: &str) -> Result<Self, AlgorithmError> {
-        match text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase().as_str() {
+        match text
+            .strip_suffix('.')
+            .unwrap_or(text)
+            .to_ascii_lowercase()
+            .as_str()
+        {
             "hmac-sha256" => Ok(Self::HmacSha256),
             "hmac-sha384" => Ok(Self::HmacSha384),
             "hmac-sha512" => Ok(Self::HmacSha512),
@@ -56,9 +61,13 @@ impl From<Algorithm> for TsigAlgorithm {
 /// Why a key cannot be used. Shows nothing of the secret but its length.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    #[error("the secret of TSIG key `{0}` is not base64: use the text that `tsig-keygen` or `keymgr -t` printed")]
+    #[error(
+        "the secret of TSIG key `{0}` is not base64: use the text that `tsig-keygen` or `keymgr -t` printed"
+    )]
     Base64(DomainName),
-    #[error("the secret of TSIG key `{name}` has {length} bytes: use at least {KEY_MIN}, better 32 (`tsig-keygen`)")]
+    #[error(
+        "the secret of TSIG key `{name}` has {length} bytes: use at least {KEY_MIN}, better 32 (`tsig-keygen`)"
+    )]
     Short {
         name: DomainName,
         /// The secret's length.
@@ -97,16 +106,29 @@ pub(crate) struct Reply {
 }
 
 impl Key {
-    pub(crate) fn new(name: &DomainName, algorithm: Algorithm, secret: &Secret) -> Result<Self, KeyError> {
-        let bytes = BASE64.decode(secret.expose().as_bytes()).map_err(|_| KeyError::Base64(name.clone()))?;
+    pub(crate) fn new(
+        name: &DomainName,
+        algorithm: Algorithm,
+        secret: &Secret,
+    ) -> Result<Self, KeyError> {
+        let bytes = BASE64
+            .decode(secret.expose().as_bytes())
+            .map_err(|_| KeyError::Base64(name.clone()))?;
         if bytes.len() < KEY_MIN {
-            return Err(KeyError::Short { name: name.clone(), length: bytes.len() });
+            return Err(KeyError::Short {
+                name: name.clone(),
+                length: bytes.len(),
+            });
         }
         let unsupported = |error: String| KeyError::Unsupported(name.clone(), error);
-        let wire = Name::from_ascii(name.as_str()).map_err(|error| unsupported(error.to_string()))?;
-        let signer =
-            TSigner::new(bytes, algorithm.into(), wire, FUDGE).map_err(|error| unsupported(error.to_string()))?;
-        Ok(Self { name: name.clone(), signer })
+        let wire =
+            Name::from_ascii(name.as_str()).map_err(|error| unsupported(error.to_string()))?;
+        let signer = TSigner::new(bytes, algorithm.into(), wire, FUDGE)
+            .map_err(|error| unsupported(error.to_string()))?;
+        Ok(Self {
+            name: name.clone(),
+            signer,
+        })
     }
 
     pub(crate) fn name(&self) -> &DomainName {
@@ -115,11 +137,14 @@ impl Key {
 
     /// Signs the message. Returns its bytes, and the MAC that the answer's signature covers.
     pub(crate) fn sign(&self, message: &mut Message) -> Result<(Vec<u8>, Vec<u8>), String> {
-        let signed = self.signer.sign_message(message, now()).and_then(|(record, _)| {
-            let mac = record.data.mac.clone();
-            message.set_signature(record);
-            Ok((message.to_vec()?, mac))
-        });
+        let signed = self
+            .signer
+            .sign_message(message, now())
+            .and_then(|(record, _)| {
+                let mac = record.data.mac.clone();
+                message.set_signature(record);
+                Ok((message.to_vec()?, mac))
+            });
         signed.map_err(|error| format!("the message could not be signed: {error}"))
     }
 
@@ -129,8 +154,13 @@ impl Key {
         message.signature = None;
         let bytes = message.to_vec().expect("a message");
         let mac = request_mac.to_vec();
-        let context =
-            hickory_proto::rr::TSigResponseContext::new(message.metadata.id, now(), self.signer.clone(), mac, None);
+        let context = hickory_proto::rr::TSigResponseContext::new(
+            message.metadata.id,
+            now(),
+            self.signer.clone(),
+            mac,
+            None,
+        );
         message.set_signature(context.sign(&bytes).expect("a signature"));
         message.to_vec().expect("a message")
     }
@@ -139,18 +169,34 @@ impl Key {
     /// is not: the caller decides what an unsigned answer is worth.
     pub(crate) fn verify(&self, bytes: &[u8], request_mac: &[u8]) -> Result<Reply, String> {
         // Decode first, because hickory's verification cannot handle malformed messages.
-        let message = Message::from_vec(bytes).map_err(|error| format!("the answer is no DNS message: {error}"))?;
+        let message = Message::from_vec(bytes)
+            .map_err(|error| format!("the answer is no DNS message: {error}"))?;
         let Some(tsig) = message.signature.as_ref().map(|record| record.data.clone()) else {
-            return Ok(Reply { message, authentic: false, error: None, seconds_ahead: None });
+            return Ok(Reply {
+                message,
+                authentic: false,
+                error: None,
+                seconds_ahead: None,
+            });
         };
-        let server_time = (tsig.error == Some(TsigError::BadTime)).then(|| server_time(&tsig.other)).flatten();
+        let server_time = (tsig.error == Some(TsigError::BadTime))
+            .then(|| server_time(&tsig.other))
+            .flatten();
         let seconds_ahead = server_time.map(|time| time - i64::try_from(now()).unwrap_or(i64::MAX));
         if tsig.mac.is_empty() {
-            return Ok(Reply { message, authentic: false, error: tsig.error, seconds_ahead });
+            return Ok(Reply {
+                message,
+                authentic: false,
+                error: tsig.error,
+                seconds_ahead,
+            });
         }
         // hickory subtracts one from the other, which would overflow.
         if tsig.time < u64::from(tsig.fudge) {
-            return Err("the answer's TSIG signature is of the year 1970: set the server's clock".to_owned());
+            return Err(
+                "the answer's TSIG signature is of the year 1970: set the server's clock"
+                    .to_owned(),
+            );
         }
         let (_, _, window) = self
             .signer
@@ -159,8 +205,17 @@ impl Key {
         if tsig.error.is_none() && !window.contains(&now()) {
             return Err("the answer's TSIG signature is older than its own time window".to_owned());
         }
-        let from_signature = || i64::try_from(tsig.time).ok()?.checked_sub(i64::try_from(now()).ok()?);
-        Ok(Reply { message, authentic: true, error: tsig.error, seconds_ahead: seconds_ahead.or_else(from_signature) })
+        let from_signature = || {
+            i64::try_from(tsig.time)
+                .ok()?
+                .checked_sub(i64::try_from(now()).ok()?)
+        };
+        Ok(Reply {
+            message,
+            authentic: true,
+            error: tsig.error,
+            seconds_ahead: seconds_ahead.or_else(from_signature),
+        })
     }
 }
 
@@ -172,7 +227,11 @@ fn now() -> u64 {
 /// Decodes the six bytes with the server's time that come with BADTIME (RFC 8945 §5.2.3).
 fn server_time(other: &[u8]) -> Option<i64> {
     let bytes: [u8; 6] = other.try_into().ok()?;
-    Some(bytes.iter().fold(0, |time, byte| (time << 8) | i64::from(*byte)))
+    Some(
+        bytes
+            .iter()
+            .fold(0, |time, byte| (time << 8) | i64::from(*byte)),
+    )
 }
 
 #[cfg(test)]
@@ -182,10 +241,22 @@ mod tests {
     #[test]
     fn a_bad_secret_is_named_by_its_key_and_never_shown() {
         let name: DomainName = "quorate-key".parse().unwrap();
-        let build = |secret: &str| Key::new(&name, Algorithm::HmacSha256, &Secret::new(secret)).map(|_| ());
+        let build =
+            |secret: &str| Key::new(&name, Algorithm::HmacSha256, &Secret::new(secret)).map(|_| ());
         assert_eq!(build("n0t base64!"), Err(KeyError::Base64(name.clone())));
-        assert_eq!(build("c2hvcnQ="), Err(KeyError::Short { name: name.clone(), length: 5 }));
-        let good = Key::new(&name, Algorithm::HmacSha512, &Secret::new("MDEyMzQ1Njc4OWFiY2RlZg==\n")).unwrap();
+        assert_eq!(
+            build("c2hvcnQ="),
+            Err(KeyError::Short {
+                name: name.clone(),
+                length: 5
+            })
+        );
+        let good = Key::new(
+            &name,
+            Algorithm::HmacSha512,
+            &Secret::new("MDEyMzQ1Njc4OWFiY2RlZg==\n"),
+        )
+        .unwrap();
         assert!(!format!("{good:?}").contains("0123"), "{good:?}");
     }
 

@@ -37,8 +37,15 @@ impl ServerAddress {
     /// The first few addresses of the name, resolved by the system unless it is an address itself.
     async fn resolve(&self) -> Result<Vec<SocketAddr>, String> {
         let found = lookup_host((self.host.as_str(), self.port)).await;
-        let addresses: Vec<_> = found.map_err(|error| format!("{self}: {error}"))?.take(ADDRESSES_LIMIT).collect();
-        if addresses.is_empty() { Err(format!("{self} has no address")) } else { Ok(addresses) }
+        let addresses: Vec<_> = found
+            .map_err(|error| format!("{self}: {error}"))?
+            .take(ADDRESSES_LIMIT)
+            .collect();
+        if addresses.is_empty() {
+            Err(format!("{self} has no address"))
+        } else {
+            Ok(addresses)
+        }
     }
 
     /// As [`Self::resolve`], until `deadline`.
@@ -55,16 +62,29 @@ impl FromStr for ServerAddress {
     fn from_str(text: &str) -> Result<Self, ServerAddressError> {
         let wrong = || ServerAddressError(clip(text, 80));
         if let Ok(address) = text.parse::<SocketAddr>() {
-            return Ok(Self { host: address.ip().to_string(), port: address.port() });
+            return Ok(Self {
+                host: address.ip().to_string(),
+                port: address.port(),
+            });
         }
-        let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+        let bare = text
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+            .unwrap_or(text);
         if let Ok(address) = bare.parse::<std::net::IpAddr>() {
-            return Ok(Self { host: address.to_string(), port: 53 });
+            return Ok(Self {
+                host: address.to_string(),
+                port: 53,
+            });
         }
         let (host, port) = match text.rsplit_once(':') {
-            Some((host, port)) => {
-                (host, port.parse().ok().filter(|_| port.bytes().all(|c| c.is_ascii_digit())).ok_or_else(wrong)?)
-            }
+            Some((host, port)) => (
+                host,
+                port.parse()
+                    .ok()
+                    .filter(|_| port.bytes().all(|c| c.is_ascii_digit()))
+                    .ok_or_else(wrong)?,
+            ),
             None => (text, 53),
         };
         // A last label of digits is a mistyped address: there is no such top level domain (RFC 3696 §2).
@@ -73,7 +93,10 @@ impl FromStr for ServerAddress {
         if last.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(wrong());
         }
-        Ok(Self { host: host.to_string(), port })
+        Ok(Self {
+            host: host.to_string(),
+            port,
+        })
     }
 }
 
@@ -81,7 +104,10 @@ stored_as_text!(ServerAddress, ServerAddressError);
 
 impl From<SocketAddr> for ServerAddress {
     fn from(address: SocketAddr) -> Self {
-        Self { host: address.ip().to_string(), port: address.port() }
+        Self {
+            host: address.ip().to_string(),
+            port: address.port(),
+        }
     }
 }
 
@@ -132,8 +158,8 @@ impl Connection {
     /// Sends one message and waits for its answer. After an error the message may or may not have arrived.
     pub(crate) async fn ask(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
         let exchange = async {
-            let length =
-                u16::try_from(message.len()).map_err(|_| "the message is longer than DNS allows".to_owned())?;
+            let length = u16::try_from(message.len())
+                .map_err(|_| "the message is longer than DNS allows".to_owned())?;
             let mut framed = Vec::with_capacity(message.len() + 2);
             framed.extend_from_slice(&length.to_be_bytes());
             framed.extend_from_slice(message);
@@ -144,28 +170,50 @@ impl Connection {
             self.stream.read_exact(&mut answer).await.map_err(broken)?;
             Ok(answer)
         };
-        timeout_at(self.deadline, exchange).await.unwrap_or_else(|_| Err("no answer in time".to_owned()))
+        timeout_at(self.deadline, exchange)
+            .await
+            .unwrap_or_else(|_| Err("no answer in time".to_owned()))
     }
 }
 
 /// Sends one datagram and waits for one from the same address with the same id.
-pub(crate) async fn ask_udp(server: SocketAddr, message: &[u8], deadline: Instant) -> Result<Vec<u8>, String> {
+pub(crate) async fn ask_udp(
+    server: SocketAddr,
+    message: &[u8],
+    deadline: Instant,
+) -> Result<Vec<u8>, String> {
     let exchange = async {
-        let local: SocketAddr =
-            if server.is_ipv4() { ([0, 0, 0, 0], 0).into() } else { ([0u16, 0, 0, 0, 0, 0, 0, 0], 0).into() };
-        let socket = UdpSocket::bind(local).await.map_err(|error| error.to_string())?;
-        socket.connect(server).await.map_err(|error| error.to_string())?;
-        socket.send(message).await.map_err(|error| error.to_string())?;
+        let local: SocketAddr = if server.is_ipv4() {
+            ([0, 0, 0, 0], 0).into()
+        } else {
+            ([0u16, 0, 0, 0, 0, 0, 0, 0], 0).into()
+        };
+        let socket = UdpSocket::bind(local)
+            .await
+            .map_err(|error| error.to_string())?;
+        socket
+            .connect(server)
+            .await
+            .map_err(|error| error.to_string())?;
+        socket
+            .send(message)
+            .await
+            .map_err(|error| error.to_string())?;
         let mut buffer = vec![0; 4096];
         loop {
-            let length = socket.recv(&mut buffer).await.map_err(|error| error.to_string())?;
+            let length = socket
+                .recv(&mut buffer)
+                .await
+                .map_err(|error| error.to_string())?;
             if length >= 12 && buffer[..2] == message[..2] {
                 buffer.truncate(length);
                 return Ok(buffer);
             }
         }
     };
-    timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err("no answer in time".to_owned()))
+    timeout_at(deadline, exchange)
+        .await
+        .unwrap_or_else(|_| Err("no answer in time".to_owned()))
 }
 
 pub(crate) fn wire_name(name: &DomainName) -> Result<Name, String> {
@@ -198,9 +246,11 @@ pub(crate) fn read_value(data: &RData) -> Result<RecordValue, String> {
     match data {
         RData::A(rdata::A(address)) => Ok(RecordValue::A(*address)),
         RData::AAAA(rdata::AAAA(address)) => Ok(RecordValue::Aaaa(*address)),
-        RData::CNAME(rdata::CNAME(name)) => {
-            name.to_ascii().parse().map(RecordValue::Cname).map_err(|error| error.to_string())
-        }
+        RData::CNAME(rdata::CNAME(name)) => name
+            .to_ascii()
+            .parse()
+            .map(RecordValue::Cname)
+            .map_err(|error| error.to_string()),
         other => Err(format!("an answer of type {} instead", other.record_type())),
     }
 }
@@ -251,15 +301,24 @@ pub(crate) enum UnusableAnswer {
 }
 
 /// Reads the answer to `asked`, without following aliases. `authority` requires the AA bit.
-pub(crate) fn read_answer(asked: &Message, answer: &Message, authority: bool) -> Result<LookupResult, UnusableAnswer> {
+pub(crate) fn read_answer(
+    asked: &Message,
+    answer: &Message,
+    authority: bool,
+) -> Result<LookupResult, UnusableAnswer> {
     let mismatch = |text: &str| UnusableAnswer::Mismatch(text.to_owned());
-    let [query] = asked.queries.as_slice() else { return Err(mismatch("more than one question was asked")) };
+    let [query] = asked.queries.as_slice() else {
+        return Err(mismatch("more than one question was asked"));
+    };
     if answer.metadata.id != asked.metadata.id
         || answer.metadata.message_type != hickory_proto::op::MessageType::Response
     {
         return Err(mismatch("the answer is to another question"));
     }
-    if !matches!(answer.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain) {
+    if !matches!(
+        answer.metadata.response_code,
+        ResponseCode::NoError | ResponseCode::NXDomain
+    ) {
         return Err(UnusableAnswer::Code(answer.metadata.response_code));
     }
     match answer.queries.as_slice() {
@@ -273,12 +332,24 @@ pub(crate) fn read_answer(asked: &Message, answer: &Message, authority: bool) ->
         return Err(UnusableAnswer::NotAuthoritative);
     }
     if answer.answers.len() > RECORDS_LIMIT {
-        return Err(mismatch("the answer has more records than a switch could handle"));
+        return Err(mismatch(
+            "the answer has more records than a switch could handle",
+        ));
     }
-    let own = answer.answers.iter().filter(|record| record.name == *query.name() && record.dns_class == DNSClass::IN);
-    let (wanted, others): (Vec<_>, Vec<_>) = own.partition(|record| record.record_type() == query.query_type());
+    let own = answer
+        .answers
+        .iter()
+        .filter(|record| record.name == *query.name() && record.dns_class == DNSClass::IN);
+    let (wanted, others): (Vec<_>, Vec<_>) =
+        own.partition(|record| record.record_type() == query.query_type());
     if let Some(ttl) = wanted.iter().map(|record| record.ttl).min() {
-        return Ok(LookupResult::Records { ttl, data: wanted.into_iter().map(|record| record.data.clone()).collect() });
+        return Ok(LookupResult::Records {
+            ttl,
+            data: wanted
+                .into_iter()
+                .map(|record| record.data.clone())
+                .collect(),
+        });
     }
     let alias = others.iter().find_map(|record| match &record.data {
         RData::CNAME(rdata::CNAME(target)) => Some(target.to_ascii()),
@@ -301,9 +372,21 @@ mod tests {
             ("NS1.example.net.", "ns1.example.net:53"),
             ("ns1.example.net:5300", "ns1.example.net:5300"),
         ] {
-            assert_eq!(text.parse::<ServerAddress>().map(|server| server.to_string()), Ok(shown.to_owned()));
+            assert_eq!(
+                text.parse::<ServerAddress>()
+                    .map(|server| server.to_string()),
+                Ok(shown.to_owned())
+            );
         }
-        for bad in ["", ":53", "192.0.2.300:53", "ns1:x", "ns1:70000", "a b:53", "192.0.2.53:53:53"] {
+        for bad in [
+            "",
+            ":53",
+            "192.0.2.300:53",
+            "ns1:x",
+            "ns1:70000",
+            "a b:53",
+            "192.0.2.53:53:53",
+        ] {
             assert!(bad.parse::<ServerAddress>().is_err(), "{bad}");
         }
     }

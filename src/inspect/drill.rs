@@ -5,7 +5,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings};
-use crate::core::{Intent, NodeId, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally, human_duration};
+use crate::core::{
+    Intent, NodeId, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally, human_duration,
+};
 use crate::providers::Finding;
 
 /// What is known when a switch is rehearsed.
@@ -37,18 +39,30 @@ pub struct DrillFinding {
 impl DrillFinding {
     fn of_cluster(finding: Finding) -> Self {
         let stops = finding.outcome == RuleOutcome::Fail;
-        Self { finding, seen_from: None, record: String::new(), stops }
+        Self {
+            finding,
+            seen_from: None,
+            record: String::new(),
+            stops,
+        }
     }
 
     /// What a node found about a record or itself.
     pub fn of_node(answer: &NodeAnswer, record: &str, finding: Finding) -> Self {
         let seen_from = Some((answer.node, answer.site.clone()));
-        Self { seen_from, record: record.to_owned(), ..Self::of_cluster(finding) }
+        Self {
+            seen_from,
+            record: record.to_owned(),
+            ..Self::of_cluster(finding)
+        }
     }
 
     /// Reports the finding without letting it fail the drill.
     fn informational(self) -> Self {
-        Self { stops: false, ..self }
+        Self {
+            stops: false,
+            ..self
+        }
     }
 }
 
@@ -57,7 +71,11 @@ impl Rehearsal<'_> {
     pub fn judge(&self) -> Vec<DrillFinding> {
         let mut findings = vec![self.leadership(), self.open_switch()];
         let rules = self.state.drill_rules(self.intent);
-        findings.extend(rules.iter().map(|result| DrillFinding::of_cluster(rule(result))));
+        findings.extend(
+            rules
+                .iter()
+                .map(|result| DrillFinding::of_cluster(rule(result))),
+        );
         findings.extend(self.probes());
         findings.extend(self.records());
         findings.extend(self.nameservers());
@@ -66,65 +84,95 @@ impl Rehearsal<'_> {
 
     fn leadership(&self) -> DrillFinding {
         const LEADERSHIP: &str = "leadership";
-        let leader = self.leader.map_or_else(|| "no leader is known".to_owned(), |id| format!("node {id} leads"));
+        let leader = self.leader.map_or_else(
+            || "no leader is known".to_owned(),
+            |id| format!("node {id} leads"),
+        );
         DrillFinding::of_cluster(match &self.confirmed {
-            Ok(took) => {
-                Finding::pass(LEADERSHIP, format!("{leader}, a quorum confirmed it in {}", human_duration(*took)))
-            }
-            Err(why) => {
-                Finding::fail(LEADERSHIP, format!("{leader}, no quorum confirms it: {why}"), "`quoratectl member list`")
-            }
+            Ok(took) => Finding::pass(
+                LEADERSHIP,
+                format!(
+                    "{leader}, a quorum confirmed it in {}",
+                    human_duration(*took)
+                ),
+            ),
+            Err(why) => Finding::fail(
+                LEADERSHIP,
+                format!("{leader}, no quorum confirms it: {why}"),
+                "`quoratectl member list`",
+            ),
         })
     }
 
     fn open_switch(&self) -> DrillFinding {
         const SWITCH: &str = "switch";
         let service = self.state.services.get(&self.intent.service);
-        DrillFinding::of_cluster(match service.map(|service| (&service.open, &service.active)) {
-            Some((Some(open), _)) => Finding::fail(
-                SWITCH,
-                format!("epoch {} is under way to {}", open.epoch, open.to),
-                "wait until it is observed, or abort it: `quoratectl switch abort`",
-            ),
-            Some((None, Some(active))) => Finding::pass(
-                SWITCH,
-                format!("none under way, {active} is active, the next is epoch {}", self.intent.epoch),
-            ),
-            _ => Finding::fail(SWITCH, "the record is not adopted yet", "`quoratectl explain` says why"),
-        })
+        DrillFinding::of_cluster(
+            match service.map(|service| (&service.open, &service.active)) {
+                Some((Some(open), _)) => Finding::fail(
+                    SWITCH,
+                    format!("epoch {} is under way to {}", open.epoch, open.to),
+                    "wait until it is observed, or abort it: `quoratectl switch abort`",
+                ),
+                Some((None, Some(active))) => Finding::pass(
+                    SWITCH,
+                    format!(
+                        "none under way, {active} is active, the next is epoch {}",
+                        self.intent.epoch
+                    ),
+                ),
+                _ => Finding::fail(
+                    SWITCH,
+                    "the record is not adopted yet",
+                    "`quoratectl explain` says why",
+                ),
+            },
+        )
     }
 
     /// The fresh probes of each node, and whether enough sites reach the candidate.
     fn probes(&self) -> Vec<DrillFinding> {
         let to = &self.intent.to;
-        let Some(service) = self.state.services.get(&self.intent.service) else { return vec![] };
+        let Some(service) = self.state.services.get(&self.intent.service) else {
+            return vec![];
+        };
         let votes = self.state.site_votes(service, to);
         let mut findings = vec![];
         let mut reaching: BTreeMap<&Site, bool> = BTreeMap::new();
         for (answer, found) in self.found() {
-            let all_pass = !found.probes.is_empty() && found.probes.iter().all(|probe| probe.failure.is_none());
+            let all_pass = !found.probes.is_empty()
+                && found.probes.iter().all(|probe| probe.failure.is_none());
             if answer.voter {
                 *reaching.entry(&answer.site).or_insert(true) &= all_pass;
             }
             let mut context = String::new();
             if let Some(vote) = votes.iter().find(|vote| vote.site == answer.site) {
-                context += &format!("; reports it {}: {}", format!("{:?}", vote.opinion).to_lowercase(), vote.reason);
+                context += &format!(
+                    "; reports it {}: {}",
+                    format!("{:?}", vote.opinion).to_lowercase(),
+                    vote.reason
+                );
             }
             if let Some(view) = self.state.observations.get(&answer.node) {
                 let age = self.state.log_time.since(view.received_at);
                 context += &format!(", last report {} ago", human_duration(age));
             }
-            findings.push(DrillFinding::of_node(answer, "", probe(to, &found.probes, &context)).informational());
+            findings.push(
+                DrillFinding::of_node(answer, "", probe(to, &found.probes, &context))
+                    .informational(),
+            );
         }
         let Tally { sites, needed, .. } = self.state.tally(service, to);
         let reached = reaching.values().filter(|reaches| **reaches).count();
         let detail = format!("{reached} of {sites} sites reach {to} now, {needed} needed");
         let hint = "too few sites reach the region: repair it, or drill another with --to";
-        findings.push(DrillFinding::of_cluster(if u32::try_from(reached).is_ok_and(|reached| reached >= needed) {
-            Finding::pass(PROBE, detail)
-        } else {
-            Finding::fail(PROBE, detail, hint)
-        }));
+        findings.push(DrillFinding::of_cluster(
+            if u32::try_from(reached).is_ok_and(|reached| reached >= needed) {
+                Finding::pass(PROBE, detail)
+            } else {
+                Finding::fail(PROBE, detail, hint)
+            },
+        ));
         findings
     }
 
@@ -137,14 +185,25 @@ impl Rehearsal<'_> {
                 Err(why) => {
                     let detail = format!("did not answer: {why}");
                     let hint = "is it running? nobody knows whether it could execute a switch";
-                    findings.push(DrillFinding::of_node(answer, "", Finding::unknown("node", detail, hint)));
+                    findings.push(DrillFinding::of_node(
+                        answer,
+                        "",
+                        Finding::unknown("node", detail, hint),
+                    ));
                     continue;
                 }
             };
             let leads = Some(answer.node) == self.leader;
             let (mut all, mut passing) = (0, 0);
-            for RecordFindings { record, findings: of_record, .. } in
-                found.providers.iter().flat_map(|provider| &provider.records).chain(&found.tables)
+            for RecordFindings {
+                record,
+                findings: of_record,
+                ..
+            } in found
+                .providers
+                .iter()
+                .flat_map(|provider| &provider.records)
+                .chain(&found.tables)
             {
                 for finding in of_record {
                     all += 1;
@@ -157,12 +216,20 @@ impl Rehearsal<'_> {
                         finding.detail = format!("if it led: {}", finding.detail);
                     }
                     let finding = DrillFinding::of_node(answer, record, finding);
-                    findings.push(if leads || answer.voter { finding } else { finding.informational() });
+                    findings.push(if leads || answer.voter {
+                        finding
+                    } else {
+                        finding.informational()
+                    });
                 }
             }
             if passing > 0 {
                 let detail = format!("{passing} of {all} findings with its own credentials pass");
-                findings.push(DrillFinding::of_node(answer, "", Finding::pass("provider", detail)));
+                findings.push(DrillFinding::of_node(
+                    answer,
+                    "",
+                    Finding::pass("provider", detail),
+                ));
             }
         }
         findings
@@ -171,29 +238,54 @@ impl Rehearsal<'_> {
     fn nameservers(&self) -> Vec<DrillFinding> {
         const NAMESERVERS: &str = "nameservers";
         let mut findings = vec![];
-        for (answer, found) in self.found().filter(|(answer, _)| Some(answer.node) == self.leader) {
+        for (answer, found) in self
+            .found()
+            .filter(|(answer, _)| Some(answer.node) == self.leader)
+        {
             for line in &found.nameservers {
                 let detail = format!("{} answers {}", line.server, line.answer);
                 let finding = if line.agrees {
                     Finding::pass(NAMESERVERS, detail)
                 } else if line.is_silent() {
-                    let hint = "repair it: a switch waits a while for its answer, then ends without it";
-                    Finding::unknown(NAMESERVERS, format!("{}: {}", line.server, line.answer), hint)
+                    let hint =
+                        "repair it: a switch waits a while for its answer, then ends without it";
+                    Finding::unknown(
+                        NAMESERVERS,
+                        format!("{}: {}", line.server, line.answer),
+                        hint,
+                    )
                 } else {
-                    let hint = "it does not follow the provider: its clients would not see a switch";
-                    Finding::fail(NAMESERVERS, format!("{detail}, not what the cluster wrote"), hint)
+                    let hint =
+                        "it does not follow the provider: its clients would not see a switch";
+                    Finding::fail(
+                        NAMESERVERS,
+                        format!("{detail}, not what the cluster wrote"),
+                        hint,
+                    )
                 };
                 findings.push(DrillFinding::of_node(answer, &line.record, finding));
             }
         }
         if findings.is_empty() {
             let service = self.state.services.get(&self.intent.service);
-            let has_pools_only =
-                service.is_some_and(|service| service.service.records.iter().all(|record| !record.rtype.is_in_dns()));
+            let has_pools_only = service.is_some_and(|service| {
+                service
+                    .service
+                    .records
+                    .iter()
+                    .all(|record| !record.rtype.is_in_dns())
+            });
             findings.push(DrillFinding::of_cluster(if has_pools_only {
-                Finding::pass(NAMESERVERS, "none to ask: the service has pools and no DNS record")
+                Finding::pass(
+                    NAMESERVERS,
+                    "none to ask: the service has pools and no DNS record",
+                )
             } else {
-                Finding::unknown(NAMESERVERS, "none was asked", "the leader did not answer, or nothing is adopted yet")
+                Finding::unknown(
+                    NAMESERVERS,
+                    "none was asked",
+                    "the leader did not answer, or nothing is adopted yet",
+                )
             }));
         }
         findings
@@ -201,7 +293,9 @@ impl Rehearsal<'_> {
 
     /// The nodes that answered, and what they found.
     fn found(&self) -> impl Iterator<Item = (&NodeAnswer, &NodeFindings)> {
-        self.answers.iter().filter_map(|answer| Some((answer, answer.found.as_ref().ok()?)))
+        self.answers
+            .iter()
+            .filter_map(|answer| Some((answer, answer.found.as_ref().ok()?)))
     }
 }
 
@@ -220,8 +314,18 @@ fn probe(region: &RegionName, probes: &[ProbeResult], context: &str) -> Finding 
             return Finding::fail(PROBE, detail, hint);
         }
     }
-    let (count, slowest) = (probes.len(), probes.iter().map(|probe| probe.took).max().unwrap_or_default());
-    let detail = format!("{count} of {count} probes of {region} pass now, {}{context}", human_duration(slowest));
+    let (count, slowest) = (
+        probes.len(),
+        probes
+            .iter()
+            .map(|probe| probe.took)
+            .max()
+            .unwrap_or_default(),
+    );
+    let detail = format!(
+        "{count} of {count} probes of {region} pass now, {}{context}",
+        human_duration(slowest)
+    );
     Finding::pass(PROBE, detail)
 }
 
@@ -240,7 +344,10 @@ fn rule(result: &RuleResult) -> Finding {
         rule => format!("`quoratectl switch start … --override {rule}`, if you know better"),
     };
     let detail = match result.outcome {
-        RuleOutcome::Unknown => format!("unknown, and the policy blocks the switch: {}", result.detail),
+        RuleOutcome::Unknown => format!(
+            "unknown, and the policy blocks the switch: {}",
+            result.detail
+        ),
         _ => result.detail.to_string(),
     };
     Finding::fail(result.rule.as_str(), detail, hint)
@@ -249,8 +356,15 @@ fn rule(result: &RuleResult) -> Finding {
 /// The result of the drill in one sentence.
 pub fn conclusion(intent: &Intent, findings: &[DrillFinding]) -> String {
     let stops = findings.iter().filter(|finding| finding.stops).count();
-    let unknown = findings.iter().filter(|finding| finding.finding.outcome == RuleOutcome::Unknown).count();
-    let unknown = if unknown == 0 { String::new() } else { format!("; {unknown} could not be checked") };
+    let unknown = findings
+        .iter()
+        .filter(|finding| finding.finding.outcome == RuleOutcome::Unknown)
+        .count();
+    let unknown = if unknown == 0 {
+        String::new()
+    } else {
+        format!("; {unknown} could not be checked")
+    };
     let (service, to) = (&intent.service, &intent.to);
     match stops {
         0 => format!("nothing would stop a switch of {service} to {to}{unknown}"),

@@ -19,8 +19,8 @@ use tokio::time::{Instant, timeout};
 pub use self::tables::TABLE as TABLE_SUBJECT;
 use crate::aws::dynamodb::Tables;
 use crate::core::{
-    ClusterId, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, Region, RegionName, RrSet,
-    RuleOutcome, ServiceName, ServiceState, Site, State, Table,
+    ClusterId, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, Region,
+    RegionName, RrSet, RuleOutcome, ServiceName, ServiceState, Site, State, Table,
 };
 use crate::leader::Nameservers;
 use crate::leader::plan::fence_conflict;
@@ -44,7 +44,10 @@ const RECORDS_LIMIT: usize = 64;
 /// How long one node's inspection may take, with the call to it. What takes longer is reported as unknown.
 pub const INSPECTION_TIMEOUT: Duration = Duration::from_secs(40);
 
-#[expect(clippy::struct_excessive_bools, reason = "each asks for something of its own")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each asks for something of its own"
+)]
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InspectionRequest {
     /// This service only.
@@ -80,8 +83,13 @@ pub struct InspectionRequest {
 impl InspectionRequest {
     /// How long one node may take.
     pub fn time_limit(&self) -> Duration {
-        let is_preview = !self.new_records.is_empty() || !self.new_probes.is_empty() || !self.tables.is_empty();
-        if is_preview { PREVIEW_TIMEOUT } else { INSPECTION_TIMEOUT }
+        let is_preview =
+            !self.new_records.is_empty() || !self.new_probes.is_empty() || !self.tables.is_empty();
+        if is_preview {
+            PREVIEW_TIMEOUT
+        } else {
+            INSPECTION_TIMEOUT
+        }
     }
 }
 
@@ -219,16 +227,31 @@ pub struct InspectedServices(Vec<ServiceState>);
 impl InspectedServices {
     #[must_use]
     pub fn of(state: &State, request: &InspectionRequest) -> Self {
-        let requested = state
-            .services
-            .values()
-            .filter(|service| request.service.as_ref().is_none_or(|name| *name == service.service.name));
+        let requested = state.services.values().filter(|service| {
+            request
+                .service
+                .as_ref()
+                .is_none_or(|name| *name == service.service.name)
+        });
         // Their history is of no use here, and may be large.
-        Self(requested.map(|service| ServiceState { history: [].into(), ..service.clone() }).collect())
+        Self(
+            requested
+                .map(|service| ServiceState {
+                    history: [].into(),
+                    ..service.clone()
+                })
+                .collect(),
+        )
     }
 
     fn records(&self) -> impl Iterator<Item = (&ServiceState, &Record)> {
-        self.0.iter().flat_map(|service| service.service.records.iter().map(move |record| (service, record)))
+        self.0.iter().flat_map(|service| {
+            service
+                .service
+                .records
+                .iter()
+                .map(move |record| (service, record))
+        })
     }
 
     fn regions(&self) -> impl Iterator<Item = &Region> {
@@ -238,29 +261,58 @@ impl InspectedServices {
 
 impl InspectContext {
     /// Makes the inspection. What does not end in time is reported as unknown.
-    pub async fn inspect(&self, services: InspectedServices, request: &InspectionRequest) -> NodeFindings {
+    pub async fn inspect(
+        &self,
+        services: InspectedServices,
+        request: &InspectionRequest,
+    ) -> NodeFindings {
         let mut tables: BTreeSet<&Table> = request.tables.iter().collect();
         if tables.is_empty() && request.ask && request.provider.is_none() {
-            tables.extend(services.regions().filter_map(|region| region.dynamodb.as_ref()));
+            tables.extend(
+                services
+                    .regions()
+                    .filter_map(|region| region.dynamodb.as_ref()),
+            );
         }
         let time_limit = request.time_limit().saturating_sub(PROBE_MARGIN);
         let (providers, probes, new_records, nameservers, (tables, strong_tables), channels) = tokio::join!(
             self.inspect_providers(&services, request),
             self.probe(&services, request),
-            join_all(request.new_records.iter().map(|record| self.read_new_record(record, request))),
+            join_all(
+                request
+                    .new_records
+                    .iter()
+                    .map(|record| self.read_new_record(record, request))
+            ),
             self.ask_nameservers(&services, request),
             tables::inspect(self.tables.as_ref(), &self.cluster, tables, time_limit),
             self.test_channels(request),
         );
         let table_policy = tables::policy(&self.cluster, &services);
-        NodeFindings { providers, probes, new_records, nameservers, tables, strong_tables, table_policy, channels }
+        NodeFindings {
+            providers,
+            probes,
+            new_records,
+            nameservers,
+            tables,
+            strong_tables,
+            table_policy,
+            channels,
+        }
     }
 
     async fn test_channels(&self, request: &InspectionRequest) -> Vec<ChannelResult> {
         let channels = self.channels.iter().filter(|_| request.test_channels);
         join_all(channels.map(async |channel| {
-            let failure = channel.send(&self.cluster, &[Message::test(self.node)]).await.err();
-            ChannelResult { name: channel.name.clone(), kind: channel.kind().to_owned(), failure }
+            let failure = channel
+                .send(&self.cluster, &[Message::test(self.node)])
+                .await
+                .err();
+            ChannelResult {
+                name: channel.name.clone(),
+                kind: channel.kind().to_owned(),
+                failure,
+            }
         }))
         .await
     }
@@ -270,13 +322,21 @@ impl InspectContext {
         services: &InspectedServices,
         request: &InspectionRequest,
     ) -> Vec<ProviderFindings> {
-        let mut names: BTreeSet<&ProviderName> = services.records().map(|(_, record)| &record.provider).collect();
+        let mut names: BTreeSet<&ProviderName> = services
+            .records()
+            .map(|(_, record)| &record.provider)
+            .collect();
         names.extend(request.record.iter().map(|record| &record.provider));
         if request.service.is_none() {
             names.extend(self.providers.keys());
         }
         names.retain(|name| request.provider.as_ref().is_none_or(|only| only == *name));
-        join_all(names.into_iter().map(|name| self.inspect_provider(name, services, request))).await
+        join_all(
+            names
+                .into_iter()
+                .map(|name| self.inspect_provider(name, services, request)),
+        )
+        .await
     }
 
     async fn inspect_provider(
@@ -287,38 +347,58 @@ impl InspectContext {
     ) -> ProviderFindings {
         let mut records: Vec<(Option<&ServiceState>, &Record)> = match &request.record {
             Some(record) => vec![(None, record)],
-            None => services.records().map(|(service, record)| (Some(service), record)).collect(),
+            None => services
+                .records()
+                .map(|(service, record)| (Some(service), record))
+                .collect(),
         };
         records.retain(|(_, record)| record.provider == *name);
         records.truncate(RECORDS_LIMIT);
         let mut found = ProviderFindings {
             name: name.clone(),
             access: None,
-            services: records.iter().filter_map(|(service, _)| Some((*service)?.service.name.clone())).collect(),
+            services: records
+                .iter()
+                .filter_map(|(service, _)| Some((*service)?.service.name.clone()))
+                .collect(),
             records: vec![],
             policy: vec![],
         };
         let Some(inspector) = self.providers.get(name) else {
-            let findings = records
-                .iter()
-                .map(|(service, record)| record_findings(*service, record, vec![self.missing_provider(name)]));
+            let findings = records.iter().map(|(service, record)| {
+                record_findings(*service, record, vec![self.missing_provider(name)])
+            });
             found.records = findings.collect();
             return found;
         };
         if request.ask {
             // One after the other: providers limit how often they are asked.
             for (service, record) in &records {
-                let findings = self.inspect_record(inspector, *service, record, request.candidate.as_ref()).await;
-                found.records.push(record_findings(*service, record, findings));
+                let findings = self
+                    .inspect_record(inspector, *service, record, request.candidate.as_ref())
+                    .await;
+                found
+                    .records
+                    .push(record_findings(*service, record, findings));
             }
         }
         found.access = Some(ProviderTraits {
             kind: inspector.kind().to_owned(),
             grade: inspector.grade(),
             longest_request: inspector.longest_request(),
-            least_ttl: inspector.normalize(&RrSet { ttl: 1, values: BTreeSet::new() }).ttl,
+            least_ttl: inspector
+                .normalize(&RrSet {
+                    ttl: 1,
+                    values: BTreeSet::new(),
+                })
+                .ttl,
         });
-        found.policy = inspector.policy(&records.iter().map(|(_, record)| (*record).clone()).collect::<Vec<_>>());
+        found.policy = inspector.policy(
+            &records
+                .iter()
+                .map(|(_, record)| (*record).clone())
+                .collect::<Vec<_>>(),
+        );
         found
     }
 
@@ -348,97 +428,191 @@ impl InspectContext {
 
     fn missing_provider(&self, name: &ProviderName) -> Finding {
         let known: Vec<_> = self.providers.keys().map(ToString::to_string).collect();
-        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        let known = if known.is_empty() {
+            "none".to_owned()
+        } else {
+            known.join(", ")
+        };
         Finding::fail(
             subject::CREDENTIALS,
-            format!("node {} has no provider `{name}` (it has: {known})", self.node),
+            format!(
+                "node {} has no provider `{name}` (it has: {known})",
+                self.node
+            ),
             format!("add [provider.{name}] with its credentials to this node's configuration"),
         )
     }
 
-    async fn read_new_record(&self, record: &Record, request: &InspectionRequest) -> Result<NewRecord, String> {
+    async fn read_new_record(
+        &self,
+        record: &Record,
+        request: &InspectionRequest,
+    ) -> Result<NewRecord, String> {
         let service = request.service.as_ref();
         if request.observe_only {
             let (reading, fence_place) = self.read(service, record).await?;
             let fence = (reading.fence != FenceReading::Absent).then_some(fence_place);
-            return Ok(NewRecord { answer: reading.rrset, fence, epoch: None, conflict: None, refusal: None });
+            return Ok(NewRecord {
+                answer: reading.rrset,
+                fence,
+                epoch: None,
+                conflict: None,
+                refusal: None,
+            });
         }
-        let (read, refusal) = tokio::join!(self.read(service, record), self.write_refusal(service, record));
+        let (read, refusal) = tokio::join!(
+            self.read(service, record),
+            self.write_refusal(service, record)
+        );
         let (reading, fence_place) = read?;
         // The leader checks the epoch when it adopts the record.
-        let ours = Fence { cluster: self.cluster.clone(), epoch: Epoch::LAST };
+        let ours = Fence {
+            cluster: self.cluster.clone(),
+            epoch: Epoch::LAST,
+        };
         let conflict = fence_conflict(record, &reading.fence, &ours, &fence_place);
         let (fence, epoch) = match reading.fence {
-            FenceReading::Present(fence) if conflict.is_none() => (Some(fence_place), Some(fence.epoch)),
+            FenceReading::Present(fence) if conflict.is_none() => {
+                (Some(fence_place), Some(fence.epoch))
+            }
             _ => (None, None),
         };
-        Ok(NewRecord { answer: reading.rrset, fence, epoch, conflict, refusal })
+        Ok(NewRecord {
+            answer: reading.rrset,
+            fence,
+            epoch,
+            conflict,
+            refusal,
+        })
     }
 
     /// Why the credentials do not suffice to write a record, as far as that shows without a write.
-    async fn write_refusal(&self, service: Option<&ServiceName>, record: &Record) -> Option<String> {
+    async fn write_refusal(
+        &self,
+        service: Option<&ServiceName>,
+        record: &Record,
+    ) -> Option<String> {
         let inspector = self.inspector(service, record)?;
-        let findings = timeout(READ_TIMEOUT, inspector.check_permissions(record)).await.ok()?;
-        findings.into_iter().find(|finding| finding.outcome == RuleOutcome::Fail).map(|finding| finding.detail)
+        let findings = timeout(READ_TIMEOUT, inspector.check_permissions(record))
+            .await
+            .ok()?;
+        findings
+            .into_iter()
+            .find(|finding| finding.outcome == RuleOutcome::Fail)
+            .map(|finding| finding.detail)
     }
 
     /// The record's provider, as it is asked for this service.
     fn inspector(&self, service: Option<&ServiceName>, record: &Record) -> Option<Inspector> {
         let inspector = self.providers.get(&record.provider)?;
-        Some(service.map_or_else(|| inspector.clone(), |service| inspector.for_service(service)))
+        Some(service.map_or_else(
+            || inspector.clone(),
+            |service| inspector.for_service(service),
+        ))
     }
 
     /// Reads a record. Also returns the place of its fence in words.
-    pub async fn read(&self, service: Option<&ServiceName>, record: &Record) -> Result<(Reading, String), String> {
+    pub async fn read(
+        &self,
+        service: Option<&ServiceName>,
+        record: &Record,
+    ) -> Result<(Reading, String), String> {
         let Some(inspector) = self.inspector(service, record) else {
             return Err(self.missing_provider(&record.provider).detail);
         };
         match timeout(READ_TIMEOUT, inspector.read(record)).await {
-            Ok(reading) => Ok((reading.map_err(|error| error.to_string())?, inspector.fence_place(record))),
+            Ok(reading) => Ok((
+                reading.map_err(|error| error.to_string())?,
+                inspector.fence_place(record),
+            )),
             Err(_) => Err(format!("no answer within {} s", READ_TIMEOUT.as_secs())),
         }
     }
 
     /// Runs the new probes and those of the candidate once.
-    async fn probe(&self, services: &InspectedServices, request: &InspectionRequest) -> Vec<ProbeResult> {
+    async fn probe(
+        &self,
+        services: &InspectedServices,
+        request: &InspectionRequest,
+    ) -> Vec<ProbeResult> {
         let mut probes = vec![];
         for (region, probe) in &request.new_probes {
-            probes.push((probe, request.new_regions.iter().filter(|other| *other != region).cloned().collect()));
+            probes.push((
+                probe,
+                request
+                    .new_regions
+                    .iter()
+                    .filter(|other| *other != region)
+                    .cloned()
+                    .collect(),
+            ));
         }
         let mut services = services.0.iter().map(|state| &state.service);
-        let candidate = services.find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
+        let candidate = services
+            .find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
         if let Some((service, region)) = candidate {
-            probes.extend(region.probes.iter().map(|probe| (probe, service.regions_beside(&region.name))));
+            probes.extend(
+                region
+                    .probes
+                    .iter()
+                    .map(|probe| (probe, service.regions_beside(&region.name))),
+            );
         }
-        let probes = probes.into_iter().enumerate().map(async |(i, (probe, other_regions))| {
-            let began = Instant::now();
-            let timeout = probe.timeout.min(request.time_limit().saturating_sub(PROBE_MARGIN));
-            let probe = Probe { timeout, ..probe.clone() };
-            let failure = match probe::probe_once(&self.prober, &probe, &other_regions).await {
-                Ok(observation) if observation.outcome == Outcome::Pass => None,
-                Ok(observation) => Some(observation.reason),
-                Err(reason) => Some(reason),
-            };
-            ProbeResult { probe: i, failure, took: began.elapsed() }
-        });
+        let probes = probes
+            .into_iter()
+            .enumerate()
+            .map(async |(i, (probe, other_regions))| {
+                let began = Instant::now();
+                let timeout = probe
+                    .timeout
+                    .min(request.time_limit().saturating_sub(PROBE_MARGIN));
+                let probe = Probe {
+                    timeout,
+                    ..probe.clone()
+                };
+                let failure = match probe::probe_once(&self.prober, &probe, &other_regions).await {
+                    Ok(observation) if observation.outcome == Outcome::Pass => None,
+                    Ok(observation) => Some(observation.reason),
+                    Err(reason) => Some(reason),
+                };
+                ProbeResult {
+                    probe: i,
+                    failure,
+                    took: began.elapsed(),
+                }
+            });
         join_all(probes).await
     }
 
-    async fn ask_nameservers(&self, services: &InspectedServices, request: &InspectionRequest) -> Vec<NameserverLine> {
+    async fn ask_nameservers(
+        &self,
+        services: &InspectedServices,
+        request: &InspectionRequest,
+    ) -> Vec<NameserverLine> {
         if !request.nameservers {
             return vec![];
         }
-        let answers = services.0.iter().filter_map(|service| Some(service.answers(service.target()?))).flatten();
+        let answers = services
+            .0
+            .iter()
+            .filter_map(|service| Some(service.answers(service.target()?)))
+            .flatten();
         let calls = answers.map(async |(record, rrset)| {
             let provider = self.providers.get(&record.provider);
             let published = provider.map_or(rrset.clone(), |provider| provider.normalize(&rrset));
-            self.nameservers.wait_for_answer(&record, &published, NAMESERVERS_TIMEOUT).await
+            self.nameservers
+                .wait_for_answer(&record, &published, NAMESERVERS_TIMEOUT)
+                .await
         });
         join_all(calls).await.concat()
     }
 }
 
-fn record_findings(service: Option<&ServiceState>, record: &Record, findings: Vec<Finding>) -> RecordFindings {
+fn record_findings(
+    service: Option<&ServiceState>,
+    record: &Record,
+    findings: Vec<Finding>,
+) -> RecordFindings {
     RecordFindings {
         service: service.map(|service| service.service.name.clone()),
         record: record.to_string(),

@@ -19,7 +19,12 @@ pub(super) async fn inspect(
     record: &Record,
     candidate: Option<&RegionName>,
 ) -> Vec<Finding> {
-    let inspection = RecordInspection { inspector, cluster, service, record };
+    let inspection = RecordInspection {
+        inspector,
+        cluster,
+        service,
+        record,
+    };
     let regions = inspection.regions(candidate);
     let (mut findings, values, reading) = futures::join!(
         inspector.check_permissions(record),
@@ -35,7 +40,11 @@ pub(super) async fn inspect(
             }
         }
         Ok(reading) => {
-            findings.extend([inspection.record(&reading), inspection.ttl(&reading), inspection.fence(&reading)]);
+            findings.extend([
+                inspection.record(&reading),
+                inspection.ttl(&reading),
+                inspection.fence(&reading),
+            ]);
             findings.extend(candidate.and_then(|to| inspection.rehearse(reading, to)));
         }
     }
@@ -63,56 +72,98 @@ impl RecordInspection<'_> {
     fn desired(&self) -> Option<RrSet> {
         let service = self.service?;
         let region = service.service.region(service.target()?)?;
-        Some(self.inspector.normalize(&service.service.rrset(self.record, region)?))
+        Some(
+            self.inspector
+                .normalize(&service.service.rrset(self.record, region)?),
+        )
     }
 
     /// The record's values in the candidate, or in every region.
     fn regions(&self, candidate: Option<&RegionName>) -> Vec<(RegionName, RrSet)> {
-        let Some(ServiceState { service, .. }) = self.service else { return vec![] };
-        let regions = service.regions.iter().filter(|region| candidate.is_none_or(|name| *name == region.name));
-        regions.filter_map(|region| Some((region.name.clone(), service.rrset(self.record, region)?))).collect()
+        let Some(ServiceState { service, .. }) = self.service else {
+            return vec![];
+        };
+        let regions = service
+            .regions
+            .iter()
+            .filter(|region| candidate.is_none_or(|name| *name == region.name));
+        regions
+            .filter_map(|region| Some((region.name.clone(), service.rrset(self.record, region)?)))
+            .collect()
     }
 
     fn record(&self, reading: &Reading) -> Finding {
         match (&reading.rrset, self.desired()) {
-            (Some(found), Some(desired)) if *found == desired => {
-                Finding::pass(subject::RECORD, format!("answers {found}, as the cluster wrote it"))
-            }
+            (Some(found), Some(desired)) if *found == desired => Finding::pass(
+                subject::RECORD,
+                format!("answers {found}, as the cluster wrote it"),
+            ),
             (Some(found), Some(desired)) => Finding::fail(
                 subject::RECORD,
                 format!("answers {found}, the cluster's state says {desired}"),
                 "find out who changed it; `quoratectl verdict get` says what Quorate does about it",
             ),
-            (None, Some(_)) => {
-                Finding::fail(subject::RECORD, "is gone from the provider", "the next reconciliation writes it again")
-            }
-            (Some(found), None) => Finding::pass(subject::RECORD, format!("answers {found}, and is not adopted yet")),
-            (None, None) => Finding::pass(subject::RECORD, "does not exist yet: adopting the service creates it"),
+            (None, Some(_)) => Finding::fail(
+                subject::RECORD,
+                "is gone from the provider",
+                "the next reconciliation writes it again",
+            ),
+            (Some(found), None) => Finding::pass(
+                subject::RECORD,
+                format!("answers {found}, and is not adopted yet"),
+            ),
+            (None, None) => Finding::pass(
+                subject::RECORD,
+                "does not exist yet: adopting the service creates it",
+            ),
         }
     }
 
     fn ttl(&self, reading: &Reading) -> Finding {
         let asked = self.record.ttl;
         if !self.record.rtype.is_in_dns() {
-            return Finding::pass(subject::TTL, "none: resolvers do not cache what a pool answered");
+            return Finding::pass(
+                subject::TTL,
+                "none: resolvers do not cache what a pool answered",
+            );
         }
-        let published = self.inspector.normalize(&RrSet { ttl: asked, values: [].into() }).ttl;
+        let published = self
+            .inspector
+            .normalize(&RrSet {
+                ttl: asked,
+                values: [].into(),
+            })
+            .ttl;
         let cached = |ttl: u32| format!("resolvers cache an old answer for up to {ttl} s");
         match &reading.rrset {
             Some(found) if found.ttl != published && self.desired().is_some() => Finding::fail(
                 subject::TTL,
-                format!("{} s at the provider, {published} s wanted: {}", found.ttl, cached(found.ttl)),
+                format!(
+                    "{} s at the provider, {published} s wanted: {}",
+                    found.ttl,
+                    cached(found.ttl)
+                ),
                 "the next switch sets it; `quoratectl service apply` does at once when the file changes",
             ),
             Some(found) if found.ttl != published => Finding::pass(
                 subject::TTL,
-                format!("{} s now, adopting makes it {published} s: {}", found.ttl, cached(published)),
+                format!(
+                    "{} s now, adopting makes it {published} s: {}",
+                    found.ttl,
+                    cached(published)
+                ),
             ),
             _ if published != asked => Finding::pass(
                 subject::TTL,
-                format!("{asked} s asked for, the provider makes it {published} s: {}", cached(published)),
+                format!(
+                    "{asked} s asked for, the provider makes it {published} s: {}",
+                    cached(published)
+                ),
             ),
-            _ => Finding::pass(subject::TTL, format!("{published} s: {}", cached(published))),
+            _ => Finding::pass(
+                subject::TTL,
+                format!("{published} s: {}", cached(published)),
+            ),
         }
     }
 
@@ -122,23 +173,35 @@ impl RecordInspection<'_> {
         match &reading.fence {
             FenceReading::Present(fence) if fence.cluster != *self.cluster => Finding::fail(
                 subject::FENCE,
-                format!("cluster `{}` owns the record, at epoch {}", fence.cluster, fence.epoch),
+                format!(
+                    "cluster `{}` owns the record, at epoch {}",
+                    fence.cluster, fence.epoch
+                ),
                 format!("if that cluster is gone, delete {place}"),
             ),
             FenceReading::Present(fence) => match adopted {
-                Some(service) if service.open.is_none() && service.epoch != fence.epoch => Finding::fail(
-                    subject::FENCE,
-                    format!("ours, but it says epoch {}, the cluster's state {}", fence.epoch, service.epoch),
-                    "wait for the next reconciliation; if it stays, somebody restored an old zone",
-                ),
+                Some(service) if service.open.is_none() && service.epoch != fence.epoch => {
+                    Finding::fail(
+                        subject::FENCE,
+                        format!(
+                            "ours, but it says epoch {}, the cluster's state {}",
+                            fence.epoch, service.epoch
+                        ),
+                        "wait for the next reconciliation; if it stays, somebody restored an old zone",
+                    )
+                }
                 _ => Finding::pass(subject::FENCE, format!("ours, epoch {}", fence.epoch)),
             },
-            FenceReading::Absent if adopted.is_some_and(|service| service.open.is_none()) => Finding::fail(
-                subject::FENCE,
-                format!("{place} is gone"),
-                "find out who removed it; the next reconciliation writes it again",
-            ),
-            FenceReading::Absent => Finding::pass(subject::FENCE, "none yet: nobody owns the record"),
+            FenceReading::Absent if adopted.is_some_and(|service| service.open.is_none()) => {
+                Finding::fail(
+                    subject::FENCE,
+                    format!("{place} is gone"),
+                    "find out who removed it; the next reconciliation writes it again",
+                )
+            }
+            FenceReading::Absent => {
+                Finding::pass(subject::FENCE, "none yet: nobody owns the record")
+            }
             FenceReading::Unreadable(texts) => Finding::fail(
                 subject::FENCE,
                 format!("{place} is not a fence: {}", clip(&texts.join(" | "), 100)),
@@ -151,12 +214,26 @@ impl RecordInspection<'_> {
     fn rehearse(&self, reading: Reading, to: &RegionName) -> Option<Finding> {
         let service = self.service?;
         let region = service.service.region(to)?;
-        let rrset = self.inspector.normalize(&service.service.rrset(self.record, region)?);
-        let fence = Fence { cluster: self.cluster.clone(), epoch: service.epoch.next() };
-        let found = reading.rrset.as_ref().map_or_else(|| "nothing".to_owned(), ToString::to_string);
+        let rrset = self
+            .inspector
+            .normalize(&service.service.rrset(self.record, region)?);
+        let fence = Fence {
+            cluster: self.cluster.clone(),
+            epoch: service.epoch.next(),
+        };
+        let found = reading
+            .rrset
+            .as_ref()
+            .map_or_else(|| "nothing".to_owned(), ToString::to_string);
         let writes_atomically = self.inspector.writes_atomically(self.record);
         let may_replace = service.service.policy.drift == DriftPolicy::Correct
-            || may_replace(service, self.record, self.cluster, writes_atomically, &reading);
+            || may_replace(
+                service,
+                self.record,
+                self.cluster,
+                writes_atomically,
+                &reading,
+            );
         let hint = match &reading.fence {
             FenceReading::Present(fence) if fence.cluster != *self.cluster => NOT_OURS,
             FenceReading::Unreadable(_) => NOT_OURS,
@@ -165,20 +242,39 @@ impl RecordInspection<'_> {
             }
         };
         let fence_place = &self.inspector.fence_place(self.record);
-        let desired = DesiredRecord { record: self.record, rrset: &rrset, fence: &fence, fence_place, may_replace };
+        let desired = DesiredRecord {
+            record: self.record,
+            rrset: &rrset,
+            fence: &fence,
+            fence_place,
+            may_replace,
+        };
         Some(match decide_write(desired, reading) {
             WriteDecision::Write(_) => {
                 let strength = match self.inspector.grade() {
                     Grade::A => "refused by the provider if anything differs by then (grade A)",
-                    Grade::B => "refused by the provider if the old record is another by then (grade B)",
+                    Grade::B => {
+                        "refused by the provider if the old record is another by then (grade B)"
+                    }
                     Grade::C => "checked before and after, not refused (grade C)",
                 };
-                Finding::pass(WRITE, format!("from {found} to {rrset} under epoch {}, {strength}", fence.epoch))
+                Finding::pass(
+                    WRITE,
+                    format!(
+                        "from {found} to {rrset} under epoch {}, {strength}",
+                        fence.epoch
+                    ),
+                )
             }
-            WriteDecision::InSync => Finding::pass(WRITE, "nothing to write: the record is as desired"),
+            WriteDecision::InSync => {
+                Finding::pass(WRITE, "nothing to write: the record is as desired")
+            }
             WriteDecision::Superseded(later) => Finding::fail(
                 WRITE,
-                format!("the record carries epoch {later}, and a switch would have epoch {}", fence.epoch),
+                format!(
+                    "the record carries epoch {later}, and a switch would have epoch {}",
+                    fence.epoch
+                ),
                 "another cluster with this id writes the record, or this cluster's store is an old one",
             ),
             WriteDecision::Conflict(why) => Finding::fail(WRITE, why, hint),

@@ -23,7 +23,8 @@ use crate::providers::{Finding, Grant};
 pub const TABLE: &str = "table";
 const CREDENTIALS_HINT: &str = "give this node credentials for DynamoDB: `[dynamodb]` of its configuration, or AWS's own chain (environment, ~/.aws, role)";
 const RIGHTS_HINT: &str = "`quoratectl provider check --policy` prints the policy to paste";
-const AWAY_HINT: &str = "if other nodes reach it, check this node's network; if none does, the region is failing";
+const AWAY_HINT: &str =
+    "if other nodes reach it, check this node's network; if none does, the region is failing";
 
 /// Inspects these tables at once. Also returns those that are strongly consistent across regions.
 pub(super) async fn inspect(
@@ -35,17 +36,40 @@ pub(super) async fn inspect(
     let inspections = tables.into_iter().map(async |table| {
         let inspection = async {
             match dynamodb.describe(table).await {
-                Ok(found) => (inspect_table(dynamodb, cluster, table, &found).await, found.is_strongly_consistent),
-                Err(fault) => {
-                    (iter::once(of_fault(table, "DescribeTable", &fault)).chain(clock(dynamodb)).collect(), false)
-                }
+                Ok(found) => (
+                    inspect_table(dynamodb, cluster, table, &found).await,
+                    found.is_strongly_consistent,
+                ),
+                Err(fault) => (
+                    iter::once(of_fault(table, "DescribeTable", &fault))
+                        .chain(clock(dynamodb))
+                        .collect(),
+                    false,
+                ),
             }
         };
         // The calls have limits of their own, so only the credentials can take this long.
-        let too_slow =
-            |_| (vec![Finding::unknown(subject::CREDENTIALS, "they are still being loaded", "try again")], false);
-        let (findings, is_strong) = timeout(time_limit, inspection).await.unwrap_or_else(too_slow);
-        (RecordFindings { service: None, record: table.to_string(), findings }, is_strong.then(|| table.clone()))
+        let too_slow = |_| {
+            (
+                vec![Finding::unknown(
+                    subject::CREDENTIALS,
+                    "they are still being loaded",
+                    "try again",
+                )],
+                false,
+            )
+        };
+        let (findings, is_strong) = timeout(time_limit, inspection)
+            .await
+            .unwrap_or_else(too_slow);
+        (
+            RecordFindings {
+                service: None,
+                record: table.to_string(),
+                findings,
+            },
+            is_strong.then(|| table.clone()),
+        )
     });
     let (findings, strong): (_, Vec<_>) = join_all(inspections).await.into_iter().unzip();
     (findings, strong.into_iter().flatten().collect())
@@ -57,9 +81,15 @@ async fn inspect_table(
     table: &Table,
     description: &Description,
 ) -> Vec<Finding> {
-    let mut findings = vec![Finding::pass(subject::CREDENTIALS, "AWS knows the access key")];
+    let mut findings = vec![Finding::pass(
+        subject::CREDENTIALS,
+        "AWS knows the access key",
+    )];
     findings.extend(clock(dynamodb));
-    let status = description.replicas.get(&table.region).map_or(&description.status, |replica| &replica.status);
+    let status = description
+        .replicas
+        .get(&table.region)
+        .map_or(&description.status, |replica| &replica.status);
     let meaning = explain_status(status);
     let detail = format!("is {status}: {}", meaning.means);
     findings.push(if meaning.usable {
@@ -68,15 +98,23 @@ async fn inspect_table(
         Finding::fail(TABLE, detail, meaning.advice)
     });
     if description.is_strongly_consistent {
-        findings
-            .push(Finding::pass(TABLE, "is strongly consistent across regions: it has no lag, and needs no heartbeat"));
+        findings.push(Finding::pass(
+            TABLE,
+            "is strongly consistent across regions: it has no lag, and needs no heartbeat",
+        ));
         return findings;
     }
     let key = HeartbeatKey::new(&description.keys, cluster, &table.region);
-    let (read, written) = futures::join!(dynamodb.read_heartbeat(table, &key), dynamodb.may_write(table, &key));
+    let (read, written) = futures::join!(
+        dynamodb.read_heartbeat(table, &key),
+        dynamodb.may_write(table, &key)
+    );
     for (call, result) in [("GetItem", read.map(drop)), ("PutItem", written)] {
         findings.push(match result {
-            Ok(()) => Finding::pass(subject::PERMISSIONS, format!("{call} of the heartbeat is allowed")),
+            Ok(()) => Finding::pass(
+                subject::PERMISSIONS,
+                format!("{call} of the heartbeat is allowed"),
+            ),
             Err(fault) => of_fault(table, call, &fault),
         });
     }
@@ -85,7 +123,12 @@ async fn inspect_table(
 
 fn clock(dynamodb: &dyn Tables) -> Option<Finding> {
     let seconds_ahead = dynamodb.seconds_ahead()?;
-    Some(Finding::clock("AWS", seconds_ahead, CLOCK_LIMIT, SET_THE_CLOCK))
+    Some(Finding::clock(
+        "AWS",
+        seconds_ahead,
+        CLOCK_LIMIT,
+        SET_THE_CLOCK,
+    ))
 }
 
 fn of_fault(table: &Table, call: &str, fault: &AwsError) -> Finding {
@@ -93,9 +136,15 @@ fn of_fault(table: &Table, call: &str, fault: &AwsError) -> Finding {
     match fault {
         AwsError::Unavailable(_) => Finding::unknown(TABLE, detail, AWAY_HINT),
         AwsError::NotSent(_) => Finding::fail(subject::CREDENTIALS, detail, CREDENTIALS_HINT),
-        _ if fault.is_throttling() => Finding::unknown(subject::PERMISSIONS, detail, "the table is busy: try again"),
-        _ if fault.is("AccessDeniedException") => Finding::fail(subject::PERMISSIONS, detail, RIGHTS_HINT),
-        _ if fault.is_about_credentials() => Finding::fail(subject::CREDENTIALS, detail, CREDENTIALS_HINT),
+        _ if fault.is_throttling() => {
+            Finding::unknown(subject::PERMISSIONS, detail, "the table is busy: try again")
+        }
+        _ if fault.is("AccessDeniedException") => {
+            Finding::fail(subject::PERMISSIONS, detail, RIGHTS_HINT)
+        }
+        _ if fault.is_about_credentials() => {
+            Finding::fail(subject::CREDENTIALS, detail, CREDENTIALS_HINT)
+        }
         _ if fault.is("ResourceNotFoundException") => Finding::fail(
             TABLE,
             "there is no such table",
@@ -104,7 +153,9 @@ fn of_fault(table: &Table, call: &str, fault: &AwsError) -> Finding {
                 table.table, table.region
             ),
         ),
-        AwsError::Refused { .. } => Finding::unknown(TABLE, detail, "look at the table in AWS's console"),
+        AwsError::Refused { .. } => {
+            Finding::unknown(TABLE, detail, "look at the table in AWS's console")
+        }
     }
 }
 
@@ -113,10 +164,14 @@ pub(super) fn policy(cluster: &ClusterId, services: &InspectedServices) -> Vec<G
     let mut keys: BTreeMap<&Table, BTreeSet<String>> = BTreeMap::new();
     for region in services.regions() {
         if let Some(table) = &region.dynamodb {
-            keys.entry(table).or_default().insert(HeartbeatKey::all(cluster));
+            keys.entry(table)
+                .or_default()
+                .insert(HeartbeatKey::all(cluster));
         }
         for probe in &region.probes {
-            let Check::Dynamodb(check) = &*probe.check else { continue };
+            let Check::Dynamodb(check) = &*probe.check else {
+                continue;
+            };
             let texts = check.key.values().filter_map(|value| match value {
                 Scalar::Text(text) => Some(text.clone()),
                 Scalar::Integer(_) | Scalar::Bool(_) => None,
@@ -127,9 +182,15 @@ pub(super) fn policy(cluster: &ClusterId, services: &InspectedServices) -> Vec<G
     if keys.is_empty() {
         return vec![];
     }
-    let arn = |table: &Table| format!("arn:aws:dynamodb:{}:ACCOUNT:table/{}", table.region, table.table);
+    let arn = |table: &Table| {
+        format!(
+            "arn:aws:dynamodb:{}:ACCOUNT:table/{}",
+            table.region, table.table
+        )
+    };
     let all: Vec<_> = keys.keys().map(|table| arn(table)).collect();
-    let mut statements = vec![json!({ "Effect": "Allow", "Action": "dynamodb:DescribeTable", "Resource": all })];
+    let mut statements =
+        vec![json!({ "Effect": "Allow", "Action": "dynamodb:DescribeTable", "Resource": all })];
     statements.extend(keys.iter().map(|(table, keys)| {
         json!({
             "Effect": "Allow",
@@ -139,20 +200,36 @@ pub(super) fn policy(cluster: &ClusterId, services: &InspectedServices) -> Vec<G
         })
     }));
     // Only this call names the replicas of a global table of version 2017.11.29.
-    let global: BTreeSet<_> =
-        keys.keys().map(|table| format!("arn:aws:dynamodb::ACCOUNT:global-table/{}", table.table)).collect();
-    statements.push(json!({ "Effect": "Allow", "Action": "dynamodb:DescribeGlobalTable", "Resource": global }));
+    let global: BTreeSet<_> = keys
+        .keys()
+        .map(|table| format!("arn:aws:dynamodb::ACCOUNT:global-table/{}", table.table))
+        .collect();
+    statements.push(
+        json!({ "Effect": "Allow", "Action": "dynamodb:DescribeGlobalTable", "Resource": global }),
+    );
     let policy = json!({ "Version": "2012-10-17", "Statement": statements });
     let place = "AWS IAM: a policy of the user or role; put in the account's number, and leave out the Condition of a table \
                  whose partition key is not a text";
-    vec![Grant { place: place.to_owned(), text: format!("{policy:#}\n") }, key_policy(keys.into_keys())]
+    vec![
+        Grant {
+            place: place.to_owned(),
+            text: format!("{policy:#}\n"),
+        },
+        key_policy(keys.into_keys()),
+    ]
 }
 
 /// DynamoDB decrypts a table's key with the caller's permissions, for reads and writes alike.
 fn key_policy<'t>(tables: impl Iterator<Item = &'t Table>) -> Grant {
     let regions: BTreeSet<&str> = tables.map(|table| table.region.as_str()).collect();
-    let keys: Vec<_> = regions.iter().map(|region| format!("arn:aws:kms:{region}:ACCOUNT:key/KEY")).collect();
-    let services: Vec<_> = regions.iter().map(|region| format!("dynamodb.{region}.amazonaws.com")).collect();
+    let keys: Vec<_> = regions
+        .iter()
+        .map(|region| format!("arn:aws:kms:{region}:ACCOUNT:key/KEY"))
+        .collect();
+    let services: Vec<_> = regions
+        .iter()
+        .map(|region| format!("dynamodb.{region}.amazonaws.com"))
+        .collect();
     let statement = json!({
         "Effect": "Allow",
         "Action": "kms:Decrypt",
@@ -161,5 +238,8 @@ fn key_policy<'t>(tables: impl Iterator<Item = &'t Table>) -> Grant {
     });
     let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
     let place = "AWS IAM, only for tables with a customer-managed key: put in the account's number and each key's id";
-    Grant { place: place.to_owned(), text: format!("{policy:#}\n") }
+    Grant {
+        place: place.to_owned(),
+        text: format!("{policy:#}\n"),
+    }
 }

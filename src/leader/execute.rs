@@ -12,8 +12,8 @@ use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE, telemetry};
 use crate::core::{
-    Action, DriftPolicy, Epoch, Fence, Record, Response, RrSet, Rule, ServiceName, ServiceState, State, Switch, clip,
-    human_duration,
+    Action, DriftPolicy, Epoch, Fence, Record, Response, RrSet, Rule, ServiceName, ServiceState,
+    State, Switch, clip, human_duration,
 };
 use crate::providers::{Grade, Provider, ProviderError, Reading, for_service};
 
@@ -30,7 +30,10 @@ pub(super) enum ReconcileError {
     /// A later epoch was authorised, or a switch opened. It goes first.
     Superseded,
     /// Time must pass, or a person must act.
-    Stalled { text: String, retry_after: Option<Duration> },
+    Stalled {
+        text: String,
+        retry_after: Option<Duration>,
+    },
 }
 
 impl From<LeadershipLost> for ReconcileError {
@@ -41,7 +44,10 @@ impl From<LeadershipLost> for ReconcileError {
 
 impl From<String> for ReconcileError {
     fn from(text: String) -> Self {
-        Self::Stalled { text, retry_after: None }
+        Self::Stalled {
+            text,
+            retry_after: None,
+        }
     }
 }
 
@@ -54,7 +60,10 @@ pub(super) struct DesiredState {
 impl DesiredState {
     fn of_open_switch(service: &ServiceState) -> Option<Self> {
         let switch = service.open.clone()?;
-        Some(Self { records: service.divided_answers(&switch.to, switch.share.as_ref()), switch })
+        Some(Self {
+            records: service.divided_answers(&switch.to, switch.share.as_ref()),
+            switch,
+        })
     }
 }
 
@@ -83,12 +92,19 @@ impl<L: Log> Leader<L> {
     /// If no quorum confirms the leader for a while, it continues later and still knows what it wrote.
     pub(super) async fn execute_switch(&self, name: &ServiceName) {
         let mut current = None;
-        while let Some(desired) =
-            self.log.with_state(|state| state.services.get(name).and_then(DesiredState::of_open_switch))
-        {
+        while let Some(desired) = self.log.with_state(|state| {
+            state
+                .services
+                .get(name)
+                .and_then(DesiredState::of_open_switch)
+        }) {
             let epoch = desired.switch.epoch;
             if current.replace(epoch) != Some(epoch) {
-                let continuing = if self.tenure.has_authorised(&desired.switch) { "" } else { "continuing " };
+                let continuing = if self.tenure.has_authorised(&desired.switch) {
+                    ""
+                } else {
+                    "continuing "
+                };
                 info!(service = %name, %epoch, "{continuing}{}", desired.switch.describe(name));
             }
             let result = if desired.switch.written.is_some() {
@@ -98,7 +114,8 @@ impl<L: Log> Leader<L> {
                     () = self.superseded(name, epoch) => Ok(()),
                 }
             } else {
-                self.write_all(name, &desired, &self.tenure.writes(name, &desired.switch)).await
+                self.write_all(name, &desired, &self.tenure.writes(name, &desired.switch))
+                    .await
             };
             if result.is_err() {
                 sleep(UNCONFIRMED_PAUSE).await;
@@ -108,7 +125,8 @@ impl<L: Log> Leader<L> {
 
     /// Returns when nothing may be written under `epoch` any more.
     async fn superseded(&self, name: &ServiceName, epoch: Epoch) {
-        self.wait_for_state(|state| !is_current(state, name, epoch)).await;
+        self.wait_for_state(|state| !is_current(state, name, epoch))
+            .await;
     }
 
     pub(super) async fn wait_for_state(&self, is_reached: impl Fn(&State) -> bool) {
@@ -122,13 +140,27 @@ impl<L: Log> Leader<L> {
     }
 
     /// Replicates why the service's switch or adoption is stalled, if that has changed.
-    pub(super) async fn set_stalled(&self, name: &ServiceName, text: Option<String>) -> Result<(), LeadershipLost> {
+    pub(super) async fn set_stalled(
+        &self,
+        name: &ServiceName,
+        text: Option<String>,
+    ) -> Result<(), LeadershipLost> {
         let text = text.map(|text| clip(&text, 500));
         let stalled = text.clone().map(Into::into);
-        if self.log.with_state(|state| state.services.get(name).is_none_or(|service| service.stalled == stalled)) {
+        if self.log.with_state(|state| {
+            state
+                .services
+                .get(name)
+                .is_none_or(|service| service.stalled == stalled)
+        }) {
             return Ok(());
         }
-        self.propose(Action::Stalled { service: name.clone(), text }).await.map(drop)
+        self.propose(Action::Stalled {
+            service: name.clone(),
+            text,
+        })
+        .await
+        .map(drop)
     }
 
     /// Writes every record of the switch. A later epoch ends this early.
@@ -142,12 +174,18 @@ impl<L: Log> Leader<L> {
         // slow provider delays no other.
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (record, rrset) in &desired.records {
-            groups.entry((&record.provider, &record.name)).or_default().push((record, rrset));
+            groups
+                .entry((&record.provider, &record.name))
+                .or_default()
+                .push((record, rrset));
         }
         let problems = Mutex::default();
         let groups = groups.values().map(async |records| {
             loop {
-                match self.write_group(name, &desired.switch, records, outcomes, &problems).await {
+                match self
+                    .write_group(name, &desired.switch, records, outcomes, &problems)
+                    .await
+                {
                     Ok(is_written) => return is_written,
                     // Continue here: another group may wait for its provider much longer.
                     Err(LeadershipLost) => sleep(UNCONFIRMED_PAUSE).await,
@@ -159,11 +197,21 @@ impl<L: Log> Leader<L> {
         }
         let epoch = desired.switch.epoch;
         let receipts = outcomes.receipts(desired.records.iter().map(|(record, _)| record));
-        match self.propose(Action::Written { service: name.clone(), epoch, receipts }).await? {
-            Response::Refused(why) => info!(service = %name, %epoch, "the records were written too late: {why}"),
+        match self
+            .propose(Action::Written {
+                service: name.clone(),
+                epoch,
+                receipts,
+            })
+            .await?
+        {
+            Response::Refused(why) => {
+                info!(service = %name, %epoch, "the records were written too late: {why}")
+            }
             _ => {
                 info!(service = %name, %epoch, "all records are written");
-                self.log.with_state(|state| telemetry::count_written(state, name));
+                self.log
+                    .with_state(|state| telemetry::count_written(state, name));
             }
         }
         Ok(())
@@ -179,19 +227,31 @@ impl<L: Log> Leader<L> {
         problems: &Mutex<BTreeMap<Record, String>>,
     ) -> Result<bool, LeadershipLost> {
         let epoch = switch.epoch;
-        let fence = Fence { cluster: self.context.cluster.clone(), epoch };
+        let fence = Fence {
+            cluster: self.context.cluster.clone(),
+            epoch,
+        };
         let withdrawal = |state: &State| {
-            let can_withdraw =
-                is_current(state, name, epoch) && self.tenure.has_authorised(switch) && outcomes.nothing_sent();
-            state.services.get(name).filter(|_| can_withdraw).and_then(|service| state.withdrawal(service))
+            let can_withdraw = is_current(state, name, epoch)
+                && self.tenure.has_authorised(switch)
+                && outcomes.nothing_sent();
+            state
+                .services
+                .get(name)
+                .filter(|_| can_withdraw)
+                .and_then(|service| state.withdrawal(service))
         };
         let can_withdraw = |state: &State| withdrawal(state).is_some();
         for (record, rrset) in records {
             let mut pause = PAUSES.0;
             loop {
                 // A new service file may have changed the policy.
-                let service = self.log.with_state(|state| state.services.get(name).cloned());
-                let Some(service) = service else { return Ok(false) };
+                let service = self
+                    .log
+                    .with_state(|state| state.services.get(name).cloned());
+                let Some(service) = service else {
+                    return Ok(false);
+                };
                 let overwrite = corrects_drift(&service) || switch.cause.overrides(Rule::Drift);
                 if let Some(intent) = self.log.with_state(withdrawal) {
                     info!(service = %name, %epoch, "the reason of the switch is gone before anything was written");
@@ -211,7 +271,8 @@ impl<L: Log> Leader<L> {
                 };
                 let wait = retry_after.unwrap_or(pause).max(pause);
                 warn!(service = %name, %epoch, "switch stalled, next attempt in {}: {text}", human_duration(wait));
-                self.report_problem(name, record, Some(text), problems).await?;
+                self.report_problem(name, record, Some(text), problems)
+                    .await?;
                 tokio::select! {
                     () = sleep(wait) => {}
                     () = self.wait_for_state(|state| !is_current(state, name, epoch) || can_withdraw(state)) => {}
@@ -242,7 +303,8 @@ impl<L: Log> Leader<L> {
             }
             problems.values().cloned().collect::<Vec<_>>().join("; ")
         };
-        self.set_stalled(name, (!text.is_empty()).then_some(text)).await
+        self.set_stalled(name, (!text.is_empty()).then_some(text))
+            .await
     }
 
     /// Reads and writes one record until it reads back as desired, and notes in `outcomes` what became of the writes.
@@ -263,17 +325,31 @@ impl<L: Log> Leader<L> {
         // Some providers raise a TTL. The record must read back as they publish it.
         let rrset = provider.normalize(rrset);
         let fence_place = &provider.fence_place(record);
-        let desired = DesiredRecord { record, rrset: &rrset, fence, fence_place, may_replace: overwrite };
+        let desired = DesiredRecord {
+            record,
+            rrset: &rrset,
+            fence,
+            fence_place,
+            may_replace: overwrite,
+        };
         let mut last_problem = None;
         // Without an open switch, write only once: a person may be changing the record. The next reconciliation handles that.
-        let writes = if service.open.is_some() { WRITE_ATTEMPTS } else { 1 };
+        let writes = if service.open.is_some() {
+            WRITE_ATTEMPTS
+        } else {
+            1
+        };
         // One more reading than writes, so that the last write is read back too.
         for attempt in 0..=writes {
-            if !self.log.with_state(|state| is_current(state, name, fence.epoch)) {
+            if !self
+                .log
+                .with_state(|state| is_current(state, name, fence.epoch))
+            {
                 return Err(ReconcileError::Superseded);
             }
             let may_write = attempt < writes;
-            let work = self.under_lease(self.attempt_write(&*provider, service, desired, may_write, outcomes));
+            let work = self
+                .under_lease(self.attempt_write(&*provider, service, desired, may_write, outcomes));
             let result = tokio::select! {
                 result = work => result?,
                 () = self.superseded(name, fence.epoch), if provider.grade() != Grade::C => {
@@ -286,7 +362,9 @@ impl<L: Log> Leader<L> {
                 Ok(Attempt::Superseded) => return Err(ReconcileError::Superseded),
                 Ok(Attempt::Blocked(why)) => return Err(why.into()),
                 Ok(Attempt::NotInSync(found)) => {
-                    last_problem.get_or_insert_with(|| format!("it does not read back as written: {found}"));
+                    last_problem.get_or_insert_with(|| {
+                        format!("it does not read back as written: {found}")
+                    });
                 }
                 Err(error @ (ProviderError::Stale(_) | ProviderError::Indeterminate(_))) => {
                     info!(service = %name, epoch = %fence.epoch, %record, "the record is read again: {error}");
@@ -314,12 +392,21 @@ impl<L: Log> Leader<L> {
             () = self.superseded(&service.service.name, fence.epoch) => return Ok(Attempt::Superseded),
             found = provider.read(record) => found?,
         };
-        desired.may_replace |= may_replace(service, record, &fence.cluster, provider.writes_atomically(record), &found);
+        desired.may_replace |= may_replace(
+            service,
+            record,
+            &fence.cluster,
+            provider.writes_atomically(record),
+            &found,
+        );
         let change = match decide_write(desired, found) {
             WriteDecision::InSync => return Ok(Attempt::InSync),
             WriteDecision::Conflict(why) => return Ok(Attempt::Blocked(why)),
             WriteDecision::Superseded(later) => {
-                let why = format!("{record} already carries epoch {later}, and this switch has epoch {}", fence.epoch);
+                let why = format!(
+                    "{record} already carries epoch {later}, and this switch has epoch {}",
+                    fence.epoch
+                );
                 return Ok(Attempt::Blocked(why));
             }
             WriteDecision::Write(change) => change,
@@ -328,7 +415,9 @@ impl<L: Log> Leader<L> {
             return Ok(Attempt::NotInSync(change.expected));
         }
         // If this future is dropped before the provider answers, the receipt is lost.
-        let given_up = WriteOutcome::receipt_lost("the write was given up when no quorum confirmed the leader");
+        let given_up = WriteOutcome::receipt_lost(
+            "the write was given up when no quorum confirmed the leader",
+        );
         let before = outcomes.replace(record, given_up);
         match provider.write(&change).await {
             Ok(receipt) => {
@@ -344,7 +433,11 @@ impl<L: Log> Leader<L> {
     }
 
     /// The record's provider, as it is asked for this service.
-    pub(super) fn provider(&self, service: &ServiceName, record: &Record) -> Result<Arc<dyn Provider>, ReconcileError> {
+    pub(super) fn provider(
+        &self,
+        service: &ServiceName,
+        record: &Record,
+    ) -> Result<Arc<dyn Provider>, ReconcileError> {
         match self.context.providers.get(&record.provider) {
             Some(provider) => Ok(for_service(provider, service)),
             None => {
@@ -354,20 +447,34 @@ impl<L: Log> Leader<L> {
         }
     }
 
-    pub(super) async fn read(&self, service: &ServiceName, record: &Record) -> Result<Reading, ReconcileError> {
-        self.provider(service, record)?.read(record).await.map_err(|error| stalled(record, &error))
+    pub(super) async fn read(
+        &self,
+        service: &ServiceName,
+        record: &Record,
+    ) -> Result<Reading, ReconcileError> {
+        self.provider(service, record)?
+            .read(record)
+            .await
+            .map_err(|error| stalled(record, &error))
     }
 }
 
 /// Whether the leader may write under `epoch`: it is the service's last one, and Quorate does not only observe the service.
 fn is_current(state: &State, name: &ServiceName, epoch: Epoch) -> bool {
-    state.services.get(name).is_some_and(|service| service.epoch == epoch && !service.is_only_observed())
+    state
+        .services
+        .get(name)
+        .is_some_and(|service| service.epoch == epoch && !service.is_only_observed())
 }
 
 fn stalled(record: &Record, error: &ProviderError) -> ReconcileError {
     let retry_after = match error {
-        ProviderError::Transient { retry_after, .. } | ProviderError::Unfinished { retry_after, .. } => *retry_after,
+        ProviderError::Transient { retry_after, .. }
+        | ProviderError::Unfinished { retry_after, .. } => *retry_after,
         _ => None,
     };
-    ReconcileError::Stalled { text: format!("{record}: {error}"), retry_after }
+    ReconcileError::Stalled {
+        text: format!("{record}: {error}"),
+        retry_after,
+    }
 }

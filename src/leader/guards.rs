@@ -8,14 +8,21 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, LeadershipLost, Log};
 use crate::core::{
-    Action, Guard, GuardName, GuardResult, Region, Rollout, RolloutChange, ServiceName, ServiceState, State,
+    Action, Guard, GuardName, GuardResult, Region, Rollout, RolloutChange, ServiceName,
+    ServiceState, State,
 };
 
 /// Runs the check of a guard.
 #[async_trait]
 pub trait Guards: Send + Sync {
     /// Compares the new region with the old one. Ends within the guard's interval.
-    async fn check(&self, service: &ServiceName, guard: &Guard, new: &Region, old: &Region) -> GuardResult;
+    async fn check(
+        &self,
+        service: &ServiceName,
+        guard: &Guard,
+        new: &Region,
+        old: &Region,
+    ) -> GuardResult;
 }
 
 /// A guard of a service.
@@ -43,17 +50,35 @@ impl<L: Log> Leader<L> {
     async fn watch_guard(self: Arc<Self>, (name, guard): Watched) -> Watched {
         while let Some((check, since, new, old)) = self.log.with_state(|state| {
             let (service, rollout) = rolling(state, &name)?;
-            let check = service.service.guards.iter().find(|it| it.name == guard)?.clone();
+            let check = service
+                .service
+                .guards
+                .iter()
+                .find(|it| it.name == guard)?
+                .clone();
             let region = |name| service.service.region(name).cloned();
-            Some((check, rollout.since, region(&rollout.plan.to)?, region(&rollout.from)?))
+            Some((
+                check,
+                rollout.since,
+                region(&rollout.plan.to)?,
+                region(&rollout.from)?,
+            ))
         }) {
             let next = Instant::now() + check.interval;
             let result = self.context.guards.check(&name, &check, &new, &old).await;
             let change = RolloutChange::Guard { since, result };
-            if let Err(LeadershipLost) = self.propose(Action::Rollout { service: name.clone(), change }).await {
+            if let Err(LeadershipLost) = self
+                .propose(Action::Rollout {
+                    service: name.clone(),
+                    change,
+                })
+                .await
+            {
                 break;
             }
-            let is_new = |state: &State| rolling(state, &name).is_none_or(|(_, rollout)| rollout.since != since);
+            let is_new = |state: &State| {
+                rolling(state, &name).is_none_or(|(_, rollout)| rollout.since != since)
+            };
             tokio::select! {
                 () = sleep_until(next) => {}
                 () = self.wait_for_state(is_new) => {}
@@ -69,8 +94,16 @@ fn rolling<'s>(state: &'s State, name: &ServiceName) -> Option<(&'s ServiceState
 }
 
 fn guards(state: &State) -> Vec<Watched> {
-    let rolling = state.services.iter().filter(|(_, service)| service.running_rollout().is_some());
-    let guards =
-        rolling.flat_map(|(name, service)| service.service.guards.iter().map(|it| (name.clone(), it.name.clone())));
+    let rolling = state
+        .services
+        .iter()
+        .filter(|(_, service)| service.running_rollout().is_some());
+    let guards = rolling.flat_map(|(name, service)| {
+        service
+            .service
+            .guards
+            .iter()
+            .map(|it| (name.clone(), it.name.clone()))
+    });
     guards.collect()
 }

@@ -27,7 +27,10 @@ pub(super) const LONGEST_GAP: Duration = Duration::from_millis(500);
 
 impl<L: Log> Leader<L> {
     /// Runs `work`, but no step of it without a lease. Drops it when the leader is not confirmed in time.
-    pub(super) async fn under_lease<T>(&self, work: impl Future<Output = T>) -> Result<T, LeadershipLost> {
+    pub(super) async fn under_lease<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, LeadershipLost> {
         if Sabotage::NoReadIndex.active() {
             return Ok(work.await);
         }
@@ -38,8 +41,13 @@ impl<L: Log> Leader<L> {
         let mut renewals = FuturesUnordered::new();
         loop {
             // The clock is read before each step, because the process may have been paused since the last one.
-            let leased_work =
-                poll_fn(|context| if Instant::now() < lease_end { work.as_mut().poll(context) } else { Poll::Pending });
+            let leased_work = poll_fn(|context| {
+                if Instant::now() < lease_end {
+                    work.as_mut().poll(context)
+                } else {
+                    Poll::Pending
+                }
+            });
             tokio::select! {
                 biased;
                 done = leased_work => return Ok(done),
@@ -62,6 +70,10 @@ impl<L: Log> Leader<L> {
     /// Has a quorum confirm this leader, and returns when the lease ends.
     async fn renew_lease(&self) -> Result<Instant, LeadershipLost> {
         let lease = self.log.confirm().await?;
-        if may_act(self.term(), Some(lease)) { Ok(lease.until) } else { Err(LeadershipLost) }
+        if may_act(self.term(), Some(lease)) {
+            Ok(lease.until)
+        } else {
+            Err(LeadershipLost)
+        }
     }
 }

@@ -6,7 +6,9 @@ use tokio::time::{sleep, timeout};
 
 use super::{Leader, LeadershipLost, Log};
 use crate::aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
-use crate::core::{Action, Lag, LogTime, RegionName, ReplicationSample, ServiceName, ServiceState, State};
+use crate::core::{
+    Action, Lag, LogTime, RegionName, ReplicationSample, ServiceName, ServiceState, State,
+};
 
 /// The interval between two readings of the meters.
 const READ_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,11 +27,18 @@ struct Candidate {
 impl<L: Log> Leader<L> {
     /// Measures the replication that services depend on, as long as this node leads.
     pub(super) async fn measure(self: Arc<Self>) {
-        let mut meters = LagMonitor::new(self.context.tables.clone(), self.heartbeat_author(), self.context.heartbeat);
+        let mut meters = LagMonitor::new(
+            self.context.tables.clone(),
+            self.heartbeat_author(),
+            self.context.heartbeat,
+        );
         let mut applied = self.log.applied();
         loop {
             let candidates = self.log.with_state(candidates);
-            let links: BTreeSet<_> = candidates.iter().map(|candidate| candidate.link.clone()).collect();
+            let links: BTreeSet<_> = candidates
+                .iter()
+                .map(|candidate| candidate.link.clone())
+                .collect();
             meters.follow(&links, |link| self.known_outage(&candidates, link));
             if candidates.is_empty() {
                 if applied.changed().await.is_err() {
@@ -40,13 +49,29 @@ impl<L: Log> Leader<L> {
             }
 
             let mut samples = vec![];
-            for Candidate { service, region, through, link, .. } in candidates {
+            for Candidate {
+                service,
+                region,
+                through,
+                link,
+                ..
+            } in candidates
+            {
                 // `gate_unknown = "pass"` must not mistake "not asked yet" for "asked in vain".
-                let Some((replica, lag)) = meters.reading(&link) else { continue };
-                samples.push(ReplicationSample { service, region, through, replica, lag });
+                let Some((replica, lag)) = meters.reading(&link) else {
+                    continue;
+                };
+                samples.push(ReplicationSample {
+                    service,
+                    region,
+                    through,
+                    replica,
+                    lag,
+                });
             }
             let now = self.tenure.now();
-            self.log.with_state(|state| samples.retain(|sample| state.should_log_sample(sample, now)));
+            self.log
+                .with_state(|state| samples.retain(|sample| state.should_log_sample(sample, now)));
             if !samples.is_empty()
                 && let Err(LeadershipLost) = self.propose(Action::ReplicationSamples(samples)).await
             {
@@ -74,13 +99,18 @@ impl<L: Log> Leader<L> {
 
     /// Since when the link's source takes no heartbeats, if a predecessor has logged that.
     fn known_outage(&self, candidates: &[Candidate], link: &ReplicationLink) -> Option<LogTime> {
-        let same_source = candidates.iter().filter(|candidate| candidate.link.source() == link.source());
-        let (term, failing) = same_source.filter_map(|candidate| candidate.failing).max()?;
+        let same_source = candidates
+            .iter()
+            .filter(|candidate| candidate.link.source() == link.source());
+        let (term, failing) = same_source
+            .filter_map(|candidate| candidate.failing)
+            .max()?;
         if term == self.term() {
             return Some(failing);
         }
         // The latest possible instant gives the greatest lag.
-        self.tenure.log_time_at(*self.context.term_clocks.when(term, failing)?.end())
+        self.tenure
+            .log_time_at(*self.context.term_clocks.when(term, failing)?.end())
     }
 }
 
@@ -88,16 +118,38 @@ impl<L: Log> Leader<L> {
 fn candidates(state: &State) -> Vec<Candidate> {
     let mut candidates = vec![];
     for (name, service) in &state.services {
-        let Some(active) = service.target().and_then(|active| service.service.region(active)) else { continue };
-        let Some(source) = &active.dynamodb else { continue };
-        for region in service.service.regions.iter().filter(|region| region.name != active.name) {
-            let Some(replica) = &region.dynamodb else { continue };
-            let (table, through, read) = (source.table.clone(), source.region.clone(), replica.region.clone());
+        let Some(active) = service
+            .target()
+            .and_then(|active| service.service.region(active))
+        else {
+            continue;
+        };
+        let Some(source) = &active.dynamodb else {
+            continue;
+        };
+        for region in service
+            .service
+            .regions
+            .iter()
+            .filter(|region| region.name != active.name)
+        {
+            let Some(replica) = &region.dynamodb else {
+                continue;
+            };
+            let (table, through, read) = (
+                source.table.clone(),
+                source.region.clone(),
+                replica.region.clone(),
+            );
             candidates.push(Candidate {
                 service: name.clone(),
                 region: region.name.clone(),
                 through: active.name.clone(),
-                link: ReplicationLink { table, through, read },
+                link: ReplicationLink {
+                    table,
+                    through,
+                    read,
+                },
                 failing: logged_outage(service, &region.name),
             });
         }
@@ -108,7 +160,10 @@ fn candidates(state: &State) -> Vec<Candidate> {
 fn logged_outage(service: &ServiceState, region: &RegionName) -> Option<(u64, LogTime)> {
     let logged = service.last_sample(region)?;
     match logged.sample.lag {
-        Lag::Seen { failing: Some(failing), .. } => Some((logged.stamp.term, failing)),
+        Lag::Seen {
+            failing: Some(failing),
+            ..
+        } => Some((logged.stamp.term, failing)),
         Lag::Seen { failing: None, .. } | Lag::Unknown(_) | Lag::Strong => None,
     }
 }

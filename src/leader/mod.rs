@@ -45,8 +45,8 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 
 use crate::aws::dynamodb::Tables;
 use crate::core::{
-    Action, ClusterId, Command, Epoch, Intent, NameserverLine, NodeId, Position, Record, Report, Response,
-    RolloutChange, RrSet, Sabotage, ServiceName, ServiceState, State, Verdict, millis,
+    Action, ClusterId, Command, Epoch, Intent, NameserverLine, NodeId, Position, Record, Report,
+    Response, RolloutChange, RrSet, Sabotage, ServiceName, ServiceState, State, Verdict, millis,
 };
 use crate::providers::{Grade, Providers};
 use crate::runtime::WallClock;
@@ -102,7 +102,12 @@ pub trait Log: Send + Sync + 'static {
 #[async_trait]
 pub trait Nameservers: Send + Sync {
     /// Asks every nameserver of the record's zone until all of them answer `wanted` or `within` has passed.
-    async fn wait_for_answer(&self, record: &Record, wanted: &RrSet, within: Duration) -> Vec<NameserverLine>;
+    async fn wait_for_answer(
+        &self,
+        record: &Record,
+        wanted: &RrSet,
+        within: Duration,
+    ) -> Vec<NameserverLine>;
 }
 
 /// What a leader works with.
@@ -154,7 +159,13 @@ impl PendingReport {
     /// Notes how long the report waited: a leader that was cut off must not log old observations as fresh ones.
     fn stamp(self) -> (Report, oneshot::Sender<ReportReply>) {
         let waited = millis(self.received.elapsed());
-        (Report { waited, ..self.report }, self.reply)
+        (
+            Report {
+                waited,
+                ..self.report
+            },
+            self.reply,
+        )
     }
 }
 
@@ -171,7 +182,9 @@ impl<L: Log> Leader<L> {
         cancel: CancellationToken,
     ) {
         // After a confirmation, everything that earlier terms committed is applied, and so the log time is theirs.
-        let confirm = async { Sabotage::NoReadIndex.active() || plan::may_act(term, log.confirm().await.ok()) };
+        let confirm = async {
+            Sabotage::NoReadIndex.active() || plan::may_act(term, log.confirm().await.ok())
+        };
         let mut applied = log.applied();
         let is_new_term = applied.borrow().term < term;
         let confirmed = tokio::select! {
@@ -185,9 +198,16 @@ impl<L: Log> Leader<L> {
             return;
         }
         tenure.take_if(|earlier| earlier.term != term);
-        let tenure = tenure.get_or_insert_with(|| log.with_state(|state| Tenure::begin(term, state))).clone();
+        let tenure = tenure
+            .get_or_insert_with(|| log.with_state(|state| Tenure::begin(term, state)))
+            .clone();
         let (reports, inbox) = mpsc::channel(PENDING_REPORTS_LIMIT);
-        let leader = Arc::new(Self { log, context, tenure, reports });
+        let leader = Arc::new(Self {
+            log,
+            context,
+            tenure,
+            reports,
+        });
         local_leader.send_replace(Some(leader.clone()));
         metrics::counter!("quorate_leaderships_total").increment(1);
         info!(term, "became leader");
@@ -215,14 +235,26 @@ impl<L: Log> Leader<L> {
     /// Commits and applies an action, and returns its place in the log too.
     pub async fn commit(&self, action: Action) -> Result<(Position, Response), LeadershipLost> {
         let wall = millis(self.context.wall.now());
-        self.log.propose(self.term(), Command::stamped(self.tenure.now(), wall, action)).await
+        self.log
+            .propose(
+                self.term(),
+                Command::stamped(self.tenure.now(), wall, action),
+            )
+            .await
     }
 
     /// Takes a node's report; answers once it is committed.
     pub async fn report(&self, report: Report) -> Result<ReportReply, LeadershipLost> {
         let (reply, answer) = oneshot::channel();
-        let pending = PendingReport { report, received: Instant::now(), reply };
-        self.reports.send(pending).await.map_err(|_| LeadershipLost)?;
+        let pending = PendingReport {
+            report,
+            received: Instant::now(),
+            reply,
+        };
+        self.reports
+            .send(pending)
+            .await
+            .map_err(|_| LeadershipLost)?;
         answer.await.map_err(|_| LeadershipLost)
     }
 
@@ -239,18 +271,22 @@ impl<L: Log> Leader<L> {
                     length <= REPORTS_LIMIT
                 });
                 let count = fitting.count().max(1);
-                let (reports, replies): (Vec<_>, Vec<_>) = pending.drain(..count).map(PendingReport::stamp).unzip();
+                let (reports, replies): (Vec<_>, Vec<_>) =
+                    pending.drain(..count).map(PendingReport::stamp).unzip();
                 let nodes: Vec<NodeId> = reports.iter().map(|report| report.node).collect();
-                let needs_full: BTreeMap<NodeId, u64> = match self.propose(Action::Reports(reports)).await {
-                    Ok(Response::Reports { needs_full }) => needs_full.into_iter().collect(),
-                    Ok(other) => {
-                        warn!(?nodes, ?other, "reports were refused");
-                        continue;
-                    }
-                    Err(LeadershipLost) => return,
-                };
+                let needs_full: BTreeMap<NodeId, u64> =
+                    match self.propose(Action::Reports(reports)).await {
+                        Ok(Response::Reports { needs_full }) => needs_full.into_iter().collect(),
+                        Ok(other) => {
+                            warn!(?nodes, ?other, "reports were refused");
+                            continue;
+                        }
+                        Err(LeadershipLost) => return,
+                    };
                 for (node, reply) in nodes.into_iter().zip(replies) {
-                    let _ = reply.send(ReportReply { needs_full: needs_full.get(&node).copied() });
+                    let _ = reply.send(ReportReply {
+                        needs_full: needs_full.get(&node).copied(),
+                    });
                 }
             }
         }
@@ -261,7 +297,10 @@ impl<L: Log> Leader<L> {
         let mut applied = self.log.applied();
         let mut workers: JoinSet<(ServiceName, Result<(), LeadershipLost>)> = JoinSet::new();
         let mut busy: BTreeSet<ServiceName> = BTreeSet::new();
-        let (mut next_run, mut planned_at) = (self.log.with_state(|state| self.initial_schedule(state)), None);
+        let (mut next_run, mut planned_at) = (
+            self.log.with_state(|state| self.initial_schedule(state)),
+            None,
+        );
         loop {
             // Timers and workers wake this loop too. Only a new entry can make a switch due.
             let position = *applied.borrow_and_update();
@@ -269,13 +308,16 @@ impl<L: Log> Leader<L> {
                 if self.propose_due().await.is_err() {
                     return;
                 }
-                self.log.with_state(|state| self.update_schedule(state, &mut next_run));
+                self.log
+                    .with_state(|state| self.update_schedule(state, &mut next_run));
             }
             let now = Instant::now();
             let (soon, mut wake) = (now + READ_AHEAD, now + ADOPTION_INTERVAL);
             for (service, at) in &mut next_run {
                 if *at <= soon && busy.insert(service.clone()) {
-                    let interval = self.log.with_state(|state| Some(self.interval(state.services.get(service)?)));
+                    let interval = self
+                        .log
+                        .with_state(|state| Some(self.interval(state.services.get(service)?)));
                     *at = now + interval.unwrap_or(ADOPTION_INTERVAL);
                     workers.spawn(self.clone().work(service.clone()));
                 } else if *at < wake && !busy.contains(service) {
@@ -306,23 +348,40 @@ impl<L: Log> Leader<L> {
     async fn propose_due(&self) -> Result<(), LeadershipLost> {
         let mut due = self.log.with_state(State::due);
         if Sabotage::OneByOne.active() {
-            let is_idle = |state: &State| state.services.values().all(|service| service.open.is_none());
+            let is_idle = |state: &State| {
+                state
+                    .services
+                    .values()
+                    .all(|service| service.open.is_none())
+            };
             due.truncate(usize::from(self.log.with_state(is_idle)));
         }
         let proposals = due.into_iter().map(async |intent| {
-            let Intent { service, epoch, to, .. } = &intent;
+            let Intent {
+                service, epoch, to, ..
+            } = &intent;
             // `execute_switch` logs a switch that is to be written, no matter who proposed it.
             if let Response::Refused(why) = self.propose(Action::Authorise(intent.clone())).await? {
                 warn!(%service, %epoch, "no switch to {to}: {why}");
-            } else if let Some(text) = self.log.with_state(|state| describe_simulated(state, service, *epoch)) {
+            } else if let Some(text) = self
+                .log
+                .with_state(|state| describe_simulated(state, service, *epoch))
+            {
                 warn!(%service, %epoch, "{text}");
             }
             Ok(())
         });
-        join_all(proposals).await.into_iter().collect::<Result<(), _>>()?;
+        join_all(proposals)
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
         for service in self.log.with_state(State::finished_rollouts) {
             info!(%service, "the rollout is complete");
-            self.propose(Action::Rollout { service, change: RolloutChange::Complete }).await?;
+            self.propose(Action::Rollout {
+                service,
+                change: RolloutChange::Complete,
+            })
+            .await?;
         }
         Ok(())
     }
@@ -332,14 +391,18 @@ impl<L: Log> Leader<L> {
         let now = Instant::now();
         let count = u32::try_from(state.services.len()).unwrap_or(u32::MAX);
         let first_run = |i: u32, service| now + self.interval(service) / count * i;
-        (0..).zip(&state.services).map(|(i, (name, service))| (name.clone(), first_run(i, service))).collect()
+        (0..)
+            .zip(&state.services)
+            .map(|(i, (name, service))| (name.clone(), first_run(i, service)))
+            .collect()
     }
 
     /// Adds new services to the schedule, drops removed ones, and moves those whose interval has become shorter.
     fn update_schedule(&self, state: &State, next_run: &mut BTreeMap<ServiceName, Instant>) {
         let now = Instant::now();
         if !next_run.keys().eq(state.services.keys()) {
-            let planned = |name: &ServiceName| (name.clone(), next_run.get(name).copied().unwrap_or(now));
+            let planned =
+                |name: &ServiceName| (name.clone(), next_run.get(name).copied().unwrap_or(now));
             *next_run = state.services.keys().map(planned).collect();
         }
         for (at, service) in next_run.values_mut().zip(state.services.values()) {
@@ -349,17 +412,24 @@ impl<L: Log> Leader<L> {
 
     /// How long a service's records may wait for the leader.
     fn interval(&self, service: &ServiceState) -> Duration {
-        let providers =
-            service.service.records.iter().filter_map(|record| self.context.providers.get(&record.provider));
+        let providers = service
+            .service
+            .records
+            .iter()
+            .filter_map(|record| self.context.providers.get(&record.provider));
         let mut without_condition = providers.filter(|provider| provider.grade() == Grade::C);
-        let is_down = service.verdicts.values().any(|current| current.verdict == Verdict::Down);
+        let is_down = service
+            .verdicts
+            .values()
+            .any(|current| current.verdict == Verdict::Down);
         let longest = if service.open.is_some() {
             Duration::ZERO
         } else if service.active.is_none() {
             // An operator probably waits for the adoption.
             ADOPTION_INTERVAL
         } else if (service.drift.is_some() || service.is_only_observed()) && is_down
-            || without_condition.any(|provider| self.may_be_late(service, provider.longest_request()))
+            || without_condition
+                .any(|provider| self.may_be_late(service, provider.longest_request()))
         {
             OUTDATED_INTERVAL
         } else {
@@ -368,9 +438,16 @@ impl<L: Log> Leader<L> {
         service.service.policy.reconcile.min(longest)
     }
 
-    async fn work(self: Arc<Self>, service: ServiceName) -> (ServiceName, Result<(), LeadershipLost>) {
-        let is_switching =
-            self.log.with_state(|state| state.services.get(&service).is_some_and(|service| service.open.is_some()));
+    async fn work(
+        self: Arc<Self>,
+        service: ServiceName,
+    ) -> (ServiceName, Result<(), LeadershipLost>) {
+        let is_switching = self.log.with_state(|state| {
+            state
+                .services
+                .get(&service)
+                .is_some_and(|service| service.open.is_some())
+        });
         if is_switching {
             self.execute_switch(&service).await;
             return (service, Ok(()));

@@ -48,8 +48,12 @@ pub fn may_replace(
     writes_atomically: bool,
     found: &Reading,
 ) -> bool {
-    let Some(rrset) = &found.rrset else { return true };
-    let FenceReading::Present(fence) = &found.fence else { return service.is_ours(record, rrset) };
+    let Some(rrset) = &found.rrset else {
+        return true;
+    };
+    let FenceReading::Present(fence) = &found.fence else {
+        return service.is_ours(record, rrset);
+    };
     let is_our_fence = fence.cluster == *cluster;
     service.is_ours(record, rrset)
         || is_our_fence && Some(fence.epoch) < service.written_epoch()
@@ -57,7 +61,12 @@ pub fn may_replace(
 }
 
 /// Why the cluster and incarnation of `ours` must not write the record: somebody else's fence, or a text that is not a fence.
-pub fn fence_conflict(record: &Record, found: &FenceReading, ours: &Fence, place: &str) -> Option<String> {
+pub fn fence_conflict(
+    record: &Record,
+    found: &FenceReading,
+    ours: &Fence,
+    place: &str,
+) -> Option<String> {
     if Sabotage::NoFence.active() {
         return None;
     }
@@ -66,14 +75,18 @@ pub fn fence_conflict(record: &Record, found: &FenceReading, ours: &Fence, place
             "{record} belongs to cluster `{}` (its fence says epoch {}): remove {place} if that cluster is gone",
             theirs.cluster, theirs.epoch,
         )),
-        FenceReading::Present(theirs) if theirs.epoch.incarnation() > ours.epoch.incarnation() => Some(format!(
-            "{record} belongs to the nodes on which this cluster was restored (its fence says epoch {}): stop this node for good, or \
+        FenceReading::Present(theirs) if theirs.epoch.incarnation() > ours.epoch.incarnation() => {
+            Some(format!(
+                "{record} belongs to the nodes on which this cluster was restored (its fence says epoch {}): stop this node for good, or \
              remove {place} if those are gone",
-            theirs.epoch,
-        )),
+                theirs.epoch,
+            ))
+        }
         FenceReading::Unreadable(texts) => {
             let text = clip(&texts.join("`, `"), 120);
-            Some(format!("{place} is not a fence: `{text}`; remove it if nobody needs it"))
+            Some(format!(
+                "{place} is not a fence: `{text}`; remove it if nobody needs it"
+            ))
         }
         FenceReading::Present(_) | FenceReading::Absent => None,
     }
@@ -81,7 +94,13 @@ pub fn fence_conflict(record: &Record, found: &FenceReading, ours: &Fence, place
 
 /// Decides what to do about a record that was read as `found`.
 pub fn decide_write(desired: DesiredRecord<'_>, found: Reading) -> WriteDecision {
-    let DesiredRecord { record, rrset, fence, fence_place, may_replace } = desired;
+    let DesiredRecord {
+        record,
+        rrset,
+        fence,
+        fence_place,
+        may_replace,
+    } = desired;
     if found.fence == FenceReading::Present(fence.clone()) && found.rrset.as_ref() == Some(rrset) {
         return WriteDecision::InSync;
     }
@@ -89,16 +108,20 @@ pub fn decide_write(desired: DesiredRecord<'_>, found: Reading) -> WriteDecision
         return WriteDecision::Conflict(why);
     }
     match &found.fence {
-        FenceReading::Present(later) if later.epoch > fence.epoch && !Sabotage::NoFence.active() => {
+        FenceReading::Present(later)
+            if later.epoch > fence.epoch && !Sabotage::NoFence.active() =>
+        {
             return WriteDecision::Superseded(later.epoch);
         }
         _ => {}
     }
     match &found.rrset {
-        Some(other) if !may_replace && other.values != rrset.values => WriteDecision::Conflict(format!(
-            "{record} answers {other}, which are not the values of one region: it was changed outside Quorate; \
+        Some(other) if !may_replace && other.values != rrset.values => {
+            WriteDecision::Conflict(format!(
+                "{record} answers {other}, which are not the values of one region: it was changed outside Quorate; \
              `quoratectl switch start … --override drift` overwrites it"
-        )),
+            ))
+        }
         _ => WriteDecision::Write(Box::new(ConditionalWrite {
             record: record.clone(),
             expected: found,
@@ -114,11 +137,17 @@ mod tests {
     use crate::core::RecordValue;
 
     fn rrset(last: u8) -> RrSet {
-        RrSet { ttl: 60, values: [RecordValue::A([192, 0, 2, last].into())].into() }
+        RrSet {
+            ttl: 60,
+            values: [RecordValue::A([192, 0, 2, last].into())].into(),
+        }
     }
 
     fn fence(cluster: &str, epoch: u64) -> Fence {
-        Fence { cluster: cluster.parse().unwrap(), epoch: Epoch(epoch) }
+        Fence {
+            cluster: cluster.parse().unwrap(),
+            epoch: Epoch(epoch),
+        }
     }
 
     #[test]
@@ -130,31 +159,89 @@ mod tests {
             rtype: crate::core::RecordType::A,
             ttl: 60,
         };
-        let (ours, old, new) = (|epoch| FenceReading::Present(fence("prod", epoch)), rrset(1), rrset(2));
+        let (ours, old, new) = (
+            |epoch| FenceReading::Present(fence("prod", epoch)),
+            rrset(1),
+            rrset(2),
+        );
         let cases = [
             ("the usual", Some(&old), ours(6), true, "write"),
             ("no record yet", None, FenceReading::Absent, false, "write"),
-            ("never fenced", Some(&old), FenceReading::Absent, true, "write"),
+            (
+                "never fenced",
+                Some(&old),
+                FenceReading::Absent,
+                true,
+                "write",
+            ),
             ("applied, unanswered", Some(&new), ours(7), true, "in sync"),
             ("half written", Some(&old), ours(7), true, "write"),
             ("new values, old fence", Some(&new), ours(6), true, "write"),
             ("deleted outside Quorate", None, ours(6), true, "write"),
-            ("a successor was faster", Some(&new), ours(8), true, "superseded"),
-            ("changed outside Quorate", Some(&old), ours(6), false, "conflict"),
-            ("another cluster's", Some(&old), FenceReading::Present(fence("test", 6)), true, "conflict"),
-            ("another cluster's, same epoch", Some(&new), FenceReading::Present(fence("test", 7)), true, "conflict"),
-            ("restored on other nodes", Some(&old), ours(1_766_440_123_000_001), true, "conflict"),
-            ("not a fence", Some(&old), FenceReading::Unreadable(vec!["hello".into()]), true, "conflict"),
+            (
+                "a successor was faster",
+                Some(&new),
+                ours(8),
+                true,
+                "superseded",
+            ),
+            (
+                "changed outside Quorate",
+                Some(&old),
+                ours(6),
+                false,
+                "conflict",
+            ),
+            (
+                "another cluster's",
+                Some(&old),
+                FenceReading::Present(fence("test", 6)),
+                true,
+                "conflict",
+            ),
+            (
+                "another cluster's, same epoch",
+                Some(&new),
+                FenceReading::Present(fence("test", 7)),
+                true,
+                "conflict",
+            ),
+            (
+                "restored on other nodes",
+                Some(&old),
+                ours(1_766_440_123_000_001),
+                true,
+                "conflict",
+            ),
+            (
+                "not a fence",
+                Some(&old),
+                FenceReading::Unreadable(vec!["hello".into()]),
+                true,
+                "conflict",
+            ),
         ];
         for (name, values, found_fence, may_replace, expected) in cases {
             let (fence, fence_place) = (fence("prod", 7), "the tag `quorate`");
-            let desired = DesiredRecord { record: &record, rrset: &new, fence: &fence, fence_place, may_replace };
-            let found = Reading { rrset: values.cloned(), fence: found_fence };
+            let desired = DesiredRecord {
+                record: &record,
+                rrset: &new,
+                fence: &fence,
+                fence_place,
+                may_replace,
+            };
+            let found = Reading {
+                rrset: values.cloned(),
+                fence: found_fence,
+            };
             let decision = match decide_write(desired, found.clone()) {
                 WriteDecision::InSync => "in sync",
                 WriteDecision::Superseded(_) => "superseded",
                 WriteDecision::Conflict(why) => {
-                    assert!(name == "changed outside Quorate" || why.contains(fence_place), "{name}: {why}");
+                    assert!(
+                        name == "changed outside Quorate" || why.contains(fence_place),
+                        "{name}: {why}"
+                    );
                     "conflict"
                 }
                 WriteDecision::Write(change) => {

@@ -9,17 +9,27 @@ use super::plan::{fence_conflict, may_replace};
 use super::tenure::WriteOutcomes;
 use super::{Leader, LeadershipLost, Log};
 use crate::core::{
-    Action, Cause, Epoch, Fence, Intent, Record, RegionName, Response, RrSet, Sabotage, ServiceName, ServiceState,
-    State, Verdict, clip,
+    Action, Cause, Epoch, Fence, Intent, Record, RegionName, Response, RrSet, Sabotage,
+    ServiceName, ServiceState, State, Verdict, clip,
 };
 use crate::providers::{FenceReading, Grade, Reading};
 
 impl<L: Log> Leader<L> {
     /// Reads a service's records once, and adopts or reconciles them.
-    pub(super) async fn adopt_or_reconcile(&self, name: &ServiceName) -> Result<(), LeadershipLost> {
-        let Some(service) = self.log.with_state(|state| state.services.get(name).cloned()) else { return Ok(()) };
+    pub(super) async fn adopt_or_reconcile(
+        &self,
+        name: &ServiceName,
+    ) -> Result<(), LeadershipLost> {
+        let Some(service) = self
+            .log
+            .with_state(|state| state.services.get(name).cloned())
+        else {
+            return Ok(());
+        };
         let result = match &service.active {
-            Some(active) if !service.is_only_observed() => self.reconcile(name, &service, active).await,
+            Some(active) if !service.is_only_observed() => {
+                self.reconcile(name, &service, active).await
+            }
             _ => self.adopt(name, &service).await,
         };
         match result {
@@ -45,7 +55,12 @@ impl<L: Log> Leader<L> {
             }
             Ok(readings)
         };
-        let is_open = |state: &State| state.services.get(name).is_some_and(|service| service.open.is_some());
+        let is_open = |state: &State| {
+            state
+                .services
+                .get(name)
+                .is_some_and(|service| service.open.is_some())
+        };
         tokio::select! {
             readings = read => readings,
             () = self.wait_for_state(is_open) => Err(ReconcileError::Superseded),
@@ -55,9 +70,16 @@ impl<L: Log> Leader<L> {
     /// Takes over the records as they are. The region that they answer becomes active, or the first region if there are none.
     ///
     /// If Quorate only observes the service, another system moves the records: then their region is the active one each time.
-    async fn adopt(&self, name: &ServiceName, service: &ServiceState) -> Result<(), ReconcileError> {
+    async fn adopt(
+        &self,
+        name: &ServiceName,
+        service: &ServiceState,
+    ) -> Result<(), ReconcileError> {
         let readings = self.read_all(name, service.service.records.iter()).await?;
-        let ours = Fence { cluster: self.context.cluster.clone(), epoch: service.epoch };
+        let ours = Fence {
+            cluster: self.context.cluster.clone(),
+            epoch: service.epoch,
+        };
         let observe_only = service.is_only_observed();
         for (record, reading) in readings.iter().filter(|_| !observe_only) {
             let place = self.provider(name, record)?.fence_place(record);
@@ -65,20 +87,40 @@ impl<L: Log> Leader<L> {
                 return Err(why.into());
             }
         }
-        let answers: Vec<_> = readings.iter().map(|(record, reading)| (record, reading.rrset.as_ref())).collect();
+        let answers: Vec<_> = readings
+            .iter()
+            .map(|(record, reading)| (record, reading.rrset.as_ref()))
+            .collect();
         let Some(to) = answered_region(service, &answers) else {
             // An operator decides: `switch start --override drift` overwrites the values.
-            return Ok(self.report_drift(name, service, Some(not_one_region(&answers)), true).await?);
+            return Ok(self
+                .report_drift(name, service, Some(not_one_region(&answers)), true)
+                .await?);
         };
         self.report_drift(name, service, None, false).await?;
         if service.active.as_ref() == Some(&to) {
             return Ok(());
         }
-        let cause = if service.active.is_none() { Cause::Adopt } else { Cause::Outside };
-        let epoch = if observe_only { service.epoch.next() } else { next_epoch(service, &readings) };
-        let intent = Intent { service: name.clone(), epoch, to: to.clone(), cause };
+        let cause = if service.active.is_none() {
+            Cause::Adopt
+        } else {
+            Cause::Outside
+        };
+        let epoch = if observe_only {
+            service.epoch.next()
+        } else {
+            next_epoch(service, &readings)
+        };
+        let intent = Intent {
+            service: name.clone(),
+            epoch,
+            to: to.clone(),
+            cause,
+        };
         match self.propose(Action::Authorise(intent)).await? {
-            Response::Refused(why) => warn!(service = %name, "the records cannot be adopted: {why}"),
+            Response::Refused(why) => {
+                warn!(service = %name, "the records cannot be adopted: {why}")
+            }
             _ if observe_only => info!(service = %name, "the records answer {to}"),
             _ => {}
         }
@@ -93,54 +135,107 @@ impl<L: Log> Leader<L> {
         active: &RegionName,
     ) -> Result<(), ReconcileError> {
         let desired = service.divided_answers(active, service.share.as_ref());
-        let fence = Fence { cluster: self.context.cluster.clone(), epoch: service.epoch };
-        let readings = self.read_all(name, desired.iter().map(|(record, _)| record)).await?;
+        let fence = Fence {
+            cluster: self.context.cluster.clone(),
+            epoch: service.epoch,
+        };
+        let readings = self
+            .read_all(name, desired.iter().map(|(record, _)| record))
+            .await?;
         // The state may have changed while the records were read.
-        let is_unchanged = |state: &ServiceState| state.open.is_none() && state.epoch == fence.epoch;
-        if !self.log.with_state(|state| state.services.get(name).is_some_and(is_unchanged)) {
+        let is_unchanged =
+            |state: &ServiceState| state.open.is_none() && state.epoch == fence.epoch;
+        if !self
+            .log
+            .with_state(|state| state.services.get(name).is_some_and(is_unchanged))
+        {
             return Ok(());
         }
         let (mut drifts, mut answered, mut is_foreign) = (vec![], vec![], false);
         for ((record, rrset), (_, reading)) in desired.iter().zip(readings) {
             let provider = self.provider(name, record)?;
             let rrset = &provider.normalize(rrset);
-            let region = reading.rrset.as_ref().and_then(|found| service.answering_region(record, found));
+            let region = reading
+                .rrset
+                .as_ref()
+                .and_then(|found| service.answering_region(record, found));
             // A provider of grade C does not refuse a late write. Soon after a switch, another region's values come from one.
             let may_be_late_write = provider.grade() == Grade::C
                 && (region.is_none() || self.may_be_late(service, provider.longest_request()))
-                && may_replace(service, record, &self.context.cluster, provider.writes_atomically(record), &reading);
+                && may_replace(
+                    service,
+                    record,
+                    &self.context.cluster,
+                    provider.writes_atomically(record),
+                    &reading,
+                );
             let is_forgotten = reading.fence == FenceReading::Absent && provider.forgets();
             let overwrite = corrects_drift(service) || is_forgotten;
-            match compare(record, rrset, &fence, &reading, may_be_late_write || is_forgotten) {
+            match compare(
+                record,
+                rrset,
+                &fence,
+                &reading,
+                may_be_late_write || is_forgotten,
+            ) {
                 SyncStatus::InSync => {}
                 SyncStatus::Outdated(why) => {
                     warn!(service = %name, epoch = %fence.epoch, "{why}: writing it again");
-                    self.converge_record(service, record, rrset, &fence, overwrite, &WriteOutcomes::default()).await?;
+                    self.converge_record(
+                        service,
+                        record,
+                        rrset,
+                        &fence,
+                        overwrite,
+                        &WriteOutcomes::default(),
+                    )
+                    .await?;
                 }
                 SyncStatus::Drift(text) if overwrite => {
                     warn!(service = %name, "{text}: correcting it, as the service's policy says");
-                    match self.converge_record(service, record, rrset, &fence, true, &WriteOutcomes::default()).await {
+                    match self
+                        .converge_record(
+                            service,
+                            record,
+                            rrset,
+                            &fence,
+                            true,
+                            &WriteOutcomes::default(),
+                        )
+                        .await
+                    {
                         Ok(()) => {}
                         Err(ReconcileError::Stalled { text, .. }) => drifts.push(text),
                         Err(error) => return Err(error),
                     }
                 }
                 SyncStatus::Drift(text) => {
-                    is_foreign |= reading.rrset.as_ref().is_some_and(|found| !service.is_ours(record, found));
+                    is_foreign |= reading
+                        .rrset
+                        .as_ref()
+                        .is_some_and(|found| !service.is_ours(record, found));
                     // An outside change that gives all traffic back to the active region ends the rollout.
-                    let ends_rollout = service.share.is_some() && service.verdict(active) == Verdict::Up;
+                    let ends_rollout =
+                        service.share.is_some() && service.verdict(active) == Verdict::Up;
                     answered.extend(region.filter(|region| *region != active || ends_rollout));
                     drifts.push(text);
                 }
             }
         }
         if !answered.is_empty() {
-            match self.log.with_state(|state| state.answer_outside_change(service, &answered)) {
+            match self
+                .log
+                .with_state(|state| state.answer_outside_change(service, &answered))
+            {
                 Ok(intent) => match self.propose(Action::Authorise(intent)).await? {
                     Response::Refused(why) => {
                         drifts.push(why.to_string());
-                        let command = self.log.with_state(|state| state.switch_command(service, active));
-                        drifts.extend(command.map(|command| format!("`{command}` writes the record again")));
+                        let command = self
+                            .log
+                            .with_state(|state| state.switch_command(service, active));
+                        drifts.extend(
+                            command.map(|command| format!("`{command}` writes the record again")),
+                        );
                     }
                     // `execute_switch` logs what follows.
                     _ => {
@@ -151,13 +246,20 @@ impl<L: Log> Leader<L> {
                 Err(why) => drifts.push(why),
             }
         }
-        let drift = if drifts.is_empty() { None } else { Some(drifts.join("; ")) };
+        let drift = if drifts.is_empty() {
+            None
+        } else {
+            Some(drifts.join("; "))
+        };
         Ok(self.report_drift(name, service, drift, is_foreign).await?)
     }
 
     /// Whether a write that was sent before the last switch, or by an earlier leader, may still take effect.
     pub(super) fn may_be_late(&self, service: &ServiceState, longest_request: Duration) -> bool {
-        self.tenure.now().since(self.tenure.start.max(service.recent.last)) < longest_request
+        self.tenure
+            .now()
+            .since(self.tenure.start.max(service.recent.last))
+            < longest_request
     }
 
     /// Replicates the drift that was found, if it changed. All records could be read, so nothing is stalled any more.
@@ -174,14 +276,26 @@ impl<L: Log> Leader<L> {
                 Some(text) => warn!(service = %name, "drift: {text}"),
                 None => info!(service = %name, "drift resolved: the records are in sync again"),
             }
-            self.propose(Action::Drift { service: name.clone(), text: drift, is_foreign }).await?;
+            self.propose(Action::Drift {
+                service: name.clone(),
+                text: drift,
+                is_foreign,
+            })
+            .await?;
         }
-        if before.stalled.is_some() { self.set_stalled(name, None).await } else { Ok(()) }
+        if before.stalled.is_some() {
+            self.set_stalled(name, None).await
+        } else {
+            Ok(())
+        }
     }
 }
 
 fn not_one_region(found: &[(&Record, Option<&RrSet>)]) -> String {
-    format!("{}, which are not the values of one region; nothing was written", describe_answers(found))
+    format!(
+        "{}, which are not the values of one region; nothing was written",
+        describe_answers(found)
+    )
 }
 
 /// `app.example.com A at main answers 192.0.2.1 (TTL 60 s), app.example.com AAAA at main does not exist`
@@ -194,7 +308,10 @@ pub fn describe_answers(found: &[(&Record, Option<&RrSet>)]) -> String {
 }
 
 /// The region that all records answer. Records that do not exist yet fit every region, unless only another system may create them.
-pub fn answered_region(service: &ServiceState, found: &[(&Record, Option<&RrSet>)]) -> Option<RegionName> {
+pub fn answered_region(
+    service: &ServiceState,
+    found: &[(&Record, Option<&RrSet>)],
+) -> Option<RegionName> {
     service
         .service
         .regions
@@ -203,7 +320,9 @@ pub fn answered_region(service: &ServiceState, found: &[(&Record, Option<&RrSet>
         .find(|region| {
             let answers = service.answers(region);
             found.iter().all(|(record, found)| match found {
-                Some(found) => answers.iter().any(|(other, rrset)| other == *record && rrset.values == found.values),
+                Some(found) => answers
+                    .iter()
+                    .any(|(other, rrset)| other == *record && rrset.values == found.values),
                 None => !service.is_only_observed(),
             })
         })
@@ -212,10 +331,12 @@ pub fn answered_region(service: &ServiceState, found: &[(&Record, Option<&RrSet>
 
 /// The first epoch above those of the state and of every fence.
 fn next_epoch(service: &ServiceState, readings: &[(Record, Reading)]) -> Epoch {
-    let fenced = readings.iter().filter_map(|(_, reading)| match &reading.fence {
-        FenceReading::Present(fence) => Some(fence.epoch),
-        FenceReading::Absent | FenceReading::Unreadable(_) => None,
-    });
+    let fenced = readings
+        .iter()
+        .filter_map(|(_, reading)| match &reading.fence {
+            FenceReading::Present(fence) => Some(fence.epoch),
+            FenceReading::Absent | FenceReading::Unreadable(_) => None,
+        });
     fenced.fold(service.epoch, Epoch::max).next()
 }
 
@@ -232,21 +353,31 @@ pub enum SyncStatus {
 }
 
 /// Compares a record that was read with the state. If `may_be_late_write`, other values count as a late write, not as drift.
-pub fn compare(record: &Record, rrset: &RrSet, fence: &Fence, found: &Reading, may_be_late_write: bool) -> SyncStatus {
+pub fn compare(
+    record: &Record,
+    rrset: &RrSet,
+    fence: &Fence,
+    found: &Reading,
+    may_be_late_write: bool,
+) -> SyncStatus {
     match &found.fence {
         FenceReading::Present(theirs)
-            if theirs.cluster == fence.cluster && theirs.epoch < fence.epoch && !Sabotage::KeepLateWrites.active() =>
+            if theirs.cluster == fence.cluster
+                && theirs.epoch < fence.epoch
+                && !Sabotage::KeepLateWrites.active() =>
         {
             return SyncStatus::Outdated(format!("{record} is back at epoch {}", theirs.epoch));
         }
         FenceReading::Present(theirs) if theirs != fence => {
             let conflict = fence_conflict(record, &found.fence, fence, &record.fence_place());
-            return SyncStatus::Drift(
-                conflict.unwrap_or_else(|| format!("the fence of {record} says `{theirs}`, not `{fence}`")),
-            );
+            return SyncStatus::Drift(conflict.unwrap_or_else(|| {
+                format!("the fence of {record} says `{theirs}`, not `{fence}`")
+            }));
         }
         FenceReading::Unreadable(_) => {
-            return SyncStatus::Drift(format!("the fence of {record} was replaced by another text"));
+            return SyncStatus::Drift(format!(
+                "the fence of {record} was replaced by another text"
+            ));
         }
         FenceReading::Present(_) | FenceReading::Absent => {}
     }
@@ -256,9 +387,9 @@ pub fn compare(record: &Record, rrset: &RrSet, fence: &Fence, found: &Reading, m
             SyncStatus::Outdated(format!("the fence of {record} is gone"))
         }
         Some(found) if found == rrset => SyncStatus::InSync,
-        Some(found) if may_be_late_write && found.values != rrset.values => {
-            SyncStatus::Outdated(format!("{record} answers {found}, which a late write or a restart can explain"))
-        }
+        Some(found) if may_be_late_write && found.values != rrset.values => SyncStatus::Outdated(
+            format!("{record} answers {found}, which a late write or a restart can explain"),
+        ),
         Some(found) => SyncStatus::Drift(format!("{record} answers {found}, not {rrset}")),
     }
 }

@@ -32,9 +32,15 @@ impl Reminders {
         let mut due = vec![];
         let mut weeks_now = BTreeMap::new();
         for (name, service) in &state.services {
-            let Some(reminder) = reminder(state, service) else { continue };
+            let Some(reminder) = reminder(state, service) else {
+                continue;
+            };
             // A node that has just started does not know what the leader printed.
-            if self.weeks.get(name).is_some_and(|before| *before < reminder.weeks) {
+            if self
+                .weeks
+                .get(name)
+                .is_some_and(|before| *before < reminder.weeks)
+            {
                 due.push(reminder.clone());
             }
             weeks_now.insert(name.clone(), reminder.weeks);
@@ -57,7 +63,12 @@ fn reminder(state: &State, service: &ServiceState) -> Option<Reminder> {
 impl Reminder {
     /// Prints it.
     pub fn log(&self) {
-        let Self { service, active, preferred, weeks } = self;
+        let Self {
+            service,
+            active,
+            preferred,
+            weeks,
+        } = self;
         warn!(
             %service, weeks,
             "{service} is still served by {active}, although the preferred region {preferred} is up: to move it back, run \
@@ -85,7 +96,12 @@ mod tests {
         let to_east = cluster.manual("app", "east", &["candidate-up"]);
         cluster.apply(to_east);
         cluster.settle("app");
-        for (passed, weeks) in [(WEEK / 2, None), (WEEK / 2, Some(1)), (WEEK / 2, None), (WEEK / 2, Some(2))] {
+        for (passed, weeks) in [
+            (WEEK / 2, None),
+            (WEEK / 2, Some(1)),
+            (WEEK / 2, None),
+            (WEEK / 2, Some(2)),
+        ] {
             cluster.pass_time(passed);
             cluster.elect();
             assert_eq!(update(&cluster), weeks);

@@ -24,7 +24,13 @@ pub struct Tenure {
 impl Tenure {
     pub(super) fn begin(term: u64, state: &State) -> Arc<Self> {
         let (start, start_index) = (state.log_time, state.position.index);
-        Arc::new(Self { term, start, started: Instant::now(), start_index, writes: Mutex::default() })
+        Arc::new(Self {
+            term,
+            start,
+            started: Instant::now(),
+            start_index,
+            writes: Mutex::default(),
+        })
     }
 
     /// The log time. It goes on without a quorum, or old opinions would stay fresh (invariant 4).
@@ -35,7 +41,11 @@ impl Tenure {
     /// An instant in this term's log time, also one before the term began. `None` if that would be before log time 0.
     pub(super) fn log_time_at(&self, instant: Instant) -> Option<LogTime> {
         let before = millis(self.started.saturating_duration_since(instant));
-        self.start.after(instant.saturating_duration_since(self.started)).0.checked_sub(before).map(LogTime)
+        self.start
+            .after(instant.saturating_duration_since(self.started))
+            .0
+            .checked_sub(before)
+            .map(LogTime)
     }
 
     /// Whether this leader authorised the switch. Otherwise an earlier one may have written.
@@ -78,7 +88,9 @@ impl WriteOutcome {
                 Self::receipt_lost(why)
             }
             // The write changed nothing.
-            ProviderError::Stale(_) | ProviderError::Transient { .. } | ProviderError::Permanent { .. } => self,
+            ProviderError::Stale(_)
+            | ProviderError::Transient { .. }
+            | ProviderError::Permanent { .. } => self,
         }
     }
 
@@ -87,7 +99,9 @@ impl WriteOutcome {
         match self {
             Self::NotWritten => "an earlier leader wrote it under this epoch".to_owned(),
             Self::Accepted(receipt) => receipt.clone(),
-            Self::ReceiptLost(why) => format!("reads back as written, but the provider's receipt was lost: {why}"),
+            Self::ReceiptLost(why) => {
+                format!("reads back as written, but the provider's receipt was lost: {why}")
+            }
         }
     }
 }
@@ -103,16 +117,30 @@ impl WriteOutcomes {
 
     /// Notes an outcome and returns the one before.
     pub(super) fn replace(&self, record: &Record, outcome: WriteOutcome) -> WriteOutcome {
-        self.lock().insert(record.clone(), outcome).unwrap_or_default()
+        self.lock()
+            .insert(record.clone(), outcome)
+            .unwrap_or_default()
     }
 
-    pub(super) fn receipts<'r>(&self, records: impl Iterator<Item = &'r Record>) -> BTreeMap<String, String> {
+    pub(super) fn receipts<'r>(
+        &self,
+        records: impl Iterator<Item = &'r Record>,
+    ) -> BTreeMap<String, String> {
         let outcomes = self.lock();
-        let receipt = |record| outcomes.get(record).unwrap_or(&WriteOutcome::NotWritten).receipt_text();
-        records.map(|record| (record.to_string(), receipt(record))).collect()
+        let receipt = |record| {
+            outcomes
+                .get(record)
+                .unwrap_or(&WriteOutcome::NotWritten)
+                .receipt_text()
+        };
+        records
+            .map(|record| (record.to_string(), receipt(record)))
+            .collect()
     }
 
     pub(super) fn nothing_sent(&self) -> bool {
-        self.lock().values().all(|outcome| *outcome == WriteOutcome::NotWritten)
+        self.lock()
+            .values()
+            .all(|outcome| *outcome == WriteOutcome::NotWritten)
     }
 }

@@ -55,8 +55,11 @@ impl TermClocks {
         let mut ranges = vec![];
         for reading in terms.get(&term)? {
             // One of the two differences is zero. The stamp comes from a table, so it may be anything.
-            let shift =
-                |instant: &Instant| instant.checked_add(at.since(reading.at))?.checked_sub(reading.at.since(at));
+            let shift = |instant: &Instant| {
+                instant
+                    .checked_add(at.since(reading.at))?
+                    .checked_sub(reading.at.since(at))
+            };
             ranges.push((shift(reading.within.start())?, shift(reading.within.end())?));
         }
         let earliest = ranges.iter().map(|(earliest, _)| *earliest).max()?;
@@ -84,7 +87,11 @@ mod tests {
 
         assert_eq!(clocks.when(4, LogTime(51_500)), Some(ms(2_520)..=ms(2_600)));
         assert_eq!(clocks.when(4, LogTime(49_500)), Some(ms(520)..=ms(600)));
-        assert_eq!(clocks.when(5, LogTime(51_500)), Some(ms(9_000)..=ms(9_010)), "the same stamp, after the gap");
+        assert_eq!(
+            clocks.when(5, LogTime(51_500)),
+            Some(ms(9_000)..=ms(9_010)),
+            "the same stamp, after the gap"
+        );
         assert_eq!(clocks.when(3, LogTime(50_000)), None);
     }
 }

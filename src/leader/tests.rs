@@ -18,9 +18,12 @@ use super::*;
 use crate::aws::dynamodb::tests::NoTables;
 use crate::core::fixtures::{Cluster, service};
 use crate::core::{
-    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState, SwitchStatus,
+    Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState,
+    SwitchStatus,
 };
-use crate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt};
+use crate::providers::{
+    ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
+};
 use execute::WRITE_ATTEMPTS;
 use provider::{TestProvider, WriteFate};
 
@@ -44,7 +47,11 @@ struct Countdown {
 
 impl Countdown {
     fn fails_now(&self) -> bool {
-        self.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| Some(left.saturating_sub(1))) == Ok(1)
+        self.left
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
+                Some(left.saturating_sub(1))
+            })
+            == Ok(1)
     }
 
     fn is_over(&self) -> bool {
@@ -79,7 +86,10 @@ impl TestLog {
     fn commit(&self, command: &Command) -> (Position, Response) {
         let mut state = self.state.lock().unwrap();
         state.2 += 1;
-        let position = Position { term: state.1, index: state.2 };
+        let position = Position {
+            term: state.1,
+            index: state.2,
+        };
         let response = state.0.apply(position, command);
         drop(state);
         self.applied.send_replace(position);
@@ -100,7 +110,11 @@ impl Log for TestLog {
         self.applied.subscribe()
     }
 
-    async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), LeadershipLost> {
+    async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), LeadershipLost> {
         if self.countdown.is_over() || term != self.term() {
             return Err(LeadershipLost);
         }
@@ -133,7 +147,10 @@ impl Log for TestLog {
             Later::OneLost if asked == 3 => return Err(LeadershipLost),
             _ => self.term(),
         };
-        Ok(Lease { term, until: Instant::now() + LEASE })
+        Ok(Lease {
+            term,
+            until: Instant::now() + LEASE,
+        })
     }
 }
 
@@ -154,9 +171,15 @@ struct World {
 impl World {
     /// One node and one service, whose record is as given.
     fn new(found: Option<u8>, fence: FenceReading, fails_at: u32, fault: Fault) -> Self {
-        let countdown = Arc::new(Countdown { left: AtomicU32::new(fails_at), fault });
+        let countdown = Arc::new(Countdown {
+            left: AtomicU32::new(fails_at),
+            fault,
+        });
         let mut state = State::default();
-        state.set_voters(Position { term: 1, index: 1 }, [(1, "a".parse().unwrap())].into());
+        state.set_voters(
+            Position { term: 1, index: 1 },
+            [(1, "a".parse().unwrap())].into(),
+        );
         let log = TestLog {
             state: Mutex::new((state, 1, 1)),
             applied: watch::channel(Position::default()).0,
@@ -166,7 +189,10 @@ impl World {
         };
         let mut app = service("app", &["eu", "us"]);
         app.policy.steady = Duration::ZERO;
-        let record = Mutex::new(Reading { rrset: found.map(rrset), fence });
+        let record = Mutex::new(Reading {
+            rrset: found.map(rrset),
+            fence,
+        });
         let provider = TestProvider {
             record,
             writes: Mutex::default(),
@@ -181,7 +207,10 @@ impl World {
             forgets: false,
             dropped: Arc::default(),
         };
-        let world = Self { log: Arc::new(log), provider: Arc::new(provider) };
+        let world = Self {
+            log: Arc::new(log),
+            provider: Arc::new(provider),
+        };
         world.commit(Action::ApplyService {
             service: Box::new(app),
             source: String::new(),
@@ -192,12 +221,23 @@ impl World {
     }
 
     fn commit(&self, action: Action) -> Response {
-        self.log.commit(&Command { at: LogTime(0), wall: 0, action }).1
+        self.log
+            .commit(&Command {
+                at: LogTime(0),
+                wall: 0,
+                action,
+            })
+            .1
     }
 
     /// Adopted in eu under epoch 1, and a switch to us authorised under epoch 2.
     fn switching(fails_at: u32, fault: Fault) -> Self {
-        let world = Self::new(Some(0), FenceReading::Present(fence("prod", 1)), fails_at, fault);
+        let world = Self::new(
+            Some(0),
+            FenceReading::Present(fence("prod", 1)),
+            fails_at,
+            fault,
+        );
         let to = |to: &str, epoch, cause| {
             Action::Authorise(Intent {
                 service: "app".parse().unwrap(),
@@ -208,14 +248,25 @@ impl World {
         };
         world.commit(to("eu", 1, Cause::Adopt));
         let (service, epoch) = ("app".parse::<ServiceName>().unwrap(), Epoch(1));
-        world.commit(Action::Written { service: service.clone(), epoch, receipts: BTreeMap::new() });
-        world.commit(Action::Observed { service, epoch, answers: vec![] });
+        world.commit(Action::Written {
+            service: service.clone(),
+            epoch,
+            receipts: BTreeMap::new(),
+        });
+        world.commit(Action::Observed {
+            service,
+            epoch,
+            answers: vec![],
+        });
         let cause = Cause::Manual {
             by: "ann".into(),
             reason: String::new(),
             overrides: ["candidate-up".parse().unwrap()].into(),
         };
-        assert_eq!(world.commit(to("us", 2, cause)), Response::Authorised(Epoch(2)));
+        assert_eq!(
+            world.commit(to("us", 2, cause)),
+            Response::Authorised(Epoch(2))
+        );
         world
     }
 
@@ -226,7 +277,12 @@ impl World {
         for node in 1..=3 {
             cluster.sees(node, 0, Outcome::Fail, 3);
         }
-        let world = Self::new(Some(0), FenceReading::Present(fence("prod", 1)), u32::MAX, Fault::Before);
+        let world = Self::new(
+            Some(0),
+            FenceReading::Present(fence("prod", 1)),
+            u32::MAX,
+            Fault::Before,
+        );
         *world.log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
         world
     }
@@ -249,17 +305,35 @@ impl World {
         self.lead_with(self.provider.clone(), until).await;
     }
 
-    async fn lead_with(&self, provider: Arc<dyn Provider>, until: impl Fn(&ServiceState) -> bool + Send + 'static) {
+    async fn lead_with(
+        &self,
+        provider: Arc<dyn Provider>,
+        until: impl Fn(&ServiceState) -> bool + Send + 'static,
+    ) {
         self.lead_in(Self::context(provider), until).await;
     }
 
-    async fn lead_in(&self, context: LeaderContext, until: impl Fn(&ServiceState) -> bool + Send + 'static) {
-        let (mut tenure, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
+    async fn lead_in(
+        &self,
+        context: LeaderContext,
+        until: impl Fn(&ServiceState) -> bool + Send + 'static,
+    ) {
+        let (mut tenure, local_leader, cancel) =
+            (None, watch::channel(None).0, CancellationToken::new());
         let log = self.log.clone();
-        let leader = Leader::run(log, context, self.log.term(), &mut tenure, local_leader, cancel.clone());
+        let leader = Leader::run(
+            log,
+            context,
+            self.log.term(),
+            &mut tenure,
+            local_leader,
+            cancel.clone(),
+        );
         let mut applied = self.log.applied();
         let seen = async {
-            while !self.log.countdown.is_over() && !self.log.with_state(|state| until(&state.services["app"])) {
+            while !self.log.countdown.is_over()
+                && !self.log.with_state(|state| until(&state.services["app"]))
+            {
                 let _ = tokio::time::timeout(Duration::from_secs(1), applied.changed()).await;
             }
         };
@@ -283,11 +357,17 @@ impl World {
 }
 
 fn rrset(last: u8) -> RrSet {
-    RrSet { ttl: 60, values: [RecordValue::A([192, 0, 2, last].into())].into() }
+    RrSet {
+        ttl: 60,
+        values: [RecordValue::A([192, 0, 2, last].into())].into(),
+    }
 }
 
 fn fence(cluster: &str, epoch: u64) -> Fence {
-    Fence { cluster: cluster.parse().unwrap(), epoch: Epoch(epoch) }
+    Fence {
+        cluster: cluster.parse().unwrap(),
+        epoch: Epoch(epoch),
+    }
 }
 
 /// Invariant 10: a leader lost at any step costs time, never a second epoch, a half-written record or a stuck service.
@@ -303,19 +383,41 @@ async fn a_successor_finishes_the_same_epoch_whatever_the_step_that_failed() {
             world.lead(|app| app.open.is_none()).await;
             world.log.with_state(|state| {
                 let app = &state.services["app"];
-                assert_eq!((app.epoch, app.active.as_ref().unwrap().as_str()), (Epoch(2), "us"), "{fault:?} at {step}");
-                assert_eq!(app.switches().next().unwrap().status(), SwitchStatus::Observed, "{fault:?} at {step}");
+                assert_eq!(
+                    (app.epoch, app.active.as_ref().unwrap().as_str()),
+                    (Epoch(2), "us"),
+                    "{fault:?} at {step}"
+                );
+                assert_eq!(
+                    app.switches().next().unwrap().status(),
+                    SwitchStatus::Observed,
+                    "{fault:?} at {step}"
+                );
             });
-            let wanted = Reading { rrset: Some(rrset(1)), fence: FenceReading::Present(fence("prod", 2)) };
-            assert_eq!(*world.provider.record.lock().unwrap(), wanted, "{fault:?} at {step}");
-            assert_eq!(world.writes(), [(2, rrset(1))], "{fault:?} at {step}: written once, under the one epoch");
+            let wanted = Reading {
+                rrset: Some(rrset(1)),
+                fence: FenceReading::Present(fence("prod", 2)),
+            };
+            assert_eq!(
+                *world.provider.record.lock().unwrap(),
+                wanted,
+                "{fault:?} at {step}"
+            );
+            assert_eq!(
+                world.writes(),
+                [(2, rrset(1))],
+                "{fault:?} at {step}: written once, under the one epoch"
+            );
             if finished_first {
                 break;
             }
             failed_steps += 1;
         }
     }
-    assert!(failed_steps >= 10, "only {failed_steps} steps were made to fail");
+    assert!(
+        failed_steps >= 10,
+        "only {failed_steps} steps were made to fail"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -329,7 +431,10 @@ async fn adoption_keeps_the_region_that_the_record_answers() {
         world.lead(|app| app.active.is_some()).await;
         world.log.with_state(|state| {
             let app = &state.services["app"];
-            assert_eq!((app.active.as_ref().unwrap().as_str(), app.epoch), (region, Epoch(epoch)));
+            assert_eq!(
+                (app.active.as_ref().unwrap().as_str(), app.epoch),
+                (region, Epoch(epoch))
+            );
         });
         assert_eq!(world.writes().len(), 1);
     }
@@ -339,16 +444,31 @@ async fn adoption_keeps_the_region_that_the_record_answers() {
 async fn a_record_that_is_not_ours_is_reported_and_not_written() {
     let unreadable = FenceReading::Unreadable(vec!["hello".into()]);
     for (found, fence_found, says) in [
-        (Some(9), FenceReading::Absent, "192.0.2.9 (TTL 60 s), which are not the values of one region"),
-        (Some(0), FenceReading::Present(fence("other", 3)), "belongs to cluster `other` (its fence says epoch 3)"),
-        (Some(0), FenceReading::Present(fence("prod", 1_766_440_123_000_001)), "on which this cluster was restored"),
+        (
+            Some(9),
+            FenceReading::Absent,
+            "192.0.2.9 (TTL 60 s), which are not the values of one region",
+        ),
+        (
+            Some(0),
+            FenceReading::Present(fence("other", 3)),
+            "belongs to cluster `other` (its fence says epoch 3)",
+        ),
+        (
+            Some(0),
+            FenceReading::Present(fence("prod", 1_766_440_123_000_001)),
+            "on which this cluster was restored",
+        ),
         (Some(0), unreadable, "is not a fence: `hello`"),
     ] {
         let world = World::new(found, fence_found, u32::MAX, Fault::Before);
         let said = |app: &ServiceState| format!("{:?} {:?}", app.stalled, app.drift);
         world.lead(move |app| said(app).contains(says)).await;
         assert!(world.writes().is_empty());
-        assert_eq!(world.log.with_state(|state| state.services["app"].epoch), Epoch(0));
+        assert_eq!(
+            world.log.with_state(|state| state.services["app"].epoch),
+            Epoch(0)
+        );
     }
 }
 
@@ -356,15 +476,33 @@ async fn a_record_that_is_not_ours_is_reported_and_not_written() {
 async fn reconcile_rewrites_older_epochs_and_only_reports_outside_changes() {
     let world = World::switching(u32::MAX, Fault::Before);
     world.lead(|app| app.open.is_none()).await;
-    let strange = Reading { rrset: Some(rrset(9)), fence: FenceReading::Present(fence("prod", 2)) };
+    let strange = Reading {
+        rrset: Some(rrset(9)),
+        fence: FenceReading::Present(fence("prod", 2)),
+    };
     *world.provider.record.lock().unwrap() = strange.clone();
-    world.lead(|app| app.drift.as_ref().is_some_and(|drift| drift.contains("answers 192.0.2.9"))).await;
-    assert_eq!(*world.provider.record.lock().unwrap(), strange, "nothing was written");
+    world
+        .lead(|app| {
+            app.drift
+                .as_ref()
+                .is_some_and(|drift| drift.contains("answers 192.0.2.9"))
+        })
+        .await;
+    assert_eq!(
+        *world.provider.record.lock().unwrap(),
+        strange,
+        "nothing was written"
+    );
     // A superseded write of epoch 1 that came through late, as grade C cannot exclude.
-    *world.provider.record.lock().unwrap() =
-        Reading { rrset: Some(rrset(0)), fence: FenceReading::Present(fence("prod", 1)) };
+    *world.provider.record.lock().unwrap() = Reading {
+        rrset: Some(rrset(0)),
+        fence: FenceReading::Present(fence("prod", 1)),
+    };
     world.lead(|app| app.drift.is_none()).await;
-    let wanted = Reading { rrset: Some(rrset(1)), fence: FenceReading::Present(fence("prod", 2)) };
+    let wanted = Reading {
+        rrset: Some(rrset(1)),
+        fence: FenceReading::Present(fence("prod", 2)),
+    };
     assert_eq!(*world.provider.record.lock().unwrap(), wanted);
     assert_eq!(world.writes(), [(2, rrset(1)), (2, rrset(1))]);
 }
@@ -375,8 +513,15 @@ async fn a_leader_whose_confirmation_is_of_another_term_writes_nothing() {
     let world = World::switching(u32::MAX, Fault::Before);
     world.log.later.lock().unwrap().0 = Later::AnotherTerm;
     let began = Instant::now();
-    let over = tokio::time::timeout(Duration::from_secs(60), world.lead(|app| app.open.is_none())).await;
-    assert!(over.is_err() && began.elapsed() >= Duration::from_secs(60), "the switch stays open");
+    let over = tokio::time::timeout(
+        Duration::from_secs(60),
+        world.lead(|app| app.open.is_none()),
+    )
+    .await;
+    assert!(
+        over.is_err() && began.elapsed() >= Duration::from_secs(60),
+        "the switch stays open"
+    );
     assert_eq!(world.writes(), []);
 }
 
@@ -400,13 +545,24 @@ async fn a_write_is_dropped_when_its_lease_is_not_renewed() {
         () = tokio::time::sleep(Duration::from_secs(60)) => panic!("the write goes on without a lease"),
     }
     let held = dropped.lock().unwrap().unwrap() - began;
-    assert!(held <= LEASE + lease::LONGEST_GAP + Duration::from_millis(100), "{held:?}");
+    assert!(
+        held <= LEASE + lease::LONGEST_GAP + Duration::from_millis(100),
+        "{held:?}"
+    );
 }
 
 fn abort(world: &World) -> Response {
-    let cause = Cause::Abort { by: "ann".into(), reason: String::new() };
+    let cause = Cause::Abort {
+        by: "ann".into(),
+        reason: String::new(),
+    };
     let (service, to) = ("app".parse().unwrap(), "eu".parse().unwrap());
-    world.commit(Action::Authorise(Intent { service, epoch: Epoch(3), to, cause }))
+    world.commit(Action::Authorise(Intent {
+        service,
+        epoch: Epoch(3),
+        to,
+        cause,
+    }))
 }
 
 /// However far a leader got with a switch before it was lost, its successor executes the abort.
@@ -422,16 +578,37 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
             }
             world.next_term();
             // The last step's answer was lost, not the step: the switch is over.
-            if world.log.with_state(|state| state.services["app"].open.is_none()) {
-                assert_eq!(abort(&world), Response::Refused(Refusal::NothingToAbort(Epoch(2))));
+            if world
+                .log
+                .with_state(|state| state.services["app"].open.is_none())
+            {
+                assert_eq!(
+                    abort(&world),
+                    Response::Refused(Refusal::NothingToAbort(Epoch(2)))
+                );
                 continue;
             }
-            assert_eq!(abort(&world), Response::Authorised(Epoch(3)), "{fault:?} at {step}");
+            assert_eq!(
+                abort(&world),
+                Response::Authorised(Epoch(3)),
+                "{fault:?} at {step}"
+            );
             let writes = world.writes().len();
             world.lead(|app| app.open.is_none()).await;
-            let wanted = Reading { rrset: Some(rrset(0)), fence: FenceReading::Present(fence("prod", 3)) };
-            assert_eq!(*world.provider.record.lock().unwrap(), wanted, "{fault:?} at {step}");
-            assert_eq!(world.writes()[writes..], [(3, rrset(0))], "{fault:?} at {step}: nothing of epoch 2 any more");
+            let wanted = Reading {
+                rrset: Some(rrset(0)),
+                fence: FenceReading::Present(fence("prod", 3)),
+            };
+            assert_eq!(
+                *world.provider.record.lock().unwrap(),
+                wanted,
+                "{fault:?} at {step}"
+            );
+            assert_eq!(
+                world.writes()[writes..],
+                [(3, rrset(0))],
+                "{fault:?} at {step}: nothing of epoch 2 any more"
+            );
             aborted += 1;
         }
     }
@@ -442,15 +619,33 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
 #[tokio::test(start_paused = true)]
 async fn an_abort_is_carried_out_although_the_switch_had_lost_its_reason() {
     let world = World::with_outage();
-    world.provider.fates.lock().unwrap().extend([Some(WriteFate::Stale); WRITE_ATTEMPTS as usize]);
+    world
+        .provider
+        .fates
+        .lock()
+        .unwrap()
+        .extend([Some(WriteFate::Stale); WRITE_ATTEMPTS as usize]);
     let operator = async {
         let is_stalled = |state: &State| state.services["app"].stalled.is_some();
-        let _ = world.log.applied().wait_for(|_| world.log.with_state(is_stalled)).await;
+        let _ = world
+            .log
+            .applied()
+            .wait_for(|_| world.log.with_state(is_stalled))
+            .await;
         assert_eq!(abort(&world), Response::Authorised(Epoch(3)));
-        let freeze = Action::Freeze { service: None, freeze: Freeze { by: "ann".into(), reason: "works".into() } };
+        let freeze = Action::Freeze {
+            service: None,
+            freeze: Freeze {
+                by: "ann".into(),
+                reason: "works".into(),
+            },
+        };
         assert_eq!(world.commit(freeze), Response::Done);
     };
-    tokio::join!(world.lead(|app| app.open.is_none() && app.epoch == Epoch(3)), operator);
+    tokio::join!(
+        world.lead(|app| app.open.is_none() && app.epoch == Epoch(3)),
+        operator
+    );
     assert_eq!(world.writes(), [(3, rrset(0))]);
 }
 
@@ -462,17 +657,32 @@ async fn a_write_under_way_is_dropped_only_if_the_fence_refuses_it() {
         let provider = Arc::get_mut(&mut world.provider).unwrap();
         (provider.hangs, provider.grade) = (true, grade);
         let dropped = world.provider.dropped.clone();
-        let (started, released) = (world.provider.started.clone(), world.provider.released.clone());
+        let (started, released) = (
+            world.provider.started.clone(),
+            world.provider.released.clone(),
+        );
         let operator = async {
             started.notified().await;
             assert_eq!(abort(&world), Response::Authorised(Epoch(3)));
             tokio::time::sleep(LEASE * 20).await;
-            assert_eq!(dropped.lock().unwrap().is_some(), grade == Grade::A, "{grade:?}");
-            assert_eq!(world.writes().is_empty(), grade == Grade::C, "{grade:?}: the abort waits only at grade C");
+            assert_eq!(
+                dropped.lock().unwrap().is_some(),
+                grade == Grade::A,
+                "{grade:?}"
+            );
+            assert_eq!(
+                world.writes().is_empty(),
+                grade == Grade::C,
+                "{grade:?}: the abort waits only at grade C"
+            );
             released.notify_one();
         };
         tokio::join!(world.lead(|app| app.open.is_none()), operator);
-        assert_eq!(world.writes(), [(3, rrset(0))], "{grade:?}: the lost write is not tried again");
+        assert_eq!(
+            world.writes(),
+            [(3, rrset(0))],
+            "{grade:?}: the lost write is not tried again"
+        );
     }
 }
 

@@ -38,21 +38,38 @@ impl VerdictLog {
     /// Reads the state; returns what changed since the last call.
     pub fn update(&mut self, state: &State) -> Vec<VerdictChange> {
         self.down.retain(|(service, region)| {
-            state.services.get(service).is_some_and(|service| service.service.region(region).is_some())
+            state
+                .services
+                .get(service)
+                .is_some_and(|service| service.service.region(region).is_some())
         });
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
         for (name, service) in &state.services {
             for (region, current) in &service.verdicts {
                 let is_down = current.down_since().is_some();
                 let key = || (name.clone(), region.clone());
-                let is_change =
-                    if is_down { self.down.insert(key()) } else { !self.down.is_empty() && self.down.remove(&key()) };
+                let is_change = if is_down {
+                    self.down.insert(key())
+                } else {
+                    !self.down.is_empty() && self.down.remove(&key())
+                };
                 if is_change {
                     let tally = state.tally(service, region);
-                    let at = current.decided.map(|decided| decided.since).unwrap_or_default();
+                    let at = current
+                        .decided
+                        .map(|decided| decided.since)
+                        .unwrap_or_default();
                     let blocked_by = state.failover_blocked_by(service);
                     let (service, region) = key();
-                    changes.push(VerdictChange { service, region, is_down, at, wall, tally, blocked_by });
+                    changes.push(VerdictChange {
+                        service,
+                        region,
+                        is_down,
+                        at,
+                        wall,
+                        tally,
+                        blocked_by,
+                    });
                 }
             }
         }
@@ -63,7 +80,13 @@ impl VerdictLog {
 impl VerdictChange {
     /// Prints the change.
     pub fn log(&self) {
-        let Self { service, region, is_down, tally, .. } = self;
+        let Self {
+            service,
+            region,
+            is_down,
+            tally,
+            ..
+        } = self;
         if *is_down {
             warn!(%service, %region, "region {region} is down ({} of {} sites report it down)", tally.down, tally.sites);
         } else {
@@ -83,7 +106,9 @@ mod tests {
 
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();
-        changes.map(|change| (change.region.to_string(), change.is_down, change.tally.down)).collect()
+        changes
+            .map(|change| (change.region.to_string(), change.is_down, change.tally.down))
+            .collect()
     }
 
     #[test]
@@ -112,18 +137,30 @@ mod tests {
         assert_eq!(changes(&mut log, &cluster), [], "both regions are up");
 
         cluster.sees(1, west, Outcome::Fail, 3);
-        assert_eq!(changes(&mut log, &cluster), [], "one site of three is no quorum");
+        assert_eq!(
+            changes(&mut log, &cluster),
+            [],
+            "one site of three is no quorum"
+        );
         cluster.sees(2, west, Outcome::Fail, 3);
         assert_eq!(changes(&mut log, &cluster), [("west".to_owned(), true, 2)]);
         cluster.sees(3, west, Outcome::Fail, 3);
         assert_eq!(changes(&mut log, &cluster), [], "it was logged already");
 
         cluster.elect();
-        assert_eq!(changes(&mut log, &cluster), [], "an election voids the verdict, which is no news");
+        assert_eq!(
+            changes(&mut log, &cluster),
+            [],
+            "an election voids the verdict, which is no news"
+        );
         for node in 1..=3 {
             cluster.sees(node, west, Outcome::Fail, 4);
         }
-        assert_eq!(changes(&mut log, &cluster), [], "the new leader finds the same verdict");
+        assert_eq!(
+            changes(&mut log, &cluster),
+            [],
+            "the new leader finds the same verdict"
+        );
 
         for node in 1..=3 {
             cluster.sees(node, west, Outcome::Pass, 2);

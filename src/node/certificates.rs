@@ -31,13 +31,16 @@ pub(super) fn expires_soon(tls: &PeerTls) -> Option<SystemTime> {
 }
 
 pub(super) fn seconds_since_1970(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    time.duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
 }
 
 /// Publishes in the metrics when the certificate expires, and logs it if that is soon.
 #[expect(clippy::cast_precision_loss, reason = "seconds stay far below 2^53")]
 fn show_expiry(tls: &PeerTls, warned: &mut Option<Instant>) {
-    gauge!("quorate_certificate_expires_timestamp_seconds").set(seconds_since_1970(tls.expires()) as f64);
+    gauge!("quorate_certificate_expires_timestamp_seconds")
+        .set(seconds_since_1970(tls.expires()) as f64);
     let is_due = warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL);
     if let Some(expires) = expires_soon(tls).filter(|_| is_due) {
         let expires = humantime::format_rfc3339_seconds(expires);
@@ -54,8 +57,14 @@ pub(super) struct CertificateSource {
 
 impl CertificateSource {
     pub(super) fn new(config: &Config) -> Self {
-        let owner = Identity::Node { cluster: config.node.cluster.clone(), id: config.node.id };
-        Self { files: config.tls.clone(), owner }
+        let owner = Identity::Node {
+            cluster: config.node.cluster.clone(),
+            id: config.node.id,
+        };
+        Self {
+            files: config.tls.clone(),
+            owner,
+        }
     }
 
     pub(super) fn load(&self) -> Result<PeerTls, RunError> {
@@ -63,8 +72,15 @@ impl CertificateSource {
         if *tls.identity() == self.owner {
             return Ok(tls);
         }
-        let (path, found) = (self.files.certificate.clone(), Box::new(tls.identity().clone()));
-        Err(RunError::OtherCertificate { path, found, wanted: Box::new(self.owner.clone()) })
+        let (path, found) = (
+            self.files.certificate.clone(),
+            Box::new(tls.identity().clone()),
+        );
+        Err(RunError::OtherCertificate {
+            path,
+            found,
+            wanted: Box::new(self.owner.clone()),
+        })
     }
 
     /// Reads the files. If they have changed, peers must accept the new certificate.
@@ -88,14 +104,23 @@ pub fn check(config: &Config) -> Result<(), RunError> {
     if config.tls.certificate.exists() {
         CertificateSource::new(config).load()?;
     }
-    if config.http_access.tls.as_ref().is_some_and(|tls| tls.certificate.exists()) {
+    if config
+        .http_access
+        .tls
+        .as_ref()
+        .is_some_and(|tls| tls.certificate.exists())
+    {
         http_port::load_certificate(&config.http_access)?;
     }
     Ok(())
 }
 
 /// Publishes new certificates until dropped. Invalid ones are logged, and the current ones stay.
-pub(super) async fn renew(source: CertificateSource, current: watch::Sender<PeerTls>, reload: Arc<Notify>) {
+pub(super) async fn renew(
+    source: CertificateSource,
+    current: watch::Sender<PeerTls>,
+    reload: Arc<Notify>,
+) {
     describe_gauge!(
         "quorate_certificate_expires_timestamp_seconds",
         "When this node's certificate expires (Unix time)"

@@ -13,8 +13,8 @@ use tokio::sync::{mpsc, watch};
 use super::Node;
 use crate::api::grpc::{Cluster, ClusterError, Consistency, ReadInfo};
 use crate::core::{
-    Action, AuditOutcome, ClusterVersion, MembershipChange, NodeId, Position, ProviderName, Record, Response, Sabotage,
-    Site, State, human_duration, millis,
+    Action, AuditOutcome, ClusterVersion, MembershipChange, NodeId, Position, ProviderName, Record,
+    Response, Sabotage, Site, State, human_duration, millis,
 };
 use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
@@ -46,8 +46,23 @@ impl Cluster for Node {
     fn with_state(&self, read: &mut dyn FnMut(&State, ReadInfo)) {
         let age_ms = self.last_applied.borrow().map(|at| millis(at.elapsed()));
         self.raft.with_state(|state| {
-            let (Position { index: applied_index, term }, answered_by) = (state.position, self.raft.id());
-            read(state, ReadInfo { applied_index, term, log_time_ms: state.log_time.0, age_ms, answered_by });
+            let (
+                Position {
+                    index: applied_index,
+                    term,
+                },
+                answered_by,
+            ) = (state.position, self.raft.id());
+            read(
+                state,
+                ReadInfo {
+                    applied_index,
+                    term,
+                    log_time_ms: state.log_time.0,
+                    age_ms,
+                    answered_by,
+                },
+            );
         });
     }
 
@@ -72,7 +87,10 @@ impl Cluster for Node {
     }
 
     fn supports_weights(&self, record: &Record) -> bool {
-        self.inspect_context.providers.get(&record.provider).is_some_and(|provider| provider.supports_weights(record))
+        self.inspect_context
+            .providers
+            .get(&record.provider)
+            .is_some_and(|provider| provider.supports_weights(record))
     }
 
     fn is_removed(&self, id: NodeId) -> bool {
@@ -88,15 +106,28 @@ impl Cluster for Node {
             let checks = if member.id == self.raft.id() {
                 PeerHandler::recent_checks(self)
             } else {
-                self.raft.peers().recent_checks(member.id, &member.member).await.ok()?
+                self.raft
+                    .peers()
+                    .recent_checks(member.id, &member.member)
+                    .await
+                    .ok()?
             };
             Some((member.id, checks))
         };
-        join_all(self.raft.status().members.into_iter().map(ask)).await.into_iter().flatten().collect()
+        join_all(self.raft.status().members.into_iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     fn verdict_changes(&self) -> Vec<VerdictChange> {
-        self.verdict_changes.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        self.verdict_changes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .cloned()
+            .collect()
     }
 
     fn history(&self) -> Option<Arc<Recorder>> {
@@ -104,7 +135,9 @@ impl Cluster for Node {
     }
 
     fn backup(&self) -> Bytes {
-        self.raft.backup(millis(WallClock::default().now())).encode()
+        self.raft
+            .backup(millis(WallClock::default().now()))
+            .encode()
     }
 
     fn membership(&self) -> v1::ListMembersResponse {
@@ -112,16 +145,34 @@ impl Cluster for Node {
         let newest = median_applied(&status.members);
         let write_errors = |id: NodeId| {
             self.raft.with_state(|state| {
-                let check = state.observations.get(&id).and_then(|observations| observations.self_check.as_ref());
-                check.into_iter().flat_map(|check| check.zones.values().flatten().cloned()).collect()
+                let check = state
+                    .observations
+                    .get(&id)
+                    .and_then(|observations| observations.self_check.as_ref());
+                check
+                    .into_iter()
+                    .flat_map(|check| check.zones.values().flatten().cloned())
+                    .collect()
             })
         };
         let certificate_expires = |id: NodeId| {
-            let expires =
-                self.raft.with_state(|state| state.observations.get(&id)?.self_check.as_ref()?.certificate_expires)?;
-            Some(Timestamp { seconds: i64::try_from(expires).ok()?, nanos: 0 })
+            let expires = self.raft.with_state(|state| {
+                state
+                    .observations
+                    .get(&id)?
+                    .self_check
+                    .as_ref()?
+                    .certificate_expires
+            })?;
+            Some(Timestamp {
+                seconds: i64::try_from(expires).ok()?,
+                nanos: 0,
+            })
         };
-        let members = status.members.into_iter().map(|seen| (health(&seen, newest), seen));
+        let members = status
+            .members
+            .into_iter()
+            .map(|seen| (health(&seen, newest), seen));
         let members = members.map(|((health, problem), seen)| v1::MemberStatus {
             health: health.into(),
             problem,
@@ -130,7 +181,12 @@ impl Cluster for Node {
             id: seen.id,
             site: seen.member.site.to_string(),
             address: seen.member.address,
-            role: if seen.voter { v1::MemberRole::Voter } else { v1::MemberRole::Learner }.into(),
+            role: if seen.voter {
+                v1::MemberRole::Voter
+            } else {
+                v1::MemberRole::Learner
+            }
+            .into(),
             leader: Some(seen.id) == status.leader,
             applied_index: seen.applied,
             matched_index: seen.matched,
@@ -167,7 +223,10 @@ impl Cluster for Node {
         {
             return Err(ClusterError::NoMember(id));
         }
-        self.raft.change(change).await.map_err(|error| self.member_error(error))
+        self.raft
+            .change(change)
+            .await
+            .map_err(|error| self.member_error(error))
     }
 }
 
@@ -179,13 +238,22 @@ impl Node {
         loop {
             let leader = leaders.borrow_and_update().clone();
             if let Some(leader) = leader {
-                for (started, change) in self.raft.with_state(|state| state.audit.unfinished_changes(leader.term())) {
+                for (started, change) in self
+                    .raft
+                    .with_state(|state| state.audit.unfinished_changes(leader.term()))
+                {
                     let outcome = if self.is_in_effect(&change) {
                         AuditOutcome::Done
                     } else {
-                        AuditOutcome::Unknown("the leader changed meanwhile: see `quoratectl member list`".to_owned())
+                        AuditOutcome::Unknown(
+                            "the leader changed meanwhile: see `quoratectl member list`".to_owned(),
+                        )
                     };
-                    if leader.propose(Action::MembershipChangeEnded { started, outcome }).await.is_err() {
+                    if leader
+                        .propose(Action::MembershipChangeEnded { started, outcome })
+                        .await
+                        .is_err()
+                    {
                         break;
                     }
                 }
@@ -201,7 +269,9 @@ impl Node {
         let mut answers = self.reachable_peers.clone();
         let version = ClusterVersion::proposed();
         while answers.changed().await.is_ok() {
-            let is_older = self.raft.with_state(|state| state.version.number < version.number);
+            let is_older = self
+                .raft
+                .with_state(|state| state.version.number < version.number);
             let knows_it = |member: &MemberStatus| member.program.known_version >= version.number;
             if is_older && self.raft.status().members.iter().all(knows_it) {
                 // Another leader may have been first.
@@ -227,33 +297,51 @@ impl Node {
 
     /// Forms a cluster with this node among its members. All of them must answer: a wrong address could not be corrected later.
     async fn init(&self, members: Vec<(NodeId, Site, String)>) -> Result<(), ClusterError> {
-        let members: BTreeMap<_, _> =
-            members.into_iter().map(|(id, site, address)| (id, Member { site, address })).collect();
+        let members: BTreeMap<_, _> = members
+            .into_iter()
+            .map(|(id, site, address)| (id, Member { site, address }))
+            .collect();
         if self.initialised().is_err() {
             let others = members.iter().filter(|(id, _)| **id != self.raft.id());
             let greetings = others.map(|(id, member)| self.raft.greet(*id, member));
-            try_join_all(greetings).await.map_err(|why| self.member_error(why))?;
+            try_join_all(greetings)
+                .await
+                .map_err(|why| self.member_error(why))?;
         }
-        self.raft.init_cluster(members).await.map_err(|why| match why {
-            InitError::AlreadyInitialised => ClusterError::AlreadyInitialised,
-            InitError::NotAMember(_) => {
-                ClusterError::Forbidden { reason: "NOT_A_MEMBER", description: why.to_string() }
-            }
-            InitError::Fatal(_) => ClusterError::Internal(why.to_string()),
-        })
+        self.raft
+            .init_cluster(members)
+            .await
+            .map_err(|why| match why {
+                InitError::AlreadyInitialised => ClusterError::AlreadyInitialised,
+                InitError::NotAMember(_) => ClusterError::Forbidden {
+                    reason: "NOT_A_MEMBER",
+                    description: why.to_string(),
+                },
+                InitError::Fatal(_) => ClusterError::Internal(why.to_string()),
+            })
     }
 
     fn initialised(&self) -> Result<(), ClusterError> {
         let status = self.raft.status();
-        if status.members.is_empty() { Err(ClusterError::NotInitialised) } else { Ok(()) }
+        if status.members.is_empty() {
+            Err(ClusterError::NotInitialised)
+        } else {
+            Ok(())
+        }
     }
 
     fn member_error(&self, why: MemberError) -> ClusterError {
         let description = why.to_string();
         match why {
             MemberError::NotLeader(not) => self.unavailable(description, not.leader),
-            MemberError::Refused(_) => ClusterError::Forbidden { reason: "MEMBERSHIP", description },
-            MemberError::NotCaughtUp { .. } => ClusterError::Forbidden { reason: "NOT_CAUGHT_UP", description },
+            MemberError::Refused(_) => ClusterError::Forbidden {
+                reason: "MEMBERSHIP",
+                description,
+            },
+            MemberError::NotCaughtUp { .. } => ClusterError::Forbidden {
+                reason: "NOT_CAUGHT_UP",
+                description,
+            },
             MemberError::Unknown(_) => ClusterError::OutcomeUnknown,
             MemberError::Fatal(_) => ClusterError::Internal(description),
         }
@@ -262,8 +350,11 @@ impl Node {
 
 /// The last entry that half of the voters have applied. A single member may claim anything.
 fn median_applied(members: &[MemberStatus]) -> u64 {
-    let mut applied: Vec<_> =
-        members.iter().filter(|member| member.voter).filter_map(|member| member.applied).collect();
+    let mut applied: Vec<_> = members
+        .iter()
+        .filter(|member| member.voter)
+        .filter_map(|member| member.applied)
+        .collect();
     applied.sort_unstable();
     applied.get(applied.len() / 2).copied().unwrap_or_default()
 }
@@ -276,12 +367,16 @@ fn health(member: &MemberStatus, newest: u64) -> (v1::MemberHealth, String) {
         (v1::MemberHealth::Refused, why.clone())
     } else if silent > SILENT {
         let silent = human_duration(silent);
-        let why = format!("node {id} has not answered for {silent}: start it, or repair the network between the nodes");
+        let why = format!(
+            "node {id} has not answered for {silent}: start it, or repair the network between the nodes"
+        );
         (v1::MemberHealth::Silent, why)
     } else if let Some(advice) = &member.needs_upgrade {
         (v1::MemberHealth::Behind, advice.clone())
     } else if missing > BEHIND {
-        let why = format!("node {id} lacks {missing} log entries: it should catch up soon, else look at its log");
+        let why = format!(
+            "node {id} lacks {missing} log entries: it should catch up soon, else look at its log"
+        );
         (v1::MemberHealth::Behind, why)
     } else {
         (v1::MemberHealth::Ok, String::new())

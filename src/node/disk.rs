@@ -21,14 +21,23 @@ const WARNING_INTERVAL: Duration = Duration::from_hours(24);
 const NEEDED_MIB: u64 = 16;
 
 /// Watches the disk of this directory. Returns when it is full.
-#[expect(clippy::cast_precision_loss, reason = "disks stay far below 2^53 bytes")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "disks stay far below 2^53 bytes"
+)]
 pub(super) async fn watch(dir: PathBuf) -> RunError {
-    describe_gauge!("quorate_disk_free_bytes", "The free space on the disk of this node's data.");
+    describe_gauge!(
+        "quorate_disk_free_bytes",
+        "The free space on the disk of this node's data."
+    );
     let mut warned: Option<Instant> = None;
     loop {
         if let Ok(free) = runtime::free_bytes(&dir) {
             gauge!("quorate_disk_free_bytes").set(free as f64);
-            let (free_mib, is_due) = (free >> 20, warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL));
+            let (free_mib, is_due) = (
+                free >> 20,
+                warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL),
+            );
             if free_mib < NEEDED_MIB {
                 return RunError::DiskFull { dir, free_mib };
             }

@@ -5,7 +5,9 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use serde_json::json;
 
-use crate::core::{Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome, ServiceName, Site};
+use crate::core::{
+    Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome, ServiceName, Site,
+};
 use crate::leader::Guards;
 use crate::probe::{self, read_json};
 use crate::providers::custom::exec;
@@ -24,10 +26,20 @@ pub struct GuardReader {
 
 #[async_trait]
 impl Guards for GuardReader {
-    async fn check(&self, service: &ServiceName, guard: &Guard, new: &Region, old: &Region) -> GuardResult {
+    async fn check(
+        &self,
+        service: &ServiceName,
+        guard: &Guard,
+        new: &Region,
+        old: &Region,
+    ) -> GuardResult {
         let time = guard.interval.min(LONGEST);
         let (outcome, detail) = match &guard.source {
-            GuardSource::Json { path, pointer, limit } => {
+            GuardSource::Json {
+                path,
+                pointer,
+                limit,
+            } => {
                 let read = async |region| self.read(region, path, pointer, time).await;
                 let (new, old) = tokio::join!(read(new), read(old));
                 let (is_good, detail) = limit.check(new, old);
@@ -35,17 +47,26 @@ impl Guards for GuardReader {
             }
             GuardSource::Program => {
                 let program = self.programs.join(guard.name.as_str());
-                let question = json!({ "service": service, "region": new.name, "old_region": old.name });
+                let question =
+                    json!({ "service": service, "region": new.name, "old_region": old.name });
                 match exec::run(&program, &[], time, &question.to_string()).await {
                     Ok(ended) => {
-                        let is_good = ended.code.filter(|code| matches!(code, 0 | 1)).map(|code| code == 0);
+                        let is_good = ended
+                            .code
+                            .filter(|code| matches!(code, 0 | 1))
+                            .map(|code| code == 0);
                         (outcome(is_good), ended.describe(&program))
                     }
                     Err(error) => (RuleOutcome::Unknown, error.to_string()),
                 }
             }
         };
-        GuardResult { guard: guard.name.clone(), site: self.site.clone(), outcome, detail }
+        GuardResult {
+            guard: guard.name.clone(),
+            site: self.site.clone(),
+            outcome,
+            detail,
+        }
     }
 }
 
@@ -59,13 +80,21 @@ fn outcome(is_good: Option<bool>) -> RuleOutcome {
 
 impl GuardReader {
     /// Asks the endpoint of the region's first HTTP probe.
-    async fn read(&self, region: &Region, path: &str, pointer: &str, within: Duration) -> Result<f64, String> {
+    async fn read(
+        &self,
+        region: &Region,
+        path: &str,
+        pointer: &str,
+        within: Duration,
+    ) -> Result<f64, String> {
         let probe = region.probes.iter().find_map(|probe| match &*probe.check {
             Check::Http(check) => Some(check),
             _ => None,
         });
         let probe = probe.ok_or_else(|| format!("{} has no HTTP probe", region.name))?;
-        let HttpCheck { target, tls, host, .. } = probe.clone();
+        let HttpCheck {
+            target, tls, host, ..
+        } = probe.clone();
         let check = HttpCheck {
             target,
             tls,
@@ -78,7 +107,9 @@ impl GuardReader {
             body: None,
             redirects: 0,
         };
-        let answer = read_json(&self.client, &check, within).await.map_err(|why| format!("{}: {why}", region.name))?;
+        let answer = read_json(&self.client, &check, within)
+            .await
+            .map_err(|why| format!("{}: {why}", region.name))?;
         let number = answer.pointer(pointer).and_then(serde_json::Value::as_f64);
         number.ok_or_else(|| format!("{} has no number at {pointer}", region.name))
     }

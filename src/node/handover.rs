@@ -10,7 +10,8 @@ use tracing::{info, warn};
 use super::Node;
 use crate::api::grpc::run_audited;
 use crate::core::{
-    Actor, Epoch, MembershipChange, NodeId, Record, ServiceName, ServiceState, State, ZONES_LIMIT, clean,
+    Actor, Epoch, MembershipChange, NodeId, Record, ServiceName, ServiceState, State, ZONES_LIMIT,
+    clean,
 };
 
 /// How often a zone or table is checked.
@@ -61,7 +62,15 @@ impl Node {
             self.update_write_checks(|all| all.zones = errors(&checks));
             sleep(CHECK_PAUSE).await;
             let next = self.raft.with_state(|state| next_check(state, &mut checks));
-            let Some(ZoneToCheck { zone, service, record, stalled }) = next else { continue };
+            let Some(ZoneToCheck {
+                zone,
+                service,
+                record,
+                stalled,
+            }) = next
+            else {
+                continue;
+            };
             let result = match stalled {
                 // A read shows whether the route, the credentials and the clock are right.
                 None => match self.inspect_context.read(Some(&service), &record).await {
@@ -79,30 +88,66 @@ impl Node {
             }
             // A single failure may be a lost packet, unless the leader noticed it too.
             let is_certain = had_failed || stalled.is_some();
-            let next = Instant::now() + if error.is_some() { RECHECK_INTERVAL } else { CHECK_INTERVAL };
-            checks.insert(zone.clone(), ZoneCheck { error: error.clone(), stalled, next });
-            if let Some(error) = error.filter(|_| is_certain && self.raft.leadership().borrow().is_leader) {
-                self.hand_over_for_zone(&zone, errors(&checks), &record, &error).await;
+            let next = Instant::now()
+                + if error.is_some() {
+                    RECHECK_INTERVAL
+                } else {
+                    CHECK_INTERVAL
+                };
+            checks.insert(
+                zone.clone(),
+                ZoneCheck {
+                    error: error.clone(),
+                    stalled,
+                    next,
+                },
+            );
+            if let Some(error) =
+                error.filter(|_| is_certain && self.raft.leadership().borrow().is_leader)
+            {
+                self.hand_over_for_zone(&zone, errors(&checks), &record, &error)
+                    .await;
             }
         }
     }
 
     pub(super) fn write_checks(&self) -> WriteChecks {
-        self.write_checks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.write_checks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Changes the results, and has the next report carry them.
     pub(super) fn update_write_checks(&self, change: impl FnOnce(&mut WriteChecks)) {
-        let mut checks = self.write_checks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut checks = self
+            .write_checks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         change(&mut checks);
         self.prober.tracker().set_zones(checks.clone().all());
     }
 
-    async fn hand_over_for_zone(self: &Arc<Self>, zone: &str, zones: WriteErrors, record: &Record, error: &str) {
-        let with_tables = WriteChecks { zones: zones.clone(), ..self.write_checks() }.all();
-        let target = |own| self.raft.with_state(|state| state.handover_target(self.raft.id(), own, zone));
+    async fn hand_over_for_zone(
+        self: &Arc<Self>,
+        zone: &str,
+        zones: WriteErrors,
+        record: &Record,
+        error: &str,
+    ) {
+        let with_tables = WriteChecks {
+            zones: zones.clone(),
+            ..self.write_checks()
+        }
+        .all();
+        let target = |own| {
+            self.raft
+                .with_state(|state| state.handover_target(self.raft.id(), own, zone))
+        };
         // A leader that cannot write DNS is of no use, so a node without the tables is still better.
-        let Some(to) = target(&with_tables).or_else(|| target(&zones)) else { return };
+        let Some(to) = target(&with_tables).or_else(|| target(&zones)) else {
+            return;
+        };
         // The other node's last check may be a minute old. The provider may have failed for all nodes since then.
         match self.check_write(to, record).await {
             Ok(()) => self.hand_over(to, error).await,
@@ -125,12 +170,22 @@ impl Node {
 /// A zone is checked with a record of the latest open switch, or else of an adopted service. So the broken record of a forgotten
 /// service does not decide the result for the whole zone.
 fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option<ZoneToCheck> {
-    let rank =
-        |service: &ServiceState| (service.open.as_ref().map(|open| open.authorised.index), service.active.is_some());
+    let rank = |service: &ServiceState| {
+        (
+            service.open.as_ref().map(|open| open.authorised.index),
+            service.active.is_some(),
+        )
+    };
     let mut zones = BTreeMap::new();
-    for service in state.services.values().filter(|service| !service.is_only_observed()) {
+    for service in state
+        .services
+        .values()
+        .filter(|service| !service.is_only_observed())
+    {
         for record in &service.service.records {
-            let chosen = zones.entry(record.zone_place()).or_insert((service, record));
+            let chosen = zones
+                .entry(record.zone_place())
+                .or_insert((service, record));
             if rank(service) > rank(chosen.0) {
                 *chosen = (service, record);
             }
@@ -139,16 +194,27 @@ fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option
     checks.retain(|zone, _| zones.contains_key(zone));
     let stalled = |service: &ServiceState| service.stalled.as_ref().map(|_| service.epoch);
     let due = |(zone, (service, _)): &(String, (&ServiceState, &Record))| {
-        checks.get(zone).filter(|last| last.stalled == stalled(service)).map(|last| last.next)
+        checks
+            .get(zone)
+            .filter(|last| last.stalled == stalled(service))
+            .map(|last| last.next)
     };
     let next = zones.into_iter().take(ZONES_LIMIT).min_by_key(due)?;
     if due(&next) > Some(Instant::now()) {
         return None;
     }
     let (zone, (service, record)) = next;
-    Some(ZoneToCheck { zone, service: service.service.name.clone(), record: record.clone(), stalled: stalled(service) })
+    Some(ZoneToCheck {
+        zone,
+        service: service.service.name.clone(),
+        record: record.clone(),
+        stalled: stalled(service),
+    })
 }
 
 fn errors(checks: &BTreeMap<String, ZoneCheck>) -> WriteErrors {
-    checks.iter().map(|(zone, check)| (zone.clone(), check.error.clone())).collect()
+    checks
+        .iter()
+        .map(|(zone, check)| (zone.clone(), check.error.clone()))
+        .collect()
 }

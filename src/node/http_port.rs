@@ -38,20 +38,46 @@ struct Protection {
 impl HttpPort {
     /// Also installs the recorder of metrics, so call it before any counter is used.
     pub async fn bind(address: SocketAddr, access: HttpAccess) -> Result<Self, RunError> {
-        let security = Security { tls: load_certificate(&access)?, tokens: Tokens::new(&access.tokens) };
-        let listener = Listener::bind(address).await.map_err(|error| RunError::Listen { address, error })?;
+        let security = Security {
+            tls: load_certificate(&access)?,
+            tokens: Tokens::new(&access.tokens),
+        };
+        let listener = Listener::bind(address)
+            .await
+            .map_err(|error| RunError::Listen { address, error })?;
         let counters = metrics::install().map_err(|error| RunError::Serve(error.to_string()))?;
-        if !address.ip().to_canonical().is_loopback() && (access.tokens.is_empty() || access.tls.is_none()) {
+        if !address.ip().to_canonical().is_loopback()
+            && (access.tokens.is_empty() || access.tls.is_none())
+        {
             warn!(%address, "other machines can reach the HTTP port: protect it with http_certificate, http_key and http_token_file");
         }
         let page = watch::Sender::new(page::Access::new(address.ip(), access.password.as_ref()));
-        let protection = Protection { address: address.ip(), access, security: watch::Sender::new(security), page };
-        Ok(Self { listener, counters, protection })
+        let protection = Protection {
+            address: address.ip(),
+            access,
+            security: watch::Sender::new(security),
+            page,
+        };
+        Ok(Self {
+            listener,
+            counters,
+            protection,
+        })
     }
 
     /// Answers on at most `limit` connections until `stop`.
-    pub async fn serve(self, node: Arc<Node>, limit: usize, reloads: Reloads, stop: CancellationToken) {
-        let Self { listener, counters, protection } = self;
+    pub async fn serve(
+        self,
+        node: Arc<Node>,
+        limit: usize,
+        reloads: Reloads,
+        stop: CancellationToken,
+    ) {
+        let Self {
+            listener,
+            counters,
+            protection,
+        } = self;
         let routes = Routes {
             answers: Arc::new(NodeAnswers::new(node.clone(), counters.clone())),
             page: page::routes(node.clone(), protection.page.subscribe()),
@@ -97,7 +123,14 @@ impl Protection {
 }
 
 /// The settings of TLS, if the port has it.
-pub(super) fn load_certificate(access: &HttpAccess) -> Result<Option<Arc<rustls::ServerConfig>>, RunError> {
+pub(super) fn load_certificate(
+    access: &HttpAccess,
+) -> Result<Option<Arc<rustls::ServerConfig>>, RunError> {
     let load = |HttpTls { certificate, key }: &HttpTls| tls::https_server(certificate, key);
-    access.tls.as_ref().map(load).transpose().map_err(RunError::HttpTls)
+    access
+        .tls
+        .as_ref()
+        .map(load)
+        .transpose()
+        .map_err(RunError::HttpTls)
 }

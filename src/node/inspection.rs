@@ -16,24 +16,39 @@ impl Node {
     /// Makes an inspection from this node.
     async fn inspect_here(&self, request: &InspectionRequest) -> Result<NodeFindings, String> {
         let inspection = async {
-            let permit = self.inspections.acquire().await.map_err(|_| "the node is shutting down".to_owned())?;
-            let services = self.raft.with_state(|state| InspectedServices::of(state, request));
+            let permit = self
+                .inspections
+                .acquire()
+                .await
+                .map_err(|_| "the node is shutting down".to_owned())?;
+            let services = self
+                .raft
+                .with_state(|state| InspectedServices::of(state, request));
             let findings = self.inspect_context.inspect(services, request).await;
             drop(permit);
             Ok(findings)
         };
         match timeout(request.time_limit(), inspection).await {
             Ok(result) => result,
-            Err(_) => Err(format!("not done within {} s", request.time_limit().as_secs())),
+            Err(_) => Err(format!(
+                "not done within {} s",
+                request.time_limit().as_secs()
+            )),
         }
     }
 
     /// Has every member make an inspection, and passes each answer on as it arrives.
-    pub(super) async fn inspect_everywhere(&self, request: InspectionRequest, answers: mpsc::Sender<NodeAnswer>) {
+    pub(super) async fn inspect_everywhere(
+        &self,
+        request: InspectionRequest,
+        answers: mpsc::Sender<NodeAnswer>,
+    ) {
         let encoded = encode(&request);
         let members = self.raft.status().members;
-        let mut pending: FuturesUnordered<_> =
-            members.into_iter().map(|member| self.inspect_at(member, &request, encoded.clone())).collect();
+        let mut pending: FuturesUnordered<_> = members
+            .into_iter()
+            .map(|member| self.inspect_at(member, &request, encoded.clone()))
+            .collect();
         while let Some(answer) = pending.next().await {
             // The operator may have hung up.
             if answers.send(answer).await.is_err() {
@@ -42,17 +57,34 @@ impl Node {
         }
     }
 
-    async fn inspect_at(&self, member: MemberStatus, request: &InspectionRequest, encoded: Bytes) -> NodeAnswer {
+    async fn inspect_at(
+        &self,
+        member: MemberStatus,
+        request: &InspectionRequest,
+        encoded: Bytes,
+    ) -> NodeAnswer {
         let began = Instant::now();
         let found = if member.id == self.raft.id() {
             self.inspect_here(request).await
         } else {
-            match self.raft.peers().inspect(member.id, &member.member, encoded, request.time_limit()).await {
-                Ok(answer) => ciborium::from_reader(&*answer).map_err(|error| format!("unreadable answer: {error}")),
+            match self
+                .raft
+                .peers()
+                .inspect(member.id, &member.member, encoded, request.time_limit())
+                .await
+            {
+                Ok(answer) => ciborium::from_reader(&*answer)
+                    .map_err(|error| format!("unreadable answer: {error}")),
                 Err(status) => Err(status.message().to_owned()),
             }
         };
-        NodeAnswer { node: member.id, site: member.member.site, voter: member.voter, found, took: began.elapsed() }
+        NodeAnswer {
+            node: member.id,
+            site: member.member.site,
+            voter: member.voter,
+            found,
+            took: began.elapsed(),
+        }
     }
 
     /// Has one member make an inspection.
@@ -62,8 +94,12 @@ impl Node {
         request: &InspectionRequest,
     ) -> Result<NodeFindings, String> {
         let mut members = self.raft.status().members.into_iter();
-        let member = members.find(|member| member.id == node).ok_or("it is no member")?;
-        self.inspect_at(member, request, encode(request)).await.found
+        let member = members
+            .find(|member| member.id == node)
+            .ok_or("it is no member")?;
+        self.inspect_at(member, request, encode(request))
+            .await
+            .found
     }
 
     /// Asks a node whether it could write the record now. The node checks this without writing.
@@ -76,14 +112,20 @@ impl Node {
             ..InspectionRequest::default()
         };
         let found = self.inspect_member(node, &request).await.map_err(error)?;
-        let records = found.providers.into_iter().flat_map(|provider| provider.records);
-        let problem = records.flat_map(|record| record.findings).find(|finding| match finding.outcome {
-            // Another cluster's fence stops every node.
-            RuleOutcome::Fail => finding.subject != subject::FENCE,
-            // A permission may be unknown, because some providers show it only at a write.
-            RuleOutcome::Unknown => finding.subject == subject::RECORD,
-            RuleOutcome::Pass => false,
-        });
+        let records = found
+            .providers
+            .into_iter()
+            .flat_map(|provider| provider.records);
+        let problem =
+            records
+                .flat_map(|record| record.findings)
+                .find(|finding| match finding.outcome {
+                    // Another cluster's fence stops every node.
+                    RuleOutcome::Fail => finding.subject != subject::FENCE,
+                    // A permission may be unknown, because some providers show it only at a write.
+                    RuleOutcome::Unknown => finding.subject == subject::RECORD,
+                    RuleOutcome::Pass => false,
+                });
         problem.map_or(Ok(()), |finding| Err(error(finding.detail)))
     }
 
@@ -91,13 +133,17 @@ impl Node {
     pub(super) async fn inspect_for_peer(&self, request: Bytes) -> Result<Bytes, Status> {
         let request = ciborium::from_reader(&*request)
             .map_err(|error| Status::invalid_argument(format!("unreadable request: {error}")))?;
-        let findings = self.inspect_here(&request).await.map_err(Status::unavailable)?;
+        let findings = self
+            .inspect_here(&request)
+            .await
+            .map_err(Status::unavailable)?;
         Ok(encode(&findings))
     }
 }
 
 fn encode(value: &impl serde::Serialize) -> Bytes {
     let mut bytes = vec![];
-    ciborium::into_writer(value, &mut bytes).expect("a vector takes everything, and these types encode");
+    ciborium::into_writer(value, &mut bytes)
+        .expect("a vector takes everything, and these types encode");
     bytes.into()
 }

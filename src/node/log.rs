@@ -15,13 +15,18 @@ impl Log for Raft {
         Self::applied(self)
     }
 
-    async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), LeadershipLost> {
+    async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), LeadershipLost> {
         match Self::propose(self, term, command).await {
             Ok(committed) => Ok(committed),
             // Nothing was proposed, and the leader goes on.
-            Err(ProposeError::TooLong { length, max: limit }) => {
-                Ok((*self.applied().borrow(), Response::Refused(Refusal::TooLong { length, limit })))
-            }
+            Err(ProposeError::TooLong { length, max: limit }) => Ok((
+                *self.applied().borrow(),
+                Response::Refused(Refusal::TooLong { length, limit }),
+            )),
             Err(ProposeError::NotLeader { .. }) => Err(LeadershipLost),
             Err(why) => {
                 tracing::warn!("a proposal was not confirmed: {why}");
@@ -32,6 +37,9 @@ impl Log for Raft {
 
     async fn confirm(&self) -> Result<Lease, LeadershipLost> {
         let confirmed = Self::confirm(self).await.map_err(|_| LeadershipLost)?;
-        Ok(Lease { term: confirmed.term, until: confirmed.lease_until })
+        Ok(Lease {
+            term: confirmed.term,
+            until: confirmed.lease_until,
+        })
     }
 }

@@ -40,7 +40,10 @@ use tracing::{error, info, warn};
 
 pub use self::certificates::check;
 pub use self::reload::Reloads;
-use self::{certificates::CertificateSource, guards::GuardReader, handover::WriteChecks, http_port::HttpPort};
+use self::{
+    certificates::CertificateSource, guards::GuardReader, handover::WriteChecks,
+    http_port::HttpPort,
+};
 use crate::api::connections::Limits;
 use crate::api::grpc;
 use crate::aws;
@@ -48,7 +51,9 @@ use crate::aws::dynamodb::{DynamoDb, Tables};
 use crate::config::Config;
 use crate::core::{Catalogue, Check, EndpointId, NodeId, State, millis};
 use crate::inspect;
-use crate::leader::{Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog};
+use crate::leader::{
+    Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog,
+};
 use crate::probe::{self, Control, Phase, Prober};
 use crate::providers::Providers;
 use crate::providers::config::{BuildError, build};
@@ -89,7 +94,10 @@ pub enum RunError {
     Providers(Vec<BuildError>),
     /// The address is in use, or belongs to another machine.
     #[error("cannot listen on {address}: {error}; see `listen` and `http` of [node]")]
-    Listen { address: SocketAddr, error: io::Error },
+    Listen {
+        address: SocketAddr,
+        error: io::Error,
+    },
     /// The store cannot be opened, or consensus cannot start.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -130,12 +138,21 @@ pub struct Node {
 ///
 /// # Errors
 /// Why it did not start, or stopped; says what to do.
-pub async fn run(config: Config, file: PathBuf, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
+pub async fn run(
+    config: Config,
+    file: PathBuf,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), RunError> {
     let dns = build(&config.providers, vec![]).map_err(RunError::Providers)?;
     let (replacer, providers) = Replacer::wrap(&dns.providers);
-    let hangups = signal(SignalKind::hangup()).map_err(|error| RunError::Serve(error.to_string()))?;
+    let hangups =
+        signal(SignalKind::hangup()).map_err(|error| RunError::Serve(error.to_string()))?;
     // In a thread of their own, thousands of probes delay no heartbeat.
-    let probes = Builder::new_multi_thread().worker_threads(1).thread_name("probes").enable_all().build();
+    let probes = Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("probes")
+        .enable_all()
+        .build();
     let probes = probes.map_err(|error| RunError::Serve(error.to_string()))?;
     let (reloaded, reloads) = watch::channel(None);
     let deps = NodeDeps {
@@ -150,7 +167,13 @@ pub async fn run(config: Config, file: PathBuf, shutdown: impl Future<Output = (
         tables: None,
         probes: probes.handle().clone(),
     };
-    let reloading = tokio::spawn(reload::read_on_hangup(hangups, file, replacer, deps.reload.clone(), reloaded));
+    let reloading = tokio::spawn(reload::read_on_hangup(
+        hangups,
+        file,
+        replacer,
+        deps.reload.clone(),
+        reloaded,
+    ));
     let ended = run_with(config, deps, shutdown).await;
     reloading.abort();
     probes.shutdown_background();
@@ -185,12 +208,18 @@ pub struct NodeDeps {
 ///
 /// # Errors
 /// As [`run`].
-pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
+pub async fn run_with(
+    config: Config,
+    deps: NodeDeps,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), RunError> {
     let certificate_source = CertificateSource::new(&config);
     let (new_tls, tls) = watch::channel(certificate_source.load()?);
     let limits = Limits::for_descriptors(runtime::raise_descriptor_limit());
     let address = config.node.listen;
-    let listener = Listener::bind(address).await.map_err(|error| RunError::Listen { address, error })?;
+    let listener = Listener::bind(address)
+        .await
+        .map_err(|error| RunError::Listen { address, error })?;
     let http_port = match config.node.http {
         Some(address) => Some(HttpPort::bind(address, config.http_access.clone()).await?),
         None => None,
@@ -268,27 +297,59 @@ pub async fn run_with(config: Config, deps: NodeDeps, shutdown: impl Future<Outp
         heartbeat: config.dynamodb.heartbeat,
         term_clocks: term_clocks.clone(),
     };
-    tasks.spawn(follow_state(node.clone(), config.node.id, catalogue, failing, phase));
+    tasks.spawn(follow_state(
+        node.clone(),
+        config.node.id,
+        catalogue,
+        failing,
+        phase,
+    ));
     tasks.spawn(run_leader(raft.clone(), context, leader_sender));
     tasks.spawn(node.clone().report(config.timing.report, term_clocks));
     tasks.spawn(node.clone().check_zones());
     tasks.spawn(node.clone().check_tables());
-    tasks.spawn(reload::replace_secrets(deps.reloads.clone(), aws, channels.clone()));
+    tasks.spawn(reload::replace_secrets(
+        deps.reloads.clone(),
+        aws,
+        channels.clone(),
+    ));
     tasks.spawn(node.clone().log_membership_outcomes());
     tasks.spawn(node.clone().raise_version());
-    tasks.spawn(node.clone().run_notifications(config.node.site.clone(), channels));
+    tasks.spawn(
+        node.clone()
+            .run_notifications(config.node.site.clone(), channels),
+    );
 
     let stop = CancellationToken::new();
-    let api = grpc::api(node.clone(), stop.clone()).await.map_err(|error| RunError::Serve(error.to_string()))?;
+    let api = grpc::api(node.clone(), stop.clone())
+        .await
+        .map_err(|error| RunError::Serve(error.to_string()))?;
     let routes = api.routes.add_service(raft.peer_service(node.clone()));
     tasks.spawn(report_health(node.clone(), api.health));
     if let Some(port) = http_port {
         tasks.spawn(port.serve(node.clone(), limits.http, deps.reloads, stop.clone()));
     }
-    tasks.spawn(certificates::renew(certificate_source, new_tls, deps.reload));
+    tasks.spawn(certificates::renew(
+        certificate_source,
+        new_tls,
+        deps.reload,
+    ));
     let cluster = config.node.cluster.clone();
-    let serving = grpc::serve(listener, tls, limits, cluster, node.clone(), routes, stop.cancelled());
-    let (id, site, cluster, listen) = (config.node.id, &config.node.site, &config.node.cluster, config.node.listen);
+    let serving = grpc::serve(
+        listener,
+        tls,
+        limits,
+        cluster,
+        node.clone(),
+        routes,
+        stop.cancelled(),
+    );
+    let (id, site, cluster, listen) = (
+        config.node.id,
+        &config.node.site,
+        &config.node.cluster,
+        config.node.listen,
+    );
     info!(node = id, %site, %cluster, %listen, "node started");
     let stop_in_order = async {
         let why = tokio::select! {
@@ -329,7 +390,10 @@ fn start_history(config: &Config) -> Option<Arc<Recorder>> {
     match Recorder::start(&dir, settings, config.node.cluster.clone(), config.node.id) {
         Ok(recorder) => Some(Arc::new(recorder)),
         Err(error) => {
-            warn!("no history is recorded until the next start: {}: {error}", dir.display());
+            warn!(
+                "no history is recorded until the next start: {}: {error}",
+                dir.display()
+            );
             None
         }
     }
@@ -341,11 +405,20 @@ fn controls(config: &Config, peers: watch::Receiver<bool>) -> Vec<Control> {
         Check::Tcp(check) => format!("tcp {}:{}", check.target.host, check.target.port),
         Check::Dns(check) => format!("dns {}:{}", check.target.host, check.target.port),
         Check::Grpc(check) => format!("grpc {}:{}", check.target.host, check.target.port),
-        Check::Dynamodb(check) => format!("dynamodb {} in {}", check.table.table, check.table.region),
+        Check::Dynamodb(check) => {
+            format!("dynamodb {} in {}", check.table.table, check.table.region)
+        }
     };
-    let configured =
-        config.controls.iter().map(|probe| Control::Probe { name: name(&probe.check), probe: probe.clone() });
-    configured.chain([Control::External { name: "peers".into(), works: peers }]).collect()
+    let configured = config.controls.iter().map(|probe| Control::Probe {
+        name: name(&probe.check),
+        probe: probe.clone(),
+    });
+    configured
+        .chain([Control::External {
+            name: "peers".into(),
+            works: peers,
+        }])
+        .collect()
 }
 
 /// Stores the value, and wakes the receivers only if it has changed.
@@ -376,7 +449,11 @@ async fn follow_state(
             catalogue_at = Some(state.catalogue_at);
             update(&phase, phase_of(state, id));
             update(&failing, state.unconfirmed_failures());
-            (is_new.then(|| state.catalogue()), verdict_log.update(state), reminders.update(state))
+            (
+                is_new.then(|| state.catalogue()),
+                verdict_log.update(state),
+                reminders.update(state),
+            )
         });
         if let Some(new_catalogue) = new_catalogue {
             catalogue.send_replace(Arc::new(new_catalogue));
@@ -386,7 +463,10 @@ async fn follow_state(
             if is_leader {
                 change.log();
             }
-            let mut kept = node.verdict_changes.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = node
+                .verdict_changes
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             if kept.len() == VERDICT_CHANGES {
                 kept.pop_front();
             }
@@ -399,7 +479,10 @@ async fn follow_state(
         }
         let is_member = node.raft.member(id).is_some();
         if was_member && !is_member {
-            warn!(node = id, "this node was removed from the cluster: stop it, and remove its data");
+            warn!(
+                node = id,
+                "this node was removed from the cluster: stop it, and remove its data"
+            );
         }
         was_member = is_member;
         if position.term > 0 {
@@ -414,13 +497,24 @@ async fn follow_state(
 /// This site's place among the sites, so that their probes of one endpoint interleave.
 fn phase_of(state: &State, id: NodeId) -> Phase {
     let sites: BTreeSet<_> = state.voters.values().collect();
-    let rank = state.voters.get(&id).and_then(|own| sites.iter().position(|site| *site == own)).unwrap_or_default();
+    let rank = state
+        .voters
+        .get(&id)
+        .and_then(|own| sites.iter().position(|site| *site == own))
+        .unwrap_or_default();
     let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    Phase { rank: number(rank), sites: number(sites.len()) }
+    Phase {
+        rank: number(rank),
+        sites: number(sites.len()),
+    }
 }
 
 /// Runs a [`Leader`] in each term in which Raft says that this node leads.
-async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>) {
+async fn run_leader(
+    raft: Raft,
+    context: LeaderContext,
+    local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>,
+) {
     let mut leadership = raft.leadership();
     let (mut tenure, mut warned_in) = (None, None);
     let mut upgrade = Upgrade::default();
@@ -441,9 +535,18 @@ async fn run_leader(raft: Raft, context: LeaderContext, local_leader: watch::Sen
         }
         let cancel = CancellationToken::new();
         let (log, context) = (Arc::new(raft.clone()), context.clone());
-        let leader = Leader::run(log, context, term, &mut tenure, local_leader.clone(), cancel.clone());
+        let leader = Leader::run(
+            log,
+            context,
+            term,
+            &mut tenure,
+            local_leader.clone(),
+            cancel.clone(),
+        );
         let leadership_ends = async {
-            let _ = leadership.wait_for(|current| !current.is_leader || current.term != term).await;
+            let _ = leadership
+                .wait_for(|current| !current.is_leader || current.term != term)
+                .await;
         };
         tokio::pin!(leader, leadership_ends);
         tokio::select! {

@@ -11,8 +11,15 @@ use crate::leader::Nameservers;
 
 #[async_trait]
 impl Nameservers for NameserverClient {
-    async fn wait_for_answer(&self, record: &Record, wanted: &RrSet, within: Duration) -> Vec<NameserverLine> {
-        let settled = self.wait_for_agreement(record, wanted, Instant::now() + within).await;
+    async fn wait_for_answer(
+        &self,
+        record: &Record,
+        wanted: &RrSet,
+        within: Duration,
+    ) -> Vec<NameserverLine> {
+        let settled = self
+            .wait_for_agreement(record, wanted, Instant::now() + within)
+            .await;
         let line = |answer: NameserverAnswer| NameserverLine {
             record: record.to_string(),
             agrees: answer.answer.agrees_with(wanted),
@@ -25,9 +32,23 @@ impl Nameservers for NameserverClient {
 
 fn describe(answer: &Answer) -> String {
     match answer {
-        Answer::Values { ttl, values, authoritative } => {
-            let rrset = RrSet { ttl: *ttl, values: values.clone() };
-            format!("{rrset}{}", if *authoritative { "" } else { ", not authoritative" })
+        Answer::Values {
+            ttl,
+            values,
+            authoritative,
+        } => {
+            let rrset = RrSet {
+                ttl: *ttl,
+                values: values.clone(),
+            };
+            format!(
+                "{rrset}{}",
+                if *authoritative {
+                    ""
+                } else {
+                    ", not authoritative"
+                }
+            )
         }
         Answer::NoData => "no such record".into(),
         Answer::Error(why) => format!("{}{why}", NameserverLine::SILENT),

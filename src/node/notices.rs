@@ -37,9 +37,17 @@ const HEARTBEAT: Duration = Duration::from_mins(1);
 
 /// How long a problem must last before people are notified. Many problems end by themselves.
 fn notice_delay(state: &State, topic: &Topic) -> Duration {
-    let is_held = |name| state.services.get(name).is_some_and(|service| state.why_held(service).is_some());
+    let is_held = |name| {
+        state
+            .services
+            .get(name)
+            .is_some_and(|service| state.why_held(service).is_some())
+    };
     Duration::from_secs(match topic {
-        Topic::RegionDown { .. } | Topic::Switch { .. } | Topic::Frozen(_) | Topic::Certificate(_) => 0,
+        Topic::RegionDown { .. }
+        | Topic::Switch { .. }
+        | Topic::Frozen(_)
+        | Topic::Certificate(_) => 0,
         Topic::Stuck(_) | Topic::Blocked(_) | Topic::Drift(_) => 10,
         Topic::Node(_) | Topic::Rollout(_) => 30,
         Topic::NotProtected(name) if is_held(name) => 30,
@@ -50,8 +58,15 @@ fn notice_delay(state: &State, topic: &Topic) -> Duration {
 
 impl Node {
     /// Tells people what happens, on all channels, until dropped.
-    pub(super) async fn run_notifications(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
-        describe_counter!("quorate_notifications_total", "Messages to people, by channel and result");
+    pub(super) async fn run_notifications(
+        self: Arc<Self>,
+        site: Site,
+        channels: Arc<Vec<Channel>>,
+    ) {
+        describe_counter!(
+            "quorate_notifications_total",
+            "Messages to people, by channel and result"
+        );
         let mut tasks = JoinSet::new();
         tasks.spawn(self.clone().report_isolation(site, channels.clone()));
         // Without a channel, nobody would read the notices.
@@ -82,7 +97,11 @@ impl Node {
         loop {
             applied.mark_unchanged();
             if self.leads() {
-                let (news, open) = (self.news(), self.raft.with_state(|state| state.notices.open().cloned().collect()));
+                let (news, open) = (
+                    self.news(),
+                    self.raft
+                        .with_state(|state| state.notices.open().cloned().collect()),
+                );
                 self.log_changes(news, open, &mut since).await;
             } else {
                 since.clear();
@@ -103,13 +122,19 @@ impl Node {
         since: &mut BTreeMap<Topic, Instant>,
     ) {
         since.retain(|topic, _| news.contains_key(topic));
-        for topic in open.iter().filter(|topic| !news.contains_key(topic)).cloned() {
+        for topic in open
+            .iter()
+            .filter(|topic| !news.contains_key(topic))
+            .cloned()
+        {
             let text = self.raft.with_state(|state| state.resolved_text(&topic));
             let _ = self.commit(Action::NoticeEnds { topic, text }).await;
         }
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if !open.contains(&topic) && began.elapsed() >= self.raft.with_state(|state| notice_delay(state, &topic)) {
+            if !open.contains(&topic)
+                && began.elapsed() >= self.raft.with_state(|state| notice_delay(state, &topic))
+            {
                 let _ = self.commit(Action::NoticeBegins { topic, text }).await;
             }
         }
@@ -120,10 +145,14 @@ impl Node {
         let mut news = self.raft.with_state(State::news);
         for member in self.membership().members {
             let problem = match member.health() {
-                MemberHealth::Ok | MemberHealth::Unspecified => member
-                    .write_errors
-                    .first()
-                    .map(|error| format!("node {} cannot write: {error}; see `quoratectl provider check`", member.id)),
+                MemberHealth::Ok | MemberHealth::Unspecified => {
+                    member.write_errors.first().map(|error| {
+                        format!(
+                            "node {} cannot write: {error}; see `quoratectl provider check`",
+                            member.id
+                        )
+                    })
+                }
                 _ => Some(member.problem.clone()),
             };
             news.extend(problem.map(|problem| (Topic::Node(member.id), problem)));
@@ -144,7 +173,9 @@ impl Node {
         let mut failures = 0;
         loop {
             applied.mark_unchanged();
-            let pending = self.raft.with_state(|state| state.notices.pending(&channel.name));
+            let pending = self
+                .raft
+                .with_state(|state| state.notices.pending(&channel.name));
             // A leader that was cut off would repeat what its successor sends.
             if pending.is_empty() || !self.leads() || self.raft.confirm().await.is_err() {
                 tokio::select! {
@@ -157,11 +188,16 @@ impl Node {
                 Ok(up_to) => {
                     failures = 0;
                     let channel = channel.name.clone();
-                    let _ = self.commit(Action::NoticesDelivered { channel, up_to }).await;
+                    let _ = self
+                        .commit(Action::NoticesDelivered { channel, up_to })
+                        .await;
                 }
                 Err(why) => {
                     if failures == 0 {
-                        warn!(channel = channel.name, "a notice was not delivered, and is tried again: {why}");
+                        warn!(
+                            channel = channel.name,
+                            "a notice was not delivered, and is tried again: {why}"
+                        );
                     }
                     sleep(RETRIES[usize::from(failures > 5)]).await;
                     failures += 1;
@@ -172,7 +208,10 @@ impl Node {
 
     /// Sends one batch. Returns the index of the last notice that was sent or that the channel does not want.
     async fn send_notices(&self, channel: &Channel, pending: &[Notice]) -> Result<u64, String> {
-        let (cluster, incarnation) = (self.raft.cluster(), self.raft.with_state(|state| state.incarnation));
+        let (cluster, incarnation) = (
+            self.raft.cluster(),
+            self.raft.with_state(|state| state.incarnation),
+        );
         let mut messages = vec![];
         let mut up_to = 0;
         for notice in pending {
@@ -213,18 +252,27 @@ impl Node {
         loop {
             sleep(INTERVAL).await;
             let (id, term) = (self.raft.id(), self.raft.status().term);
-            let is_alone = self.raft.live_leader().is_none() && !self.raft.status().members.is_empty();
-            since = if is_alone { since.or_else(|| Some(Instant::now())) } else { None };
+            let is_alone =
+                self.raft.live_leader().is_none() && !self.raft.status().members.is_empty();
+            since = if is_alone {
+                since.or_else(|| Some(Instant::now()))
+            } else {
+                None
+            };
             let alone_for = since.map_or(Duration::ZERO, |since| since.elapsed());
             match (has_warned, alone_for >= LONG_ELECTION) {
-                (false, true) => warn!("this node has no leader, so nothing can switch: see `quoratectl member list`"),
+                (false, true) => warn!(
+                    "this node has no leader, so nothing can switch: see `quoratectl member list`"
+                ),
                 (true, false) => info!("this node has a leader again"),
                 _ => {}
             }
             has_warned = alone_for >= LONG_ELECTION;
             for channel in channels.iter().filter(|channel| !channel.is_heartbeat()) {
                 let subject = match reported.get(&channel.name) {
-                    None if alone_for > WITHOUT_LEADER => format!("{}-no-leader-{term}", self.raft.cluster()),
+                    None if alone_for > WITHOUT_LEADER => {
+                        format!("{}-no-leader-{term}", self.raft.cluster())
+                    }
                     Some(subject) if !is_alone => subject.clone(),
                     _ => continue,
                 };
@@ -266,8 +314,14 @@ impl Node {
             }
             let called = self.send(&channel, &[Message::test(self.raft.id())]).await;
             match &called {
-                Err(why) if works => warn!(channel = channel.name, "the dead man's switch was not called: {why}"),
-                Ok(()) if !works => info!(channel = channel.name, "the dead man's switch is called again"),
+                Err(why) if works => warn!(
+                    channel = channel.name,
+                    "the dead man's switch was not called: {why}"
+                ),
+                Ok(()) if !works => info!(
+                    channel = channel.name,
+                    "the dead man's switch is called again"
+                ),
                 _ => {}
             }
             works = called.is_ok();

@@ -34,7 +34,12 @@ impl Node {
 
     /// The leader, if it is another node.
     pub(super) fn other_leader(&self) -> Option<(NodeId, Member)> {
-        self.raft.leadership().borrow().leader.clone().filter(|(id, _)| *id != self.raft.id())
+        self.raft
+            .leadership()
+            .borrow()
+            .leader
+            .clone()
+            .filter(|(id, _)| *id != self.raft.id())
     }
 
     /// Why this node changes nothing. It names the leader, because a change is made where the person's certificate is checked.
@@ -50,25 +55,48 @@ impl Node {
     }
 
     /// Nothing was changed. `leader` is who leads, if somebody knows it better than this node.
-    pub(super) fn unavailable(&self, why: String, leader: Option<(NodeId, Member)>) -> ClusterError {
+    pub(super) fn unavailable(
+        &self,
+        why: String,
+        leader: Option<(NodeId, Member)>,
+    ) -> ClusterError {
         let leader = leader.or_else(|| self.raft.leadership().borrow().leader.clone());
-        ClusterError::Unavailable { why, leader: leader.map(|(id, member)| (id, member.address)) }
+        ClusterError::Unavailable {
+            why,
+            leader: leader.map(|(id, member)| (id, member.address)),
+        }
     }
 
     /// Sends a report to the leader.
     pub(super) async fn send_report(&self, report: Report) -> Result<ReportReply, String> {
         if let Some(leader) = self.local_leader().await {
-            return self.log_report(&leader, report).await.map_err(|lost| lost.to_string());
+            return self
+                .log_report(&leader, report)
+                .await
+                .map_err(|lost| lost.to_string());
         }
-        let (id, member) = self.other_leader().ok_or_else(|| self.no_leader().to_string())?;
-        match self.raft.peers().report(id, &member, &report, ANSWER_TIMEOUT).await {
-            Ok(answer) => Ok(ReportReply { needs_full: answer.needs_full.then_some(answer.last_seq) }),
+        let (id, member) = self
+            .other_leader()
+            .ok_or_else(|| self.no_leader().to_string())?;
+        match self
+            .raft
+            .peers()
+            .report(id, &member, &report, ANSWER_TIMEOUT)
+            .await
+        {
+            Ok(answer) => Ok(ReportReply {
+                needs_full: answer.needs_full.then_some(answer.last_seq),
+            }),
             Err(status) => Err(describe(id, &member, &status)),
         }
     }
 
     /// Logs a report, with what this node knows of the reporting node's store.
-    async fn log_report(&self, leader: &Leader<Raft>, mut report: Report) -> Result<ReportReply, LeadershipLost> {
+    async fn log_report(
+        &self,
+        leader: &Leader<Raft>,
+        mut report: Report,
+    ) -> Result<ReportReply, LeadershipLost> {
         report.store = self.raft.known_store(report.node);
         leader.report(report).await
     }
@@ -87,15 +115,25 @@ impl Node {
         if self.raft.leadership().borrow().is_leader {
             let confirmed = self.raft.confirm().await.map_err(|not_leader| {
                 let leader = not_leader.leader.map(|(id, member)| (id, member.address));
-                ClusterError::Unavailable { why: "no quorum confirms this node's leadership".to_owned(), leader }
+                ClusterError::Unavailable {
+                    why: "no quorum confirms this node's leadership".to_owned(),
+                    leader,
+                }
             })?;
             return Ok(confirmed.index);
         }
         let (id, member) = self.other_leader().ok_or_else(|| self.no_leader())?;
-        match self.raft.peers().read_index(id, &member, ANSWER_TIMEOUT).await {
+        match self
+            .raft
+            .peers()
+            .read_index(id, &member, ANSWER_TIMEOUT)
+            .await
+        {
             Ok(position) => Ok(position.index),
             // A read changes nothing, however the call ended.
-            Err(status) => Err(self.unavailable(describe(id, &member, &status), Some((id, member)))),
+            Err(status) => {
+                Err(self.unavailable(describe(id, &member, &status), Some((id, member))))
+            }
         }
     }
 
@@ -108,7 +146,8 @@ impl Node {
     ) {
         loop {
             let results = raft.ask_peers(ANSWER_TIMEOUT).await;
-            let works = results.values().filter(|is_reached| **is_reached).count() * 2 >= results.len();
+            let works =
+                results.values().filter(|is_reached| **is_reached).count() * 2 >= results.len();
             if *control_works.borrow() != works {
                 control_works.send_replace(works);
             }
@@ -122,13 +161,23 @@ impl Node {
 impl PeerHandler for Node {
     async fn report(&self, _: NodeId, report: Report) -> Result<ReportAnswer, Status> {
         let leader = self.local_leader().await.ok_or_else(not_leading)?;
-        let reply = self.log_report(&leader, report).await.map_err(|LeadershipLost| not_leading())?;
-        Ok(ReportAnswer { needs_full: reply.needs_full.is_some(), last_seq: reply.needs_full.unwrap_or_default() })
+        let reply = self
+            .log_report(&leader, report)
+            .await
+            .map_err(|LeadershipLost| not_leading())?;
+        Ok(ReportAnswer {
+            needs_full: reply.needs_full.is_some(),
+            last_seq: reply.needs_full.unwrap_or_default(),
+        })
     }
 
     async fn inspect(&self, from: NodeId, request: Bytes) -> Result<Bytes, Status> {
         // Without a leader every node may ask, because an operator wants to know why there is none.
-        if let Some((leader, _)) = self.raft.live_leader().filter(|(leader, _)| *leader != from) {
+        if let Some((leader, _)) = self
+            .raft
+            .live_leader()
+            .filter(|(leader, _)| *leader != from)
+        {
             let why = format!("node {from} may not ask for an inspection: node {leader} leads");
             return Err(Status::permission_denied(why));
         }
@@ -144,18 +193,28 @@ impl PeerHandler for Node {
         };
         let endpoints = tracker.recent_checks();
         endpoints
-            .map(|(id, checks)| pb::EndpointChecks { endpoint: id.0, checks: checks.iter().map(check).collect() })
+            .map(|(id, checks)| pb::EndpointChecks {
+                endpoint: id.0,
+                checks: checks.iter().map(check).collect(),
+            })
             .collect()
     }
 
     async fn read_index(&self, _: NodeId) -> Result<Position, Status> {
         let confirmed = self.raft.confirm().await.map_err(|_| not_leading())?;
-        Ok(Position { term: confirmed.term, index: confirmed.index })
+        Ok(Position {
+            term: confirmed.term,
+            index: confirmed.index,
+        })
     }
 }
 
 fn describe(id: NodeId, member: &Member, status: &Status) -> String {
-    format!("asking the leader, node {id} at {}: {}", member.address, status.message())
+    format!(
+        "asking the leader, node {id} at {}: {}",
+        member.address,
+        status.message()
+    )
 }
 
 fn not_leading() -> Status {

@@ -47,7 +47,9 @@ pub(super) async fn read_on_hangup(
                 replace_providers(&providers, &config);
                 reloads.send_replace(Some(Arc::new(config)));
             }
-            Err(why) => error!("the configuration is invalid, so the current one stays in use:\n{why}"),
+            Err(why) => {
+                error!("the configuration is invalid, so the current one stays in use:\n{why}")
+            }
         }
     }
 }
@@ -55,7 +57,9 @@ pub(super) async fn read_on_hangup(
 fn replace_providers(providers: &Replacer, config: &Config) {
     match build(&config.providers, vec![]) {
         Ok(dns) => {
-            info!("the providers use the credentials that were read again; other changes take effect after a restart");
+            info!(
+                "the providers use the credentials that were read again; other changes take effect after a restart"
+            );
             for provider in providers.replace(&dns.providers) {
                 warn!(%provider, "a provider was added or removed: restart the node");
             }
@@ -69,19 +73,31 @@ fn replace_providers(providers: &Replacer, config: &Config) {
 }
 
 /// Gives the tables and the channels the secrets of each reload.
-pub(super) async fn replace_secrets(mut reloads: Reloads, tables: aws::Access, channels: Arc<Vec<Channel>>) {
+pub(super) async fn replace_secrets(
+    mut reloads: Reloads,
+    tables: aws::Access,
+    channels: Arc<Vec<Channel>>,
+) {
     loop {
         let config = next_reload(&mut reloads).await;
         tables.replace_credentials(config.dynamodb.aws.clone());
 
-        let is_same = |old: &Channel, new: &Channel| old.name == new.name && old.kind() == new.kind();
+        let is_same =
+            |old: &Channel, new: &Channel| old.name == new.name && old.kind() == new.kind();
         for old in channels.iter() {
             match config.channels.iter().find(|new| is_same(old, new)) {
                 Some(new) => old.replace(new),
-                None => warn!(channel = old.name, "a channel was removed or has another type: restart the node"),
+                None => warn!(
+                    channel = old.name,
+                    "a channel was removed or has another type: restart the node"
+                ),
             }
         }
-        for new in config.channels.iter().filter(|new| channels.iter().all(|old| old.name != new.name)) {
+        for new in config
+            .channels
+            .iter()
+            .filter(|new| channels.iter().all(|old| old.name != new.name))
+        {
             warn!(channel = new.name, "a channel was added: restart the node");
         }
         info!("tables, channels and the HTTP port use the secrets that were read again");

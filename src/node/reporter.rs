@@ -62,7 +62,9 @@ impl Node {
                     }
                     accepted.push_back((seq, sent..=Instant::now()));
                 }
-                Ok(Ok(ReportReply { needs_full: Some(last) })) => self.prober.tracker().on_refused(seq, last),
+                Ok(Ok(ReportReply {
+                    needs_full: Some(last),
+                })) => self.prober.tracker().on_refused(seq, last),
                 Ok(Err(why)) => debug!(seq, "the report reached no leader: {why}"),
                 Err(_) => debug!(seq, "the report was not answered in time"),
             }
@@ -76,7 +78,9 @@ impl Node {
     /// Notes when the leader received the last report of this node that the state has.
     fn read_leaders_clock(&self, accepted: &mut VecDeque<Accepted>, clocks: &TermClocks) {
         self.raft.with_state(|state| {
-            let Some(logged) = state.observations.get(&self.raft.id()) else { return };
+            let Some(logged) = state.observations.get(&self.raft.id()) else {
+                return;
+            };
             while let Some((seq, within)) = accepted.pop_front_if(|(seq, _)| *seq <= logged.seq) {
                 if seq == logged.seq {
                     clocks.note(logged.term, logged.received_at, within);

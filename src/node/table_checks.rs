@@ -39,22 +39,42 @@ impl Node {
             let is_due = |table: &&Table| {
                 checks.get(*table).is_none_or(|last| {
                     let is_in_doubt = last.problem.is_some() || used[*table];
-                    last.at.elapsed() >= if is_in_doubt { RECHECK_INTERVAL } else { CHECK_INTERVAL }
+                    last.at.elapsed()
+                        >= if is_in_doubt {
+                            RECHECK_INTERVAL
+                        } else {
+                            CHECK_INTERVAL
+                        }
                 })
             };
             let due: Vec<Table> = used.keys().filter(is_due).cloned().collect();
 
             // Without a result, as on a node that is no member, the checks stay due.
-            for (table, problem) in self.check_tables_at(self.raft.id(), due).await.unwrap_or_default() {
-                let had_failed = checks.get(&table).is_some_and(|last| last.problem.is_some());
+            for (table, problem) in self
+                .check_tables_at(self.raft.id(), due)
+                .await
+                .unwrap_or_default()
+            {
+                let had_failed = checks
+                    .get(&table)
+                    .is_some_and(|last| last.problem.is_some());
                 match &problem {
-                    Some(problem) if !had_failed => warn!("this node cannot write {}", problem.text),
+                    Some(problem) if !had_failed => {
+                        warn!("this node cannot write {}", problem.text)
+                    }
                     None if had_failed => info!("this node can write table {table} again"),
                     _ => {}
                 }
                 // A single failure may be a lost packet, unless the leader noticed it too.
                 let asks_for_handover = problem.is_some() && (had_failed || used[&table]);
-                checks.insert(table, TableCheck { problem, at: Instant::now(), asks_for_handover });
+                checks.insert(
+                    table,
+                    TableCheck {
+                        problem,
+                        at: Instant::now(),
+                        asks_for_handover,
+                    },
+                );
             }
             self.update_write_checks(|all| all.tables = own_errors(&checks));
             if self.raft.leadership().borrow().is_leader {
@@ -64,18 +84,31 @@ impl Node {
     }
 
     async fn hand_over_for_tables(self: &Arc<Self>, checks: &mut BTreeMap<Table, TableCheck>) {
-        for (table, check) in checks.iter_mut().filter(|(_, check)| check.asks_for_handover) {
-            let Some(problem) = &check.problem else { continue };
+        for (table, check) in checks
+            .iter_mut()
+            .filter(|(_, check)| check.asks_for_handover)
+        {
+            let Some(problem) = &check.problem else {
+                continue;
+            };
             let mut own = self.write_checks().all();
             own.insert(place(table), Some(problem.text.clone()));
-            let target = self.raft.with_state(|state| state.handover_target(self.raft.id(), &own, &place(table)));
+            let target = self
+                .raft
+                .with_state(|state| state.handover_target(self.raft.id(), &own, &place(table)));
             let Some(to) = target else { continue };
 
             // The other node's last check may be a minute old. The region may have failed for all nodes since then.
             check.asks_for_handover = false;
-            match self.check_tables_at(to, vec![table.clone()]).await.as_deref() {
+            match self
+                .check_tables_at(to, vec![table.clone()])
+                .await
+                .as_deref()
+            {
                 Ok([(_, None)]) => return self.hand_over(to, &problem.text).await,
-                Ok([(_, Some(theirs))]) => info!("no handover: node {to} cannot write {}", theirs.text),
+                Ok([(_, Some(theirs))]) => {
+                    info!("no handover: node {to} cannot write {}", theirs.text)
+                }
                 _ => info!("no handover: node {to} did not check table {table}"),
             }
         }
@@ -90,10 +123,15 @@ impl Node {
         if tables.is_empty() {
             return Ok(vec![]);
         }
-        let request = InspectionRequest { tables, ..InspectionRequest::default() };
+        let request = InspectionRequest {
+            tables,
+            ..InspectionRequest::default()
+        };
         let found = self.inspect_member(node, &request).await?.tables;
         let result = |table: Table| {
-            let findings = found.iter().find(|findings| findings.record == table.to_string())?;
+            let findings = found
+                .iter()
+                .find(|findings| findings.record == table.to_string())?;
             Some((table, problem(findings)))
         };
         Ok(request.tables.into_iter().filter_map(result).collect())
@@ -103,12 +141,26 @@ impl Node {
 /// The tables that a leader must measure, and for each whether the log says that it cannot.
 fn used_tables(state: &State) -> BTreeMap<Table, bool> {
     let mut tables = BTreeMap::new();
-    for service in state.services.values().filter(|service| !service.is_only_observed()) {
-        let mut samples =
-            service.service.regions.iter().filter_map(|region| state.current_sample(service, &region.name).ok());
+    for service in state
+        .services
+        .values()
+        .filter(|service| !service.is_only_observed())
+    {
+        let mut samples = service
+            .service
+            .regions
+            .iter()
+            .filter_map(|region| state.current_sample(service, &region.name).ok());
         let is_unmeasured = samples.any(|logged| {
             matches!(logged.sample.replica, Replica::Unknown(_))
-                || matches!(logged.sample.lag, Lag::Unknown(_) | Lag::Seen { failing: Some(_), .. })
+                || matches!(
+                    logged.sample.lag,
+                    Lag::Unknown(_)
+                        | Lag::Seen {
+                            failing: Some(_),
+                            ..
+                        }
+                )
         });
         for table in service.service.tables() {
             *tables.entry(table.clone()).or_default() |= is_unmeasured;
@@ -118,21 +170,31 @@ fn used_tables(state: &State) -> BTreeMap<Table, bool> {
 }
 
 fn problem(table: &RecordFindings) -> Option<TableProblem> {
-    let finding = table.findings.iter().find(|finding| match finding.outcome {
-        // A wrong clock shows in the credentials as soon as AWS minds it.
-        RuleOutcome::Fail => finding.subject != subject::CLOCK,
-        RuleOutcome::Unknown => finding.subject == TABLE_SUBJECT || finding.subject == subject::CREDENTIALS,
-        RuleOutcome::Pass => false,
-    })?;
+    let finding = table
+        .findings
+        .iter()
+        .find(|finding| match finding.outcome {
+            // A wrong clock shows in the credentials as soon as AWS minds it.
+            RuleOutcome::Fail => finding.subject != subject::CLOCK,
+            RuleOutcome::Unknown => {
+                finding.subject == TABLE_SUBJECT || finding.subject == subject::CREDENTIALS
+            }
+            RuleOutcome::Pass => false,
+        })?;
     let text = clean(&format!("table {}: {}", table.record, finding.detail));
-    Some(TableProblem { text, is_nodes_own: finding.subject != TABLE_SUBJECT })
+    Some(TableProblem {
+        text,
+        is_nodes_own: finding.subject != TABLE_SUBJECT,
+    })
 }
 
 /// What this node says of itself. It leaves out a table that does not answer: a dead region is no fault of every node.
 fn own_errors(checks: &BTreeMap<Table, TableCheck>) -> WriteErrors {
     let error = |(table, check): (&Table, &TableCheck)| match &check.problem {
         None => Some((place(table), None)),
-        Some(problem) => problem.is_nodes_own.then(|| (place(table), Some(problem.text.clone()))),
+        Some(problem) => problem
+            .is_nodes_own
+            .then(|| (place(table), Some(problem.text.clone()))),
     };
     checks.iter().filter_map(error).collect()
 }

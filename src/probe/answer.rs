@@ -32,7 +32,10 @@ pub(super) struct Answer {
 impl Answer {
     /// An answer that names no failing dependencies.
     pub fn new(mismatch: Option<Failure>) -> Self {
-        Self { mismatch, ..Self::default() }
+        Self {
+            mismatch,
+            ..Self::default()
+        }
     }
 }
 
@@ -141,7 +144,13 @@ impl Progress {
     }
 
     pub fn stage(&self) -> Stage {
-        let stages = [Stage::Resolving, Stage::Connecting, Stage::Securing, Stage::Waiting, Stage::Reading];
+        let stages = [
+            Stage::Resolving,
+            Stage::Connecting,
+            Stage::Securing,
+            Stage::Waiting,
+            Stage::Reading,
+        ];
         stages[usize::from(self.0.stage.load(Ordering::Relaxed))]
     }
 }
@@ -156,5 +165,9 @@ fn io_text(error: &io::Error) -> String {
 
 fn days(span: Duration) -> String {
     let hours = span.as_secs() / 3600;
-    if hours >= 48 { format!("{} days", hours / 24) } else { format!("{hours} h") }
+    if hours >= 48 {
+        format!("{} days", hours / 24)
+    } else {
+        format!("{hours} h")
+    }
 }

@@ -6,29 +6,54 @@ use super::answer::{Failure, quote};
 use crate::core::{HttpCheck, RegionName, Scalar};
 
 /// The statuses of a working dependency, in lower case.
-const HEALTHY: [&str; 9] = ["up", "ok", "healthy", "pass", "passing", "active", "available", "connected", "true"];
+const HEALTHY: [&str; 9] = [
+    "up",
+    "ok",
+    "healthy",
+    "pass",
+    "passing",
+    "active",
+    "available",
+    "connected",
+    "true",
+];
 
 /// The first mismatch: the body names another region of the service, or a value is not as configured.
-pub(super) fn mismatch(json: &Value, check: &HttpCheck, other_regions: &[RegionName]) -> Option<Failure> {
-    wrong_region(json, other_regions)
-        .or_else(|| check.json.iter().find_map(|(pointer, wanted)| value_mismatch(json, pointer, wanted)))
+pub(super) fn mismatch(
+    json: &Value,
+    check: &HttpCheck,
+    other_regions: &[RegionName],
+) -> Option<Failure> {
+    wrong_region(json, other_regions).or_else(|| {
+        check
+            .json
+            .iter()
+            .find_map(|(pointer, wanted)| value_mismatch(json, pointer, wanted))
+    })
 }
 
 fn value_mismatch(json: &Value, pointer: &str, wanted: &Scalar) -> Option<Failure> {
-    let Some(found) = json.pointer(pointer) else { return Some(Failure::JsonMissing(pointer.to_owned())) };
+    let Some(found) = json.pointer(pointer) else {
+        return Some(Failure::JsonMissing(pointer.to_owned()));
+    };
     let wanted = match wanted {
         Scalar::Bool(wanted) if found != wanted => wanted.to_string(),
         Scalar::Integer(wanted) if found != wanted => wanted.to_string(),
         Scalar::Text(wanted) if found != wanted => format!("{wanted:?}"),
         _ => return None,
     };
-    Some(Failure::Json { pointer: pointer.to_owned(), wanted })
+    Some(Failure::Json {
+        pointer: pointer.to_owned(),
+        wanted,
+    })
 }
 
 /// Applications put all kinds of names into `region`, such as their cloud's. Only that of another region proves a wrong address.
 fn wrong_region(json: &Value, other_regions: &[RegionName]) -> Option<Failure> {
     let named = json.get("region")?.as_str()?;
-    let other = other_regions.iter().find(|region| named.eq_ignore_ascii_case(region.as_str()))?;
+    let other = other_regions
+        .iter()
+        .find(|region| named.eq_ignore_ascii_case(region.as_str()))?;
     Some(Failure::WrongRegion(other.to_string()))
 }
 
@@ -39,11 +64,16 @@ fn wrong_region(json: &Value, other_regions: &[RegionName]) -> Option<Failure> {
 pub(super) fn failing_dependencies(json: &Value) -> Vec<String> {
     let failing = |state: &Value| is_healthy(state) == Some(false);
     match json.get("dependencies") {
-        Some(Value::Object(by_name)) => {
-            by_name.iter().filter(|(_, state)| failing(state)).map(|(name, _)| quote(name)).collect()
-        }
+        Some(Value::Object(by_name)) => by_name
+            .iter()
+            .filter(|(_, state)| failing(state))
+            .map(|(name, _)| quote(name))
+            .collect(),
         Some(Value::Array(list)) => {
-            let names = list.iter().filter(|state| failing(state)).filter_map(|state| state.get("name")?.as_str());
+            let names = list
+                .iter()
+                .filter(|state| failing(state))
+                .filter_map(|state| state.get("name")?.as_str());
             names.map(quote).collect()
         }
         _ => Vec::new(),
@@ -55,12 +85,13 @@ fn is_healthy(state: &Value) -> Option<bool> {
     match state {
         Value::Bool(is_healthy) => Some(*is_healthy),
         Value::String(word) => Some(HEALTHY.contains(&word.to_ascii_lowercase().as_str())),
-        Value::Object(fields) => {
-            ["status", "healthy", "ok"].iter().find_map(|key| fields.get(*key)).and_then(|state| match state {
+        Value::Object(fields) => ["status", "healthy", "ok"]
+            .iter()
+            .find_map(|key| fields.get(*key))
+            .and_then(|state| match state {
                 Value::Bool(_) | Value::String(_) => is_healthy(state),
                 _ => None,
-            })
-        }
+            }),
         _ => None,
     }
 }
@@ -77,30 +108,64 @@ mod tests {
             ("{}", vec![]),
             (r#"{"dependencies": null}"#, vec![]),
             (r#"{"dependencies": "DOWN"}"#, vec![]),
-            (r#"{"dependencies": {"db": "UP", "cache": "ok", "queue": true}}"#, vec![]),
-            (r#"{"dependencies": {"db": "DOWN", "cache": false, "queue": null, "disk": 3}}"#, vec!["cache", "db"]),
+            (
+                r#"{"dependencies": {"db": "UP", "cache": "ok", "queue": true}}"#,
+                vec![],
+            ),
+            (
+                r#"{"dependencies": {"db": "DOWN", "cache": false, "queue": null, "disk": 3}}"#,
+                vec!["cache", "db"],
+            ),
             (
                 r#"{"dependencies": {"db": {"status": "DOWN"}, "cache": {"status": "Up"}, "x": {"latency": 3}}}"#,
                 vec!["db"],
             ),
-            (r#"{"dependencies": {"db": {"healthy": false}, "cache": {"ok": true}}}"#, vec!["db"]),
-            (r#"{"dependencies": [{"name": "db", "status": "ERROR"}, {"name": "s3", "status": "UP"}]}"#, vec!["db"]),
-            (r#"{"dependencies": ["db", 1, {"status": "DOWN"}, null]}"#, vec![]),
+            (
+                r#"{"dependencies": {"db": {"healthy": false}, "cache": {"ok": true}}}"#,
+                vec!["db"],
+            ),
+            (
+                r#"{"dependencies": [{"name": "db", "status": "ERROR"}, {"name": "s3", "status": "UP"}]}"#,
+                vec!["db"],
+            ),
+            (
+                r#"{"dependencies": ["db", 1, {"status": "DOWN"}, null]}"#,
+                vec![],
+            ),
         ];
         for (body, expected) in cases {
-            assert_eq!(failing_dependencies(&serde_json::from_str(body).unwrap()), expected, "{body}");
+            assert_eq!(
+                failing_dependencies(&serde_json::from_str(body).unwrap()),
+                expected,
+                "{body}"
+            );
         }
     }
 
     #[test]
     fn only_the_name_of_another_region_is_a_wrong_backend() {
         let others: [RegionName; 2] = ["rbx".parse().unwrap(), "bhs".parse().unwrap()];
-        let wrong = |region: Value| wrong_region(&json!({ "region": region }), &others).map(|why| why.to_string());
-        for right in [json!("gra"), json!("unknown"), json!("eu-west-3"), json!(""), json!("<script>"), json!(3)] {
+        let wrong = |region: Value| {
+            wrong_region(&json!({ "region": region }), &others).map(|why| why.to_string())
+        };
+        for right in [
+            json!("gra"),
+            json!("unknown"),
+            json!("eu-west-3"),
+            json!(""),
+            json!("<script>"),
+            json!(3),
+        ] {
             assert_eq!(wrong(right.clone()), None, "{right}");
         }
         assert!(wrong_region(&json!([]), &others).is_none());
-        assert_eq!(wrong(json!("rbx")).as_deref(), Some("answers for region rbx (wrong backend)"));
-        assert_eq!(wrong(json!("BHS")).as_deref(), Some("answers for region bhs (wrong backend)"));
+        assert_eq!(
+            wrong(json!("rbx")).as_deref(),
+            Some("answers for region rbx (wrong backend)")
+        );
+        assert_eq!(
+            wrong(json!("BHS")).as_deref(),
+            Some("answers for region bhs (wrong backend)")
+        );
     }
 }

@@ -20,7 +20,11 @@ const PAUSED: Duration = Duration::from_millis(500);
 ///
 /// Returns the reason if the probe does not count, because this node is at fault: the process was paused, the code that reads
 /// answers panicked, or the node may not ask.
-pub async fn probe_once(client: &Client, probe: &Probe, other_regions: &[RegionName]) -> Result<Observation, String> {
+pub async fn probe_once(
+    client: &Client,
+    probe: &Probe,
+    other_regions: &[RegionName],
+) -> Result<Observation, String> {
     if let Check::Dynamodb(check) = &*probe.check {
         Box::pin(dynamodb::sign_in(client, check)).await?;
     }
@@ -36,10 +40,18 @@ pub async fn probe_once(client: &Client, probe: &Probe, other_regions: &[RegionN
             Check::Dynamodb(check) => Box::pin(dynamodb::check(client, check, &progress)).await,
         }
     };
-    let Ok(answer) = AssertUnwindSafe(timeout_at(deadline, check)).catch_unwind().await else {
+    let Ok(answer) = AssertUnwindSafe(timeout_at(deadline, check))
+        .catch_unwind()
+        .await
+    else {
         return Err("the code that reads answers panicked".to_owned());
     };
-    let answer = answer.unwrap_or_else(|_| Err(Failure::Timeout { limit: probe.timeout, stage: progress.stage() }));
+    let answer = answer.unwrap_or_else(|_| {
+        Err(Failure::Timeout {
+            limit: probe.timeout,
+            stage: progress.stage(),
+        })
+    });
     let (failure, dependencies) = match answer {
         Ok(answer) => (answer.mismatch, answer.dependencies),
         Err(Failure::NodeAtFault(why)) => return Err(why),
@@ -48,7 +60,9 @@ pub async fn probe_once(client: &Client, probe: &Probe, other_regions: &[RegionN
     if failure.is_some() && Instant::now() > deadline + PAUSED {
         return Err("this process was paused".to_owned());
     }
-    let observation = failure.map_or_else(Observation::pass, |failure| Observation::fail(&failure.to_string()));
+    let observation = failure.map_or_else(Observation::pass, |failure| {
+        Observation::fail(&failure.to_string())
+    });
     Ok(observation.with_dependencies(dependencies.iter().map(String::as_str)))
 }
 
@@ -56,12 +70,28 @@ pub async fn probe_once(client: &Client, probe: &Probe, other_regions: &[RegionN
 ///
 /// # Errors
 /// Why there is none, in words.
-pub async fn read_json(client: &Client, check: &HttpCheck, within: Duration) -> Result<Value, String> {
+pub async fn read_json(
+    client: &Client,
+    check: &HttpCheck,
+    within: Duration,
+) -> Result<Value, String> {
     let progress = Progress::default();
-    let answer = timeout_at(Instant::now() + within, http::check(client, check, &[], &progress)).await;
-    let answer = answer.unwrap_or_else(|_| Err(Failure::Timeout { limit: within, stage: progress.stage() }));
+    let answer = timeout_at(
+        Instant::now() + within,
+        http::check(client, check, &[], &progress),
+    )
+    .await;
+    let answer = answer.unwrap_or_else(|_| {
+        Err(Failure::Timeout {
+            limit: within,
+            stage: progress.stage(),
+        })
+    });
     match answer.map_err(|failure| failure.to_string())? {
-        Answer { mismatch: Some(failure), .. } => Err(failure.to_string()),
+        Answer {
+            mismatch: Some(failure),
+            ..
+        } => Err(failure.to_string()),
         answer => answer.json.ok_or_else(|| Failure::NotJson.to_string()),
     }
 }

@@ -18,6 +18,10 @@ pub struct Client {
 impl Client {
     /// A client that reaches these networks, trusts these authorities, and probes tables through `dynamodb`.
     pub fn new(networks: Networks, roots: RootCertStore, dynamodb: DynamoDb) -> Arc<Self> {
-        Arc::new(Self { resolver: Resolver::new(networks), tls: TlsClients::new(roots), dynamodb })
+        Arc::new(Self {
+            resolver: Resolver::new(networks),
+            tls: TlsClients::new(roots),
+            dynamodb,
+        })
     }
 }

@@ -66,14 +66,22 @@ impl Lookup {
 impl Resolver {
     /// A resolver whose answers lie in these networks.
     pub(super) fn new(networks: Networks) -> Self {
-        Self { networks, names: Mutex::default(), threads: Arc::new(Semaphore::new(LOOKUPS)) }
+        Self {
+            networks,
+            names: Mutex::default(),
+            threads: Arc::new(Semaphore::new(LOOKUPS)),
+        }
     }
 
     /// The addresses of a target that probes may reach, in the system's order of preference; at least one.
     pub(super) async fn resolve(&self, target: &Target) -> Result<Vec<SocketAddr>, Failure> {
         let addresses: &[IpAddr] = match target.host.parse() {
             Ok(address) => &[address],
-            Err(_) => &self.look_up(&target.host).result.await.map_err(Failure::Resolve)?,
+            Err(_) => &self
+                .look_up(&target.host)
+                .result
+                .await
+                .map_err(Failure::Resolve)?,
         };
         // A lookup without addresses has failed, so there is a refusal if none is allowed.
         let (mut allowed, mut refusal) = (Vec::new(), String::new());
@@ -83,7 +91,11 @@ impl Resolver {
                 Err(why) => refusal = why,
             }
         }
-        if allowed.is_empty() { Err(Failure::NodeAtFault(refusal)) } else { Ok(allowed) }
+        if allowed.is_empty() {
+            Err(Failure::NodeAtFault(refusal))
+        } else {
+            Ok(allowed)
+        }
     }
 
     /// The running or recent lookup of this name, or a new one.
@@ -97,38 +109,63 @@ impl Resolver {
             return lookup.clone();
         }
         // A separate task, so that the next probe can use the result even if this one times out.
-        let task = tokio::spawn(resolve_by_system(Arc::clone(&self.threads), host.to_owned()));
-        let result = task.map(|done| done.unwrap_or_else(|_| Err("the resolver failed".to_owned())));
-        let lookup = Lookup { since: now, result: result.boxed().shared() };
+        let task = tokio::spawn(resolve_by_system(
+            Arc::clone(&self.threads),
+            host.to_owned(),
+        ));
+        let result =
+            task.map(|done| done.unwrap_or_else(|_| Err("the resolver failed".to_owned())));
+        let lookup = Lookup {
+            since: now,
+            result: result.boxed().shared(),
+        };
         names.insert(host.to_owned(), lookup.clone());
         lookup
     }
 }
 
 async fn resolve_by_system(threads: Arc<Semaphore>, host: String) -> Result<Vec<IpAddr>, String> {
-    let permit = threads.acquire_owned().await.map_err(|error| error.to_string())?;
+    let permit = threads
+        .acquire_owned()
+        .await
+        .map_err(|error| error.to_string())?;
     let lookup = tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        let found = (host.as_str(), 0).to_socket_addrs().map_err(|_| "not found".to_owned())?;
+        let found = (host.as_str(), 0)
+            .to_socket_addrs()
+            .map_err(|_| "not found".to_owned())?;
         let mut addresses: Vec<IpAddr> = Vec::new();
         for address in found.map(|found| found.ip()).take(ADDRESSES) {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
         }
-        if addresses.is_empty() { Err("it has no address".to_owned()) } else { Ok(addresses) }
+        if addresses.is_empty() {
+            Err("it has no address".to_owned())
+        } else {
+            Ok(addresses)
+        }
     });
-    lookup.await.unwrap_or_else(|_| Err("the resolver failed".to_owned()))
+    lookup
+        .await
+        .unwrap_or_else(|_| Err("the resolver failed".to_owned()))
 }
 
 /// Connects to the first address that accepts. The next address is tried after [`HEAD_START`], or at once after a refusal
 /// (RFC 8305, simplified). The connection is a [`Bounded`] one.
-pub(super) async fn connect(resolver: &Resolver, target: &Target, progress: &Progress) -> Result<Connection, Failure> {
+pub(super) async fn connect(
+    resolver: &Resolver,
+    target: &Target,
+    progress: &Progress,
+) -> Result<Connection, Failure> {
     progress.enter(Stage::Resolving);
     let addresses = resolver.resolve(target).await?;
     progress.enter(Stage::Connecting);
     let stream = connect_first(addresses).await.map_err(Failure::Connect)?;
-    Ok(Box::new(Bounded { stream, progress: progress.clone() }))
+    Ok(Box::new(Bounded {
+        stream,
+        progress: progress.clone(),
+    }))
 }
 
 async fn connect_first(addresses: Vec<SocketAddr>) -> io::Result<Connection> {
@@ -170,13 +207,18 @@ impl AsyncRead for Bounded {
         }
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        self.progress.receive((buffer.filled().len() - before).max(READ_COST));
+        self.progress
+            .receive((buffer.filled().len() - before).max(READ_COST));
         Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for Bounded {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -214,13 +256,28 @@ mod tests {
     async fn every_address_is_tried() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let open = listener.local_addr().unwrap();
-        let vacant = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        let vacant = TcpListener::bind("127.0.0.1:0")
+            .await
+            .unwrap()
+            .local_addr()
+            .unwrap();
         let (silent, _queue) = full_listener().await;
         let silent = silent.local_addr().unwrap();
-        for addresses in [vec![open], vec![vacant, open], vec![silent, open], vec![silent, vacant, silent, open]] {
-            let connected = timeout(Duration::from_secs(10), connect_first(addresses.clone())).await;
-            let mut stream = connected.unwrap_or_else(|_| panic!("no connection: {addresses:?}")).unwrap();
-            let (accepted, _) = timeout(Duration::from_secs(10), listener.accept()).await.unwrap().unwrap();
+        for addresses in [
+            vec![open],
+            vec![vacant, open],
+            vec![silent, open],
+            vec![silent, vacant, silent, open],
+        ] {
+            let connected =
+                timeout(Duration::from_secs(10), connect_first(addresses.clone())).await;
+            let mut stream = connected
+                .unwrap_or_else(|_| panic!("no connection: {addresses:?}"))
+                .unwrap();
+            let (accepted, _) = timeout(Duration::from_secs(10), listener.accept())
+                .await
+                .unwrap()
+                .unwrap();
             stream.shutdown().await.unwrap();
             drop(accepted);
         }

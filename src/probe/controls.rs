@@ -65,11 +65,21 @@ pub(super) async fn watch_controls(
     controls: Vec<Control>,
     mut on_change: impl FnMut(ControlChange),
 ) {
-    let mut status = ControlStatus::new(controls.iter().map(|control| control.name().to_owned()).collect());
+    let mut status = ControlStatus::new(
+        controls
+            .iter()
+            .map(|control| control.name().to_owned())
+            .collect(),
+    );
     let (sender, mut results) = mpsc::channel(64);
     let mut tasks = JoinSet::new();
     for (index, control) in controls.into_iter().enumerate() {
-        tasks.spawn(run_control(Arc::clone(&client), control, index, sender.clone()));
+        tasks.spawn(run_control(
+            Arc::clone(&client),
+            control,
+            index,
+            sender.clone(),
+        ));
     }
     drop(sender);
     let (mut last_reason, mut last_results) = (status.blind_reason(), vec![]);
@@ -95,7 +105,12 @@ pub(super) async fn watch_controls(
     std::future::pending::<()>().await;
 }
 
-async fn run_control(client: Arc<Client>, control: Control, index: usize, results: mpsc::Sender<IndexedResult>) {
+async fn run_control(
+    client: Arc<Client>,
+    control: Control,
+    index: usize,
+    results: mpsc::Sender<IndexedResult>,
+) {
     match control {
         Control::Probe { probe, .. } => {
             let mut ticks = interval(probe.interval);
@@ -120,7 +135,11 @@ async fn run_control(client: Arc<Client>, control: Control, index: usize, result
                     // A closed channel keeps its last value, which the ticks read.
                     Ok(()) = works.changed() => {}
                 }
-                let result = if *works.borrow_and_update() { Ok(()) } else { Err("does not answer".to_owned()) };
+                let result = if *works.borrow_and_update() {
+                    Ok(())
+                } else {
+                    Err("does not answer".to_owned())
+                };
                 if results.send((index, result)).await.is_err() {
                     return;
                 }
@@ -156,17 +175,35 @@ impl ControlState {
 impl ControlStatus {
     fn new(names: Vec<String>) -> Self {
         let is_blind = !names.is_empty();
-        let state = |name| ControlState { name, last: None, successes: 0 };
-        Self { controls: names.into_iter().map(state).collect(), rise: 1, is_blind }
+        let state = |name| ControlState {
+            name,
+            last: None,
+            successes: 0,
+        };
+        Self {
+            controls: names.into_iter().map(state).collect(),
+            rise: 1,
+            is_blind,
+        }
     }
 
     fn record(&mut self, index: usize, result: Result<(), String>) {
-        let Some(control) = self.controls.get_mut(index) else { return };
-        control.successes = if result.is_ok() { control.successes.saturating_add(1) } else { 0 };
+        let Some(control) = self.controls.get_mut(index) else {
+            return;
+        };
+        control.successes = if result.is_ok() {
+            control.successes.saturating_add(1)
+        } else {
+            0
+        };
         control.last = Some(result);
         let half = self.controls.len() / 2;
         if self.is_blind {
-            let not_recovered = self.controls.iter().filter(|control| control.successes < self.rise).count();
+            let not_recovered = self
+                .controls
+                .iter()
+                .filter(|control| control.successes < self.rise)
+                .count();
             if not_recovered <= half {
                 self.is_blind = false;
                 self.rise = RISE;
@@ -177,7 +214,9 @@ impl ControlStatus {
     }
 
     fn failing(&self) -> impl Iterator<Item = (&ControlState, &String)> {
-        self.controls.iter().filter_map(|control| Some((control, control.failure()?)))
+        self.controls
+            .iter()
+            .filter_map(|control| Some((control, control.failure()?)))
     }
 
     /// The name of each control, and why it does not work, if it does not.
@@ -186,7 +225,10 @@ impl ControlStatus {
             None => Some("has not answered yet".to_owned()),
             Some(_) => control.failure().cloned(),
         };
-        self.controls.iter().map(|control| (control.name.clone(), reason(control))).collect()
+        self.controls
+            .iter()
+            .map(|control| (control.name.clone(), reason(control)))
+            .collect()
     }
 
     /// Why the node is blind. The text stays the same while the same controls fail.
@@ -198,10 +240,17 @@ impl ControlStatus {
         if failing <= self.controls.len() / 2 {
             return Some("too few controls have answered often enough in a row".to_owned());
         }
-        let named: Vec<String> =
-            self.failing().take(NAMED).map(|(control, reason)| format!("{} ({reason})", control.name)).collect();
+        let named: Vec<String> = self
+            .failing()
+            .take(NAMED)
+            .map(|(control, reason)| format!("{} ({reason})", control.name))
+            .collect();
         let more = if failing > NAMED { " …" } else { "" };
-        Some(format!("{failing} of {} controls fail: {}{more}", self.controls.len(), named.join(", ")))
+        Some(format!(
+            "{failing} of {} controls fail: {}{more}",
+            self.controls.len(),
+            named.join(", ")
+        ))
     }
 }
 
@@ -214,8 +263,19 @@ mod tests {
         let mut status = ControlStatus::new((0..controls).map(|i| format!("c{i}")).collect());
         let step = |result: &str| {
             let (sign, index) = result.split_at(1);
-            status.record(index.parse().unwrap(), if sign == "+" { Ok(()) } else { Err("refused".into()) });
-            if status.blind_reason().is_none() { 's' } else { 'b' }
+            status.record(
+                index.parse().unwrap(),
+                if sign == "+" {
+                    Ok(())
+                } else {
+                    Err("refused".into())
+                },
+            );
+            if status.blind_reason().is_none() {
+                's'
+            } else {
+                'b'
+            }
         };
         results.split(' ').map(step).collect()
     }
@@ -236,14 +296,22 @@ mod tests {
             (4, "+0 +1 -2 -3 -0", "bsssb"),
         ];
         for (controls, results, expected) in cases {
-            assert_eq!(states_after(controls, results), expected, "{controls} controls: {results}");
+            assert_eq!(
+                states_after(controls, results),
+                expected,
+                "{controls} controls: {results}"
+            );
         }
     }
 
     #[test]
     fn without_controls_a_node_is_never_blind_and_with_some_it_starts_blind() {
         assert_eq!(ControlStatus::new(vec![]).blind_reason(), None);
-        assert!(ControlStatus::new(vec!["a".into()]).blind_reason().is_some());
+        assert!(
+            ControlStatus::new(vec!["a".into()])
+                .blind_reason()
+                .is_some()
+        );
     }
 
     #[test]

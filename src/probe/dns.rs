@@ -20,10 +20,16 @@ const DATAGRAMS: usize = 64;
 const VALUES: usize = 64;
 
 /// Passes on NOERROR with exactly the configured values, or with any value if none are configured.
-pub(super) async fn check(client: &Client, check: &DnsCheck, progress: &Progress) -> Result<Answer, Failure> {
+pub(super) async fn check(
+    client: &Client,
+    check: &DnsCheck,
+    progress: &Progress,
+) -> Result<Answer, Failure> {
     progress.enter(Stage::Resolving);
     let servers = client.resolver.resolve(&check.target).await?;
-    let server = *servers.first().ok_or_else(|| Failure::Resolve("it has no address".to_owned()))?;
+    let server = *servers
+        .first()
+        .ok_or_else(|| Failure::Resolve("it has no address".to_owned()))?;
     let query = query(check)?;
     progress.enter(Stage::Waiting);
     let mut answer = ask_udp(server, &query).await?;
@@ -36,38 +42,67 @@ pub(super) async fn check(client: &Client, check: &DnsCheck, progress: &Progress
 
 pub(super) fn mismatch(check: &DnsCheck, answer: &Message) -> Option<Failure> {
     if answer.metadata.response_code != ResponseCode::NoError {
-        return Some(Failure::Dns(format!("{}, expected NOERROR", answer.metadata.response_code)));
+        return Some(Failure::Dns(format!(
+            "{}, expected NOERROR",
+            answer.metadata.response_code
+        )));
     }
-    let values: BTreeSet<RecordValue> =
-        answer.answers.iter().take(VALUES).filter_map(|record| value(check.rtype, &record.data)).collect();
+    let values: BTreeSet<RecordValue> = answer
+        .answers
+        .iter()
+        .take(VALUES)
+        .filter_map(|record| value(check.rtype, &record.data))
+        .collect();
     if values.is_empty() {
-        return Some(Failure::Dns(format!("the answer has no {} record", check.rtype)));
+        return Some(Failure::Dns(format!(
+            "the answer has no {} record",
+            check.rtype
+        )));
     }
     let differs = !check.values.is_empty() && check.values != values;
-    differs.then(|| Failure::Dns(format!("answers {}, expected {}", list(&values), list(&check.values))))
+    differs.then(|| {
+        Failure::Dns(format!(
+            "answers {}, expected {}",
+            list(&values),
+            list(&check.values)
+        ))
+    })
 }
 
 fn list(values: &BTreeSet<RecordValue>) -> String {
-    let shown: Vec<String> = values.iter().take(4).map(|value| quote(&value.to_string())).collect();
-    format!("{}{}", shown.join(" "), if values.len() > 4 { " …" } else { "" })
+    let shown: Vec<String> = values
+        .iter()
+        .take(4)
+        .map(|value| quote(&value.to_string()))
+        .collect();
+    format!(
+        "{}{}",
+        shown.join(" "),
+        if values.len() > 4 { " …" } else { "" }
+    )
 }
 
 fn value(rtype: RecordType, data: &RData) -> Option<RecordValue> {
     match (rtype, data) {
         (RecordType::A, RData::A(address)) => Some(RecordValue::A(address.0)),
         (RecordType::Aaaa, RData::AAAA(address)) => Some(RecordValue::Aaaa(address.0)),
-        (RecordType::Cname, RData::CNAME(name)) => name.0.to_string().parse().ok().map(RecordValue::Cname),
+        (RecordType::Cname, RData::CNAME(name)) => {
+            name.0.to_string().parse().ok().map(RecordValue::Cname)
+        }
         _ => None,
     }
 }
 
 pub(super) fn query(check: &DnsCheck) -> Result<Message, Failure> {
-    let name = Name::from_ascii(format!("{}.", check.name)).map_err(|error| Failure::Unsendable(error.to_string()))?;
+    let name = Name::from_ascii(format!("{}.", check.name))
+        .map_err(|error| Failure::Unsendable(error.to_string()))?;
     let rtype = match check.rtype {
         RecordType::A => WireType::A,
         RecordType::Aaaa => WireType::AAAA,
         RecordType::Cname => WireType::CNAME,
-        RecordType::Pool => return Err(Failure::Unsendable("a POOL is not a DNS record".to_owned())),
+        RecordType::Pool => {
+            return Err(Failure::Unsendable("a POOL is not a DNS record".to_owned()));
+        }
     };
     let mut query = Message::query();
     query.metadata.recursion_desired = true;
@@ -76,7 +111,9 @@ pub(super) fn query(check: &DnsCheck) -> Result<Message, Failure> {
 }
 
 fn encode(query: &Message) -> Result<Vec<u8>, Failure> {
-    query.to_vec().map_err(|error| Failure::Unsendable(error.to_string()))
+    query
+        .to_vec()
+        .map_err(|error| Failure::Unsendable(error.to_string()))
 }
 
 /// Decodes an answer to this query: its id and question must match (RFC 5452 §9.1).
@@ -90,7 +127,11 @@ pub(super) fn matching_answer(query: &Message, bytes: &[u8]) -> Option<Message> 
 }
 
 async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure> {
-    let any = if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let any = if server.is_ipv4() {
+        "0.0.0.0:0"
+    } else {
+        "[::]:0"
+    };
     let socket = UdpSocket::bind(any).await.map_err(Failure::Connect)?;
     // On a connected socket the kernel drops datagrams of other senders, and reports a closed port.
     socket.connect(server).await.map_err(Failure::Connect)?;
@@ -107,7 +148,9 @@ async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure
                     return Ok(message);
                 }
             }
-            Err(Failure::Dns(format!("{DATAGRAMS} messages, and none answers the question")))
+            Err(Failure::Dns(format!(
+                "{DATAGRAMS} messages, and none answers the question"
+            )))
         };
         if let Ok(answer) = timeout(RESEND, answer).await {
             return answer;
@@ -119,11 +162,18 @@ async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure
 async fn ask_tcp(server: SocketAddr, query: &Message) -> Result<Message, Failure> {
     let mut stream = TcpStream::connect(server).await.map_err(Failure::Connect)?;
     let bytes = encode(query)?;
-    let length = u16::try_from(bytes.len()).map_err(|error| Failure::Unsendable(error.to_string()))?;
-    stream.write_all(&[&length.to_be_bytes()[..], &bytes].concat()).await.map_err(Failure::Broken)?;
+    let length =
+        u16::try_from(bytes.len()).map_err(|error| Failure::Unsendable(error.to_string()))?;
+    stream
+        .write_all(&[&length.to_be_bytes()[..], &bytes].concat())
+        .await
+        .map_err(Failure::Broken)?;
     let length = stream.read_u16().await.map_err(Failure::Broken)?;
     let mut answer = vec![0; usize::from(length)];
-    stream.read_exact(&mut answer).await.map_err(Failure::Broken)?;
+    stream
+        .read_exact(&mut answer)
+        .await
+        .map_err(Failure::Broken)?;
     matching_answer(query, &answer)
         .ok_or_else(|| Failure::Dns("the answer over TCP does not match the question".to_owned()))
 }

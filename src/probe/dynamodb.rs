@@ -24,14 +24,22 @@ pub(super) async fn sign_in(client: &Client, check: &DynamodbCheck) -> Result<()
 }
 
 /// Passes when the table answers.
-pub(super) async fn check(client: &Client, check: &DynamodbCheck, progress: &Progress) -> Result<Answer, Failure> {
+pub(super) async fn check(
+    client: &Client,
+    check: &DynamodbCheck,
+    progress: &Progress,
+) -> Result<Answer, Failure> {
     progress.enter(Stage::Waiting);
     let value = |value: &Scalar| match value {
         Scalar::Integer(number) => KeyValue::Number(number.to_string()),
         Scalar::Text(text) => KeyValue::Text(text.clone()),
         Scalar::Bool(flag) => KeyValue::Text(flag.to_string()),
     };
-    let key = check.key.iter().map(|(name, scalar)| (name.clone(), value(scalar))).collect();
+    let key = check
+        .key
+        .iter()
+        .map(|(name, scalar)| (name.clone(), value(scalar)))
+        .collect();
     match client.dynamodb.answers(&check.table, &key).await {
         Ok(()) => Ok(Answer::default()),
         // The table answered. Traffic would bring the same load to the other replica.

@@ -9,7 +9,9 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::either::Either;
 use tonic::transport::Endpoint;
-use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
+use tonic_health::pb::{
+    HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
+};
 
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
 use super::client::Client;
@@ -18,11 +20,20 @@ use super::tls::Alpn;
 use crate::core::GrpcCheck;
 
 /// Passes if the service is SERVING.
-pub(super) async fn check(client: &Client, check: &GrpcCheck, progress: &Progress) -> Result<Answer, Failure> {
+pub(super) async fn check(
+    client: &Client,
+    check: &GrpcCheck,
+    progress: &Progress,
+) -> Result<Answer, Failure> {
     let stream = connect(&client.resolver, &check.target, progress).await?;
     let stream = match &check.tls {
         None => Either::Left(stream),
-        Some(tls) => Either::Right(client.tls.secure(stream, tls, Alpn::Http2, progress).await?),
+        Some(tls) => Either::Right(
+            client
+                .tls
+                .secure(stream, tls, Alpn::Http2, progress)
+                .await?,
+        ),
     };
     progress.enter(Stage::Waiting);
     ask(stream, check).await
@@ -44,21 +55,39 @@ where
     let endpoint = endpoint.user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")));
     let endpoint = endpoint.map_err(|error| Failure::Unsendable(error.to_string()))?;
     let channel = endpoint.connect_with_connector(connector).await;
-    let channel = channel.map_err(|_| Failure::Grpc("the server does not speak HTTP/2".to_owned()))?;
+    let channel =
+        channel.map_err(|_| Failure::Grpc("the server does not speak HTTP/2".to_owned()))?;
     let mut health = HealthClient::new(channel).max_decoding_message_size(BODY_LIMIT);
-    let answer = health.check(HealthCheckRequest { service: check.service.clone() }).await;
+    let answer = health
+        .check(HealthCheckRequest {
+            service: check.service.clone(),
+        })
+        .await;
     // The code alone: the message is the server's text, of any length and content.
-    let status = answer.map_err(|status| Failure::Grpc(format!("status {:?}", status.code())))?.into_inner().status();
-    Ok(Answer::new(
-        (status != ServingStatus::Serving)
-            .then(|| Failure::Grpc(format!("{}, expected SERVING", status.as_str_name()))),
-    ))
+    let status = answer
+        .map_err(|status| Failure::Grpc(format!("status {:?}", status.code())))?
+        .into_inner()
+        .status();
+    Ok(Answer::new((status != ServingStatus::Serving).then(|| {
+        Failure::Grpc(format!("{}, expected SERVING", status.as_str_name()))
+    })))
 }
 
 /// The `:scheme` and `:authority` of requests: the verified name over TLS, else the target.
 fn origin(check: &GrpcCheck) -> Result<Uri, Failure> {
-    let (scheme, host) = check.tls.as_ref().map_or(("http", &check.target.host), |tls| ("https", &tls.server_name));
-    let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+    let (scheme, host) = check
+        .tls
+        .as_ref()
+        .map_or(("http", &check.target.host), |tls| {
+            ("https", &tls.server_name)
+        });
+    let host = if host.contains(':') {
+        format!("[{host}]")
+    } else {
+        host.clone()
+    };
     let text = format!("{scheme}://{host}:{}/", check.target.port);
-    text.parse().map_err(|_| Failure::Unsendable("the server name is not a valid host name or address".to_owned()))
+    text.parse().map_err(|_| {
+        Failure::Unsendable("the server name is not a valid host name or address".to_owned())
+    })
 }

@@ -38,15 +38,34 @@ pub(super) async fn check(
         let request = request(check, &path)?;
         let stream = connect(&client.resolver, &check.target, progress).await?;
         let response = match &check.tls {
-            None => exchange(TokioIo::new(stream), request, check, other_regions, progress).await?,
+            None => {
+                exchange(
+                    TokioIo::new(stream),
+                    request,
+                    check,
+                    other_regions,
+                    progress,
+                )
+                .await?
+            }
             Some(tls) => {
-                let stream = Box::pin(client.tls.secure(stream, tls, Alpn::Http1, progress)).await?;
-                Box::pin(exchange(TokioIo::new(stream), request, check, other_regions, progress)).await?
+                let stream =
+                    Box::pin(client.tls.secure(stream, tls, Alpn::Http1, progress)).await?;
+                Box::pin(exchange(
+                    TokioIo::new(stream),
+                    request,
+                    check,
+                    other_regions,
+                    progress,
+                ))
+                .await?
             }
         };
         match response {
             Exchange::Answer(answer) => return Ok(answer),
-            Exchange::Redirect(_) if redirects == check.redirects => return Err(Failure::RedirectLoop(redirects)),
+            Exchange::Redirect(_) if redirects == check.redirects => {
+                return Err(Failure::RedirectLoop(redirects));
+            }
             Exchange::Redirect(location) => path = redirected(check, &path, &location)?,
         }
         redirects += 1;
@@ -60,12 +79,16 @@ pub(super) enum Exchange {
 }
 
 pub(super) fn request(check: &HttpCheck, path: &str) -> Result<Request<Empty<Bytes>>, Failure> {
-    let method = Method::from_bytes(check.method.as_bytes()).map_err(|error| Failure::Unsendable(error.to_string()))?;
+    let method = Method::from_bytes(check.method.as_bytes())
+        .map_err(|error| Failure::Unsendable(error.to_string()))?;
     Request::builder()
         .method(method)
         .uri(path)
         .header(header::HOST, authority(check))
-        .header(header::USER_AGENT, HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION"))))
+        .header(
+            header::USER_AGENT,
+            HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION"))),
+        )
         .header(header::ACCEPT, HeaderValue::from_static("*/*"))
         // A cache that answers for a dead region hides the outage.
         .header(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"))
@@ -104,10 +127,16 @@ where
     progress.enter(Stage::Waiting);
     let received = progress.clone();
     hyper::ext::on_informational(&mut request, move |_| received.receive(INFORMATION_COST));
-    let (mut sender, connection) =
-        http1::Builder::new().max_buf_size(HEAD_LIMIT).handshake(io).await.map_err(|error| not_http(&error))?;
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(HEAD_LIMIT)
+        .handshake(io)
+        .await
+        .map_err(|error| not_http(&error))?;
     let exchange = async {
-        let response = sender.send_request(request).await.map_err(|error| not_http(&error))?;
+        let response = sender
+            .send_request(request)
+            .await
+            .map_err(|error| not_http(&error))?;
         progress.enter(Stage::Reading);
         read(response, check, other_regions).await
     };
@@ -124,7 +153,8 @@ where
 
 /// The failure for an error of hyper. Its messages are precise and repeat nothing that was received.
 fn not_http(error: &hyper::Error) -> Failure {
-    let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<std::io::Error>());
+    let cause =
+        std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<std::io::Error>());
     match cause {
         Some(cause) => Failure::Broken(std::io::Error::new(cause.kind(), cause.to_string())),
         None => Failure::NotHttp(error.to_string()),
@@ -138,13 +168,19 @@ async fn read(
 ) -> Result<Exchange, Failure> {
     let (head, body) = response.into_parts();
     let status_matches = check.statuses.contains(&head.status.as_u16());
-    let location = head.headers.get(header::LOCATION).and_then(|location| location.to_str().ok());
+    let location = head
+        .headers
+        .get(header::LOCATION)
+        .and_then(|location| location.to_str().ok());
     let is_redirect = check.redirects > 0 && !status_matches && head.status.is_redirection();
     if let Some(location) = location.filter(|_| is_redirect) {
         return Ok(Exchange::Redirect(location.to_owned()));
     }
     let mismatch = (!status_matches)
-        .then(|| Failure::Status { got: head.status.as_u16(), wanted: expected_statuses(check) })
+        .then(|| Failure::Status {
+            got: head.status.as_u16(),
+            wanted: expected_statuses(check),
+        })
         .or_else(|| header_mismatch(check, &head.headers));
     let json = is_json(&head.headers) || !check.json.is_empty();
     if mismatch.is_some() && !json {
@@ -163,9 +199,18 @@ async fn read(
     Ok(Exchange::Answer(answer))
 }
 
-fn check_json(answer: &mut Answer, check: &HttpCheck, other_regions: &[RegionName], bytes: &[u8], is_cut: bool) {
-    let parsed =
-        if is_cut { Err(Failure::JsonTooLong) } else { serde_json::from_slice(bytes).map_err(|_| Failure::NotJson) };
+fn check_json(
+    answer: &mut Answer,
+    check: &HttpCheck,
+    other_regions: &[RegionName],
+    bytes: &[u8],
+    is_cut: bool,
+) {
+    let parsed = if is_cut {
+        Err(Failure::JsonTooLong)
+    } else {
+        serde_json::from_slice(bytes).map_err(|_| Failure::NotJson)
+    };
     let mismatch = match parsed {
         Ok(json) => {
             answer.dependencies = body::failing_dependencies(&json);
@@ -196,12 +241,16 @@ fn text_mismatch(check: &HttpCheck, bytes: &[u8], is_cut: bool) -> Option<Failur
 }
 
 fn is_json(headers: &HeaderMap) -> bool {
-    let Some(content_type) = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()) else {
+    let Some(content_type) = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+    else {
         return false;
     };
     let essence = content_type.split(';').next().unwrap_or_default().trim();
     let has_suffix = |(_, suffix): (&str, &str)| suffix.eq_ignore_ascii_case("json");
-    essence.eq_ignore_ascii_case("application/json") || essence.rsplit_once('+').is_some_and(has_suffix)
+    essence.eq_ignore_ascii_case("application/json")
+        || essence.rsplit_once('+').is_some_and(has_suffix)
 }
 
 fn expected_statuses(check: &HttpCheck) -> String {
@@ -214,7 +263,9 @@ fn expected_statuses(check: &HttpCheck) -> String {
 async fn read_body(mut body: Incoming) -> Result<(Vec<u8>, bool), Failure> {
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
-        let Ok(data) = frame.map_err(|error| not_http(&error))?.into_data() else { continue };
+        let Ok(data) = frame.map_err(|error| not_http(&error))?.into_data() else {
+            continue;
+        };
         let room = BODY_LIMIT - bytes.len();
         bytes.extend_from_slice(&data[..data.len().min(room)]);
         if data.len() > room {
@@ -242,16 +293,25 @@ pub(super) fn redirected(check: &HttpCheck, path: &str, location: &str) -> Resul
     let invalid = || Failure::RedirectAway("an invalid address".to_owned());
     let uri: Uri = absolute.parse().map_err(|_| invalid())?;
     let host = uri.host().ok_or_else(invalid)?;
-    let here: Uri = format!("{scheme}://{}/", authority(check)).parse().map_err(|_| invalid())?;
+    let here: Uri = format!("{scheme}://{}/", authority(check))
+        .parse()
+        .map_err(|_| invalid())?;
     let port = |uri: &Uri| uri.port_u16().unwrap_or_else(|| default_port(check));
     let is_same = uri.scheme_str() == Some(scheme)
-        && here.host().is_some_and(|here| here.eq_ignore_ascii_case(host))
+        && here
+            .host()
+            .is_some_and(|here| here.eq_ignore_ascii_case(host))
         && port(&uri) == port(&here);
     if !is_same {
         // Without path and query, which may contain a token.
-        return Err(Failure::RedirectAway(quote(&format!("{}://{host}", uri.scheme_str().unwrap_or(scheme)))));
+        return Err(Failure::RedirectAway(quote(&format!(
+            "{}://{host}",
+            uri.scheme_str().unwrap_or(scheme)
+        ))));
     }
-    Ok(uri.path_and_query().map_or("/".to_owned(), ToString::to_string))
+    Ok(uri
+        .path_and_query()
+        .map_or("/".to_owned(), ToString::to_string))
 }
 
 #[cfg(test)]
@@ -275,9 +335,15 @@ mod tests {
                 )
             };
             let record = "[[record]]\nprovider = 'main'\nzone = 'example.com'\nname = 'app'\ntype = 'A'\nttl = 60\n";
-            let file = format!("name = 'app'\n{record}{}{}", region("eu", "192.0.2.1"), region("us", "192.0.2.2"));
+            let file = format!(
+                "name = 'app'\n{record}{}{}",
+                region("eu", "192.0.2.1"),
+                region("us", "192.0.2.2")
+            );
             let (service, _) = service_file::parse(&file).unwrap();
-            let Check::Http(check) = &*service.regions[0].probes[0].check else { panic!("{url} is not HTTP") };
+            let Check::Http(check) = &*service.regions[0].probes[0].check else {
+                panic!("{url} is not HTTP")
+            };
             assert_eq!(authority(check), expected);
         }
     }

@@ -59,7 +59,9 @@ pub struct Options {
 
 /// The built-in certificate authorities of Mozilla's root programme.
 pub fn public_roots() -> RootCertStore {
-    RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() }
+    RootCertStore {
+        roots: webpki_roots::TLS_SERVER_ROOTS.to_vec(),
+    }
 }
 
 /// This site's share of each interval, so that the sites probe one after the other.
@@ -85,8 +87,17 @@ pub fn start(
     failing: watch::Receiver<BTreeSet<EndpointId>>,
     phase: watch::Receiver<Phase>,
 ) -> Prober {
-    let Options { node, controls, networks, roots, dynamodb } = options;
-    let shared = Arc::new(Shared { tracker: Mutex::new(ReportTracker::new(node)), became_urgent: Notify::new() });
+    let Options {
+        node,
+        controls,
+        networks,
+        roots,
+        dynamodb,
+    } = options;
+    let shared = Arc::new(Shared {
+        tracker: Mutex::new(ReportTracker::new(node)),
+        became_urgent: Notify::new(),
+    });
     let client = Client::new(networks, roots, dynamodb);
     let mut tasks = Vec::new();
     if controls.is_empty() {
@@ -95,15 +106,29 @@ pub fn start(
         );
     } else {
         // Every node begins blind. That is worth a warning only once controls fail.
-        shared.update(|tracker| tracker.set_blind(Some("the controls have not answered yet".to_owned()), now()));
+        shared.update(|tracker| {
+            tracker.set_blind(Some("the controls have not answered yet".to_owned()), now())
+        });
         let watched = Arc::clone(&shared);
         let on_change = move |change| match change {
             ControlChange::Blind(reason, now) => watched.set_blind(reason, now),
-            ControlChange::Results(results) => watched.update(|tracker| tracker.set_controls(results)),
+            ControlChange::Results(results) => {
+                watched.update(|tracker| tracker.set_controls(results))
+            }
         };
-        tasks.push(tokio::spawn(controls::watch_controls(Arc::clone(&client), controls, on_change)));
+        tasks.push(tokio::spawn(controls::watch_controls(
+            Arc::clone(&client),
+            controls,
+            on_change,
+        )));
     }
-    tasks.push(tokio::spawn(schedule::run(Arc::clone(&shared), client, catalogue, failing, phase)));
+    tasks.push(tokio::spawn(schedule::run(
+        Arc::clone(&shared),
+        client,
+        catalogue,
+        failing,
+        phase,
+    )));
     Prober { shared, tasks }
 }
 
@@ -159,7 +184,10 @@ impl Shared {
 
     fn set_blind(&self, reason: Option<String>, now: Instant) {
         if let Some(reason) = &reason {
-            tracing::warn!(reason, "this node is blind: its probes do not count until the controls recover");
+            tracing::warn!(
+                reason,
+                "this node is blind: its probes do not count until the controls recover"
+            );
         } else {
             tracing::info!("the controls pass: probes of this node count");
         }

@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use crate::core::{
-    Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Report, Run, SELF_CHECK_LIMIT, SelfCheck, clean,
+    Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Report, Run,
+    SELF_CHECK_LIMIT, SelfCheck, clean,
 };
 
 /// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
@@ -106,7 +107,10 @@ impl ReportTracker {
     /// A tracker without endpoints. Its first report is full.
     #[must_use]
     pub fn new(node: NodeId) -> Self {
-        Self { node, ..Self::default() }
+        Self {
+            node,
+            ..Self::default()
+        }
     }
 
     /// Adds an endpoint. One that is there already keeps its run.
@@ -140,14 +144,21 @@ impl ReportTracker {
 
     /// Sets the name of each control and why it fails, if it does. The next report carries them if they changed.
     pub fn set_controls(&mut self, controls: Vec<(String, Option<String>)>) {
-        let cleaned = |(name, why): (String, Option<String>)| (clean(&name), why.map(|why| clean(&why)));
-        self.self_check.controls = controls.into_iter().take(SELF_CHECK_LIMIT).map(cleaned).collect();
+        let cleaned =
+            |(name, why): (String, Option<String>)| (clean(&name), why.map(|why| clean(&why)));
+        self.self_check.controls = controls
+            .into_iter()
+            .take(SELF_CHECK_LIMIT)
+            .map(cleaned)
+            .collect();
     }
 
     /// Sets which peers are reached. The next report carries them if they changed.
     pub fn set_peers(&mut self, peers: &BTreeMap<NodeId, bool>) {
         let peers = peers.iter().take(SELF_CHECK_LIMIT);
-        self.self_check.peers = peers.map(|(peer, is_reached)| (*peer, *is_reached)).collect();
+        self.self_check.peers = peers
+            .map(|(peer, is_reached)| (*peer, *is_reached))
+            .collect();
     }
 
     /// Sets where this node can write. The next report carries it if it changed.
@@ -172,15 +183,25 @@ impl ReportTracker {
 
     /// Counts the result of a probe that began at `started`, unless the node was blind at any time since, or the endpoint
     /// was removed.
-    pub fn observe(&mut self, id: EndpointId, observation: Observation, started: Instant, now: Instant) {
+    pub fn observe(
+        &mut self,
+        id: EndpointId,
+        observation: Observation,
+        started: Instant,
+        now: Instant,
+    ) {
         if let Some(runs) = self.endpoints.get_mut(&id) {
             if runs.recent.len() == RECENT_CHECKS {
                 runs.recent.pop_front();
             }
-            let (passed, took) = (observation.outcome == Outcome::Pass, now.saturating_duration_since(started));
+            let (passed, took) = (
+                observation.outcome == Outcome::Pass,
+                now.saturating_duration_since(started),
+            );
             runs.recent.push_back(RecentCheck { passed, took });
         }
-        let was_blind = self.blind_reason.is_some() || self.recovered_at.is_some_and(|at| started < at);
+        let was_blind =
+            self.blind_reason.is_some() || self.recovered_at.is_some_and(|at| started < at);
         if was_blind {
             return;
         }
@@ -196,7 +217,11 @@ impl ReportTracker {
 
     /// The outcome and count of the endpoint's current run.
     pub fn current_run(&self, id: EndpointId) -> Option<(Outcome, u32)> {
-        self.endpoints.get(&id)?.current.as_ref().map(|run| (run.outcome, run.count))
+        self.endpoints
+            .get(&id)?
+            .current
+            .as_ref()
+            .map(|run| (run.outcome, run.count))
     }
 
     /// Whether a report should go out before the next tick: after a changed outcome, each failure up to the threshold,
@@ -212,13 +237,19 @@ impl ReportTracker {
         let is_full = base.is_none();
         self.seq = self.seq.saturating_add(1);
         self.is_urgent = false;
-        let (mut runs, mut lost, mut reported, mut unchanged) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        let (mut runs, mut lost, mut reported, mut unchanged) =
+            (Vec::new(), Vec::new(), Vec::new(), 0);
         let mut length = 0;
         // Most endpoints have no news, and are visited only here.
         let mut order = Vec::new();
         for (&id, endpoint) in &mut self.endpoints {
             endpoint.drop_stale_run(now);
-            if !is_full && endpoint.current.as_ref().is_some_and(|run| !endpoint.has_news(run)) {
+            if !is_full
+                && endpoint
+                    .current
+                    .as_ref()
+                    .is_some_and(|run| !endpoint.has_news(run))
+            {
                 unchanged += 1;
             } else {
                 order.push((id, &*endpoint));
@@ -257,7 +288,12 @@ impl ReportTracker {
         // An unchanged one is left out: it takes as many bytes as a few runs.
         let has_changed = self.reported_self_check.as_ref() != Some(&self.self_check);
         let self_check = (is_full || has_changed).then(|| self.self_check.clone());
-        self.in_flight = Some(InFlight { seq: self.seq, reported, is_full, self_check: self_check.clone() });
+        self.in_flight = Some(InFlight {
+            seq: self.seq,
+            reported,
+            is_full,
+            self_check: self_check.clone(),
+        });
         Report {
             node: self.node,
             seq: self.seq,
@@ -274,9 +310,13 @@ impl ReportTracker {
 
     /// The state accepted report `seq`. Ignored unless that one is in flight.
     pub fn on_accepted(&mut self, seq: u64) {
-        let Some(report) = self.in_flight.take_if(|report| report.seq == seq) else { return };
+        let Some(report) = self.in_flight.take_if(|report| report.seq == seq) else {
+            return;
+        };
         if report.is_full {
-            self.endpoints.values_mut().for_each(|runs| runs.reported = None);
+            self.endpoints
+                .values_mut()
+                .for_each(|runs| runs.reported = None);
         }
         for (id, reported) in report.reported {
             if let Some(runs) = self.endpoints.get_mut(&id) {
@@ -311,19 +351,33 @@ impl EndpointRuns {
     /// Counts one observation and returns whether it is urgent.
     fn observe(&mut self, observation: Observation, now: Instant) -> bool {
         self.drop_stale_run(now);
-        let Observation { outcome, reason, dependencies } = observation;
+        let Observation {
+            outcome,
+            reason,
+            dependencies,
+        } = observation;
         if let Some(run) = self.current.as_mut().filter(|run| run.outcome == outcome) {
             run.count = run.count.saturating_add(1);
             (run.reason, run.dependencies, run.last_observed) = (reason, dependencies, now);
             return outcome == Outcome::Fail && run.count <= self.report_threshold;
         }
-        let previous = self.current.replace(CurrentRun { outcome, count: 1, reason, dependencies, last_observed: now });
+        let previous = self.current.replace(CurrentRun {
+            outcome,
+            count: 1,
+            reason,
+            dependencies,
+            last_observed: now,
+        });
         let has_changed = previous.is_some();
         if let Some(CurrentRun { outcome, count, .. }) = previous {
             if self.ended.len() == ENDED_LIMIT {
                 self.ended.pop_front();
             }
-            self.ended.push_back(EndedRun { number: self.number, outcome, count });
+            self.ended.push_back(EndedRun {
+                number: self.number,
+                outcome,
+                count,
+            });
         }
         self.number = self.number.saturating_add(1);
         has_changed || (outcome == Outcome::Fail && self.report_threshold > 0)
@@ -331,7 +385,8 @@ impl EndpointRuns {
 
     /// Drops a run whose last observation is too old to say that it goes on.
     fn drop_stale_run(&mut self, now: Instant) {
-        let is_stale = |run: &CurrentRun| now.saturating_duration_since(run.last_observed) > self.patience;
+        let is_stale =
+            |run: &CurrentRun| now.saturating_duration_since(run.last_observed) > self.patience;
         if self.current.as_ref().is_some_and(is_stale) {
             self.clear();
         }
@@ -343,20 +398,30 @@ impl EndpointRuns {
     }
 
     fn reported_part(&self, run: &CurrentRun) -> ReportedRun {
-        ReportedRun { number: self.number, count: run.count, dependencies: run.dependencies.clone() }
+        ReportedRun {
+            number: self.number,
+            count: run.count,
+            dependencies: run.dependencies.clone(),
+        }
     }
 
     /// Whether the run says more than the state knows.
     fn has_news(&self, run: &CurrentRun) -> bool {
-        self.has_new_outcome() || self.reported.as_ref().is_some_and(|known| known.dependencies != run.dependencies)
+        self.has_new_outcome()
+            || self
+                .reported
+                .as_ref()
+                .is_some_and(|known| known.dependencies != run.dependencies)
     }
 
     /// Whether the state lacks outcomes of the current run. Their count matters only up to the threshold.
     fn has_new_outcome(&self) -> bool {
-        let Some(run) = &self.current else { return false };
-        self.reported
-            .as_ref()
-            .is_none_or(|known| known.number != self.number || known.count < run.count.min(self.report_threshold))
+        let Some(run) = &self.current else {
+            return false;
+        };
+        self.reported.as_ref().is_none_or(|known| {
+            known.number != self.number || known.count < run.count.min(self.report_threshold)
+        })
     }
 
     /// Appends every run that the state does not know, the current one last.

@@ -115,12 +115,22 @@ struct FinishedProbe {
 impl Schedule {
     fn new(shared: Arc<Shared>, client: Arc<Client>, phase: Phase) -> Self {
         let (slots, failing, due) = (BTreeMap::new(), BTreeSet::new(), BinaryHeap::new());
-        Self { shared, client, phase, slots, failing, due, turn: 0, probes: FuturesUnordered::new() }
+        Self {
+            shared,
+            client,
+            phase,
+            slots,
+            failing,
+            due,
+            turn: 0,
+            probes: FuturesUnordered::new(),
+        }
     }
 
     /// Adds, removes and restarts endpoints as the catalogue changed. All others keep their schedule and their run.
     fn update(&mut self, catalogue: &Catalogue) {
-        let named: BTreeMap<EndpointId, &Endpoint> = catalogue.endpoints.iter().map(|e| (e.id, e)).collect();
+        let named: BTreeMap<EndpointId, &Endpoint> =
+            catalogue.endpoints.iter().map(|e| (e.id, e)).collect();
         let mut tracker = self.shared.tracker();
         self.slots.retain(|id, slot| {
             let named = named.get(id);
@@ -128,7 +138,11 @@ impl Schedule {
             if !is_unchanged {
                 slot.running.take().inspect(AbortHandle::abort);
                 // The state gives a changed probe a new id, so `reset` is only a precaution.
-                if named.is_some() { tracker.reset(*id) } else { tracker.remove(*id) }
+                if named.is_some() {
+                    tracker.reset(*id)
+                } else {
+                    tracker.remove(*id)
+                }
             }
             is_unchanged
         });
@@ -144,8 +158,17 @@ impl Schedule {
             } else {
                 let (endpoint, now) = (Arc::new(endpoint.clone()), Instant::now());
                 let (service, region) = (endpoint.service.to_string(), endpoint.region.to_string());
-                let durations = histogram!("quorate_probe_seconds", "service" => service, "region" => region);
-                let slot = Slot { endpoint, turn: 0, running: None, started: None, regular: now, next: now, durations };
+                let durations =
+                    histogram!("quorate_probe_seconds", "service" => service, "region" => region);
+                let slot = Slot {
+                    endpoint,
+                    turn: 0,
+                    running: None,
+                    started: None,
+                    regular: now,
+                    next: now,
+                    durations,
+                };
                 self.slots.insert(id, slot);
                 self.place(id, Duration::ZERO);
             }
@@ -168,9 +191,15 @@ impl Schedule {
 
     /// Schedules the next probe at the endpoint's offset by the wall clock, but not before `pause` has passed.
     fn place(&mut self, id: EndpointId, pause: Duration) {
-        let Some(slot) = self.slots.get(&id) else { return };
+        let Some(slot) = self.slots.get(&id) else {
+            return;
+        };
         let wall = WallClock::default().now();
-        let wait = until_offset(wall + pause, interval(&slot.endpoint), offset(&slot.endpoint, self.phase));
+        let wait = until_offset(
+            wall + pause,
+            interval(&slot.endpoint),
+            offset(&slot.endpoint, self.phase),
+        );
         self.schedule_regular(id, Instant::now() + pause + wait);
     }
 
@@ -191,8 +220,14 @@ impl Schedule {
     /// Probes the endpoint sooner than at its offset if it is not known yet whether its failure lasts.
     fn confirm(&mut self, id: EndpointId) {
         let is_quick = |slot: &&Slot| slot.endpoint.confirm_interval < interval(&slot.endpoint);
-        let Some(slot) = self.slots.get(&id).filter(is_quick) else { return };
-        let Endpoint { confirm_interval, report_threshold, .. } = *slot.endpoint;
+        let Some(slot) = self.slots.get(&id).filter(is_quick) else {
+            return;
+        };
+        let Endpoint {
+            confirm_interval,
+            report_threshold,
+            ..
+        } = *slot.endpoint;
         let own = self.shared.tracker().current_run(id);
         let (fails, is_known) = match own {
             Some((Outcome::Fail, count)) => (true, count >= report_threshold),
@@ -202,7 +237,9 @@ impl Schedule {
             return;
         }
         let now = Instant::now();
-        let at = slot.started.map_or(now, |started| now.max(started + confirm_interval));
+        let at = slot
+            .started
+            .map_or(now, |started| now.max(started + confirm_interval));
         if at < slot.next {
             self.schedule_at(id, at);
         }
@@ -223,9 +260,16 @@ impl Schedule {
     /// Starts every probe that is due, and schedules the next one of each endpoint.
     fn start_due(&mut self) {
         let now = Instant::now();
-        while let Some(Reverse((at, id, turn))) = self.due.peek().copied().filter(|Reverse((at, ..))| *at <= now) {
+        while let Some(Reverse((at, id, turn))) = self
+            .due
+            .peek()
+            .copied()
+            .filter(|Reverse((at, ..))| *at <= now)
+        {
             self.due.pop();
-            let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.turn == turn) else { continue };
+            let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.turn == turn) else {
+                continue;
+            };
             let endpoint = Arc::clone(&slot.endpoint);
             if slot.running.is_none() {
                 // With tokio's budget for one task, each of many waiting probes would be polled again and again in vain.
@@ -248,10 +292,18 @@ impl Schedule {
 
     /// Records the result of a probe. An aborted probe has none.
     fn finish(&mut self, result: Result<FinishedProbe, Aborted>) {
-        let Ok(FinishedProbe { id, started, observation }) = result else { return };
+        let Ok(FinishedProbe {
+            id,
+            started,
+            observation,
+        }) = result
+        else {
+            return;
+        };
         if let Some(slot) = self.slots.get_mut(&id) {
             slot.running = None;
-            slot.durations.record(Instant::now().into_std().saturating_duration_since(started));
+            slot.durations
+                .record(Instant::now().into_std().saturating_duration_since(started));
         }
         match observation {
             Ok(observation) => self.shared.observe(id, observation, started),
@@ -264,7 +316,11 @@ impl Schedule {
 async fn probe(client: Arc<Client>, endpoint: Arc<Endpoint>) -> FinishedProbe {
     let started = Instant::now().into_std();
     let observation = probe_once(&client, &endpoint.probe, &endpoint.other_regions).await;
-    FinishedProbe { id: endpoint.id, started, observation }
+    FinishedProbe {
+        id: endpoint.id,
+        started,
+        observation,
+    }
 }
 
 fn interval(endpoint: &Endpoint) -> Duration {
@@ -275,7 +331,10 @@ fn interval(endpoint: &Endpoint) -> Duration {
 fn offset(endpoint: &Endpoint, phase: Phase) -> Duration {
     let identity = format!("{}/{}/{}", endpoint.service, endpoint.region, endpoint.id);
     let digest = Sha256::digest(identity.as_bytes());
-    let hash = digest.iter().take(4).fold(0, |hash, byte| (hash << 8) | u64::from(*byte));
+    let hash = digest
+        .iter()
+        .take(4)
+        .fold(0, |hash, byte| (hash << 8) | u64::from(*byte));
     let interval = nanos(interval(endpoint));
     // The hash has 32 bits, so the product of an interval of at most 136 years fits 128.
     let own = (u128::from(interval) * u128::from(hash)) >> 32;
@@ -308,9 +367,20 @@ mod tests {
     use crate::core::{Check, Probe, Target, TcpCheck};
 
     fn endpoint(id: u32, interval: Duration) -> Endpoint {
-        let target = Target { host: "127.0.0.1".into(), port: 1 };
-        let check = Check::Tcp(TcpCheck { target, send: None, expect: None });
-        let probe = Probe { interval, timeout: interval / 2, check: check.into() };
+        let target = Target {
+            host: "127.0.0.1".into(),
+            port: 1,
+        };
+        let check = Check::Tcp(TcpCheck {
+            target,
+            send: None,
+            expect: None,
+        });
+        let probe = Probe {
+            interval,
+            timeout: interval / 2,
+            check: check.into(),
+        };
         Endpoint {
             id: EndpointId(id),
             service: "app".parse().unwrap(),
@@ -330,12 +400,20 @@ mod tests {
             let at = offset(&endpoint(id, interval), Phase { rank: 0, sites: 3 });
             tenths[usize::try_from(at.as_millis() / 200).unwrap()] += 1;
         }
-        assert!(tenths.iter().all(|count| (60..140).contains(count)), "{tenths:?}");
+        assert!(
+            tenths.iter().all(|count| (60..140).contains(count)),
+            "{tenths:?}"
+        );
     }
 
     #[test]
     fn many_endpoints_share_few_offsets() {
-        let at = |id| offset(&endpoint(id, Duration::from_secs(2)), Phase { rank: 1, sites: 3 });
+        let at = |id| {
+            offset(
+                &endpoint(id, Duration::from_secs(2)),
+                Phase { rank: 1, sites: 3 },
+            )
+        };
         assert_eq!((0..1000).map(at).collect::<BTreeSet<_>>().len(), 20);
     }
 
@@ -346,7 +424,11 @@ mod tests {
             let at = |rank| offset(&endpoint(id, interval), Phase { rank, sites: 3 }).as_millis();
             let mut times = [at(0), at(1), at(2)];
             times.sort_unstable();
-            for gap in [times[1] - times[0], times[2] - times[1], 3000 + times[0] - times[2]] {
+            for gap in [
+                times[1] - times[0],
+                times[2] - times[1],
+                3000 + times[0] - times[2],
+            ] {
                 assert!((999..=1001).contains(&gap), "{times:?}");
             }
         }
@@ -355,25 +437,46 @@ mod tests {
     #[test]
     fn an_offset_never_changes() {
         // Sites of different releases run together, so this value must not change between releases.
-        let at = offset(&endpoint(7, Duration::from_secs(2)), Phase { rank: 1, sites: 3 });
+        let at = offset(
+            &endpoint(7, Duration::from_secs(2)),
+            Phase { rank: 1, sites: 3 },
+        );
         assert_eq!(at.as_millis(), 466);
     }
 
     #[test]
     fn waits_end_at_the_offset() {
         let ms = Duration::from_millis;
-        for (wall, offset, expected) in
-            [(0, 0, 0), (0, 300, 300), (10_300, 300, 0), (10_301, 300, 999), (10_299, 300, 1)]
-        {
-            assert_eq!(until_offset(ms(wall), ms(1000), ms(offset)), ms(expected), "{wall} {offset}");
+        for (wall, offset, expected) in [
+            (0, 0, 0),
+            (0, 300, 300),
+            (10_300, 300, 0),
+            (10_301, 300, 999),
+            (10_299, 300, 1),
+        ] {
+            assert_eq!(
+                until_offset(ms(wall), ms(1000), ms(offset)),
+                ms(expected),
+                "{wall} {offset}"
+            );
         }
     }
 
     #[test]
     fn missed_probes_are_skipped() {
         let (at, ms) = (Instant::now(), Duration::from_millis);
-        for (late, expected) in [(0, 1000), (1, 1000), (999, 1000), (1000, 2000), (5500, 6000)] {
-            assert_eq!(next_after(at, at + ms(late), ms(1000)), at + ms(expected), "{late}");
+        for (late, expected) in [
+            (0, 1000),
+            (1, 1000),
+            (999, 1000),
+            (1000, 2000),
+            (5500, 6000),
+        ] {
+            assert_eq!(
+                next_after(at, at + ms(late), ms(1000)),
+                at + ms(expected),
+                "{late}"
+            );
         }
     }
 }

@@ -8,13 +8,22 @@ use super::connect::connect;
 use crate::core::TcpCheck;
 
 /// Passes as soon as the answer contains the expected text. Fails if the answer ends or reaches [`BODY_LIMIT`] without it.
-pub(super) async fn check(client: &Client, check: &TcpCheck, progress: &Progress) -> Result<Answer, Failure> {
+pub(super) async fn check(
+    client: &Client,
+    check: &TcpCheck,
+    progress: &Progress,
+) -> Result<Answer, Failure> {
     let mut stream = connect(&client.resolver, &check.target, progress).await?;
     progress.enter(Stage::Waiting);
     if let Some(text) = &check.send {
-        stream.write_all(text.as_bytes()).await.map_err(Failure::Broken)?;
+        stream
+            .write_all(text.as_bytes())
+            .await
+            .map_err(Failure::Broken)?;
     }
-    let Some(expected) = check.expect.as_deref().map(str::as_bytes) else { return Ok(Answer::default()) };
+    let Some(expected) = check.expect.as_deref().map(str::as_bytes) else {
+        return Ok(Answer::default());
+    };
     let mut answer = Vec::new();
     // On the heap, or a probe of any kind would need as much memory.
     let mut chunk = vec![0; 4096];
@@ -22,7 +31,14 @@ pub(super) async fn check(client: &Client, check: &TcpCheck, progress: &Progress
         // Searches only the new bytes, with an overlap, because the text may span two reads.
         let search_from = answer.len().saturating_sub(expected.len());
         let room = chunk.len().min(BODY_LIMIT - answer.len());
-        let read = if room == 0 { 0 } else { stream.read(&mut chunk[..room]).await.map_err(Failure::Broken)? };
+        let read = if room == 0 {
+            0
+        } else {
+            stream
+                .read(&mut chunk[..room])
+                .await
+                .map_err(Failure::Broken)?
+        };
         if read == 0 {
             return Ok(Answer::new(Some(Failure::TcpAnswer(answer.len()))));
         }

@@ -43,9 +43,14 @@ impl TlsClients {
                 .expect("ring supports the default protocol versions");
             let mut config = if insecure {
                 let verifier = Arc::new(AnyCertificate(Arc::clone(&provider)));
-                builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
+                builder
+                    .dangerous()
+                    .with_custom_certificate_verifier(verifier)
+                    .with_no_client_auth()
             } else {
-                builder.with_root_certificates(Arc::clone(&roots)).with_no_client_auth()
+                builder
+                    .with_root_certificates(Arc::clone(&roots))
+                    .with_no_client_auth()
             };
             config.alpn_protocols = vec![alpn.to_vec()];
             config.resumption = Resumption::disabled();
@@ -74,28 +79,45 @@ impl TlsClients {
             (true, Alpn::Http1) => &self.insecure_http1,
             (true, Alpn::Http2) => &self.insecure_http2,
         };
-        let name = ServerName::try_from(tls.server_name.clone())
-            .map_err(|_| Failure::Unsendable("the server name is not a valid DNS name or address".to_owned()))?;
-        let stream = TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(handshake_failure)?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let certificate = certificate.ok_or_else(|| Failure::Tls("the server sent no certificate".to_owned()))?;
+        let name = ServerName::try_from(tls.server_name.clone()).map_err(|_| {
+            Failure::Unsendable("the server name is not a valid DNS name or address".to_owned())
+        })?;
+        let stream = TlsConnector::from(Arc::clone(config))
+            .connect(name, stream)
+            .await
+            .map_err(handshake_failure)?;
+        let certificate = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .and_then(<[_]>::first);
+        let certificate =
+            certificate.ok_or_else(|| Failure::Tls("the server sent no certificate".to_owned()))?;
         check_validity(certificate, unix_time(), tls.min_validity)?;
         Ok(stream)
     }
 }
 
 fn handshake_failure(error: io::Error) -> Failure {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    match error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+    {
         Some(reason) => Failure::Tls(reason.to_string()),
         None => Failure::Broken(error),
     }
 }
 
 /// Fails if the certificate expired (`notAfter`, RFC 5280 §4.1.2.5) or will expire within `wanted`.
-pub(super) fn check_validity(certificate: &CertificateDer<'_>, now: Duration, wanted: Duration) -> Result<(), Failure> {
+pub(super) fn check_validity(
+    certificate: &CertificateDer<'_>,
+    now: Duration,
+    wanted: Duration,
+) -> Result<(), Failure> {
     let (_, parsed) = X509Certificate::from_der(certificate)
         .map_err(|_| Failure::Tls("the certificate cannot be parsed".to_owned()))?;
-    let not_after = Duration::from_secs(u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0));
+    let not_after =
+        Duration::from_secs(u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0));
     match not_after.checked_sub(now) {
         None => Err(Failure::Expired(now.saturating_sub(not_after))),
         Some(left) if left < wanted => Err(Failure::Expiring { left, wanted }),
@@ -125,7 +147,12 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
+        verify_tls12_signature(
+            message,
+            certificate,
+            signature,
+            &self.0.signature_verification_algorithms,
+        )
     }
 
     fn verify_tls13_signature(
@@ -134,7 +161,12 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
+        verify_tls13_signature(
+            message,
+            certificate,
+            signature,
+            &self.0.signature_verification_algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -16,8 +16,7 @@ use crate::dns::backoff::Backoff;
 const NO_CREDENTIALS: &str = "give this node credentials: access keys of the provider, a `profile`, or AWS's own chain \
                               (environment, ~/.aws, instance role)";
 /// The hint for expired credentials.
-const EXPIRED: &str =
-    "the credentials have expired, or this machine's clock is off: renew them, and set the clock by NTP";
+const EXPIRED: &str = "the credentials have expired, or this machine's clock is off: renew them, and set the clock by NTP";
 /// The hint for an access key that AWS does not know.
 const UNKNOWN_KEY: &str = "AWS does not know the access key: check it, and that it is active";
 /// The hint for a wrong secret key.
@@ -33,7 +32,11 @@ const THROTTLED: [&str; 7] = [
     "TransactionInProgressException",
 ];
 /// The codes by which a service reports a failure of its own; some have the status 400.
-const SERVICE_FAILED: [&str; 3] = ["InternalFailure", "InternalServiceErrorException", "ServiceUnavailable"];
+const SERVICE_FAILED: [&str; 3] = [
+    "InternalFailure",
+    "InternalServiceErrorException",
+    "ServiceUnavailable",
+];
 
 /// The first and the longest pause between two questions for a change's status. An account has five requests a second
 /// for everything at Route 53.
@@ -60,26 +63,47 @@ impl Service {
     where
         E: ProvideErrorMetadata + Error + 'static,
     {
-        Box::pin(sent).await.map_err(|error| self.error(&error, name, kind))
+        Box::pin(sent)
+            .await
+            .map_err(|error| self.error(&error, name, kind))
     }
 
     /// The meaning of a failed call for the record. `call` is its name in AWS's API and in policies.
-    pub(super) fn error<E>(&self, error: &SdkError<E, Response>, call: &str, kind: CallKind) -> ProviderError
+    pub(super) fn error<E>(
+        &self,
+        error: &SdkError<E, Response>,
+        call: &str,
+        kind: CallKind,
+    ) -> ProviderError
     where
         E: ProvideErrorMetadata + Error + 'static,
     {
         let response = error.raw_response();
-        let code = error.as_service_error().and_then(ProvideErrorMetadata::code).unwrap_or_default();
-        if response.is_some_and(|response| response.status().as_u16() == 429) || THROTTLED.contains(&code) {
+        let code = error
+            .as_service_error()
+            .and_then(ProvideErrorMetadata::code)
+            .unwrap_or_default();
+        if response.is_some_and(|response| response.status().as_u16() == 429)
+            || THROTTLED.contains(&code)
+        {
             let wait = response.and_then(|response| response.headers().get("retry-after"));
-            let seconds = wait.and_then(|text| text.trim().parse().ok()).map(Duration::from_secs);
+            let seconds = wait
+                .and_then(|text| text.trim().parse().ok())
+                .map(Duration::from_secs);
             let code = if code.is_empty() { "status 429" } else { code };
             let message = format!("{} answered {code} to {call}", self.name);
-            return ProviderError::Transient { message, retry_after: seconds.map(|wait| wait.min(RETRY_AFTER_LIMIT)) };
+            return ProviderError::Transient {
+                message,
+                retry_after: seconds.map(|wait| wait.min(RETRY_AFTER_LIMIT)),
+            };
         }
         match AwsError::from_sdk(error) {
-            AwsError::NotSent(why) => ProviderError::permanent(self.describe(error, call, &why), NO_CREDENTIALS),
-            AwsError::Unavailable(why) => ProviderError::no_answer(self.describe(error, call, &why), kind),
+            AwsError::NotSent(why) => {
+                ProviderError::permanent(self.describe(error, call, &why), NO_CREDENTIALS)
+            }
+            AwsError::Unavailable(why) => {
+                ProviderError::no_answer(self.describe(error, call, &why), kind)
+            }
             AwsError::Refused { code, message } => {
                 let message = self.describe(error, call, &format!("{code} {message}"));
                 if SERVICE_FAILED.contains(&code.as_str()) {
@@ -92,9 +116,18 @@ impl Service {
     }
 
     /// One line for people, with the request's id.
-    pub(super) fn describe<E>(&self, error: &SdkError<E, Response>, call: &str, text: &str) -> String {
-        let id = error.raw_response().and_then(|response| response.headers().get("x-amzn-requestid"));
-        let id = id.map(|id| format!(" (request {})", excerpt(id))).unwrap_or_default();
+    pub(super) fn describe<E>(
+        &self,
+        error: &SdkError<E, Response>,
+        call: &str,
+        text: &str,
+    ) -> String {
+        let id = error
+            .raw_response()
+            .and_then(|response| response.headers().get("x-amzn-requestid"));
+        let id = id
+            .map(|id| format!(" (request {})", excerpt(id)))
+            .unwrap_or_default();
         format!("{}: {call}: {}{id}", self.name, excerpt(text))
     }
 
@@ -119,7 +152,11 @@ impl Service {
             let seconds = begin.elapsed().as_secs_f64();
             let status = match answer {
                 Ok(true) => {
-                    tracing::info!(service, seconds, "the change has reached all of AWS's servers");
+                    tracing::info!(
+                        service,
+                        seconds,
+                        "the change has reached all of AWS's servers"
+                    );
                     return format!("{done} after {seconds:.1} s");
                 }
                 Ok(false) => pending.to_owned(),
@@ -142,8 +179,12 @@ impl Service {
 fn credentials_hint(code: &str) -> Option<&'static str> {
     match code {
         "ExpiredToken" | "ExpiredTokenException" | "RequestExpired" => Some(EXPIRED),
-        "InvalidClientTokenId" | "UnrecognizedClientException" | "InvalidAccessKeyId" => Some(UNKNOWN_KEY),
-        "SignatureDoesNotMatch" | "InvalidSignatureException" | "IncompleteSignature" => Some(WRONG_SECRET),
+        "InvalidClientTokenId" | "UnrecognizedClientException" | "InvalidAccessKeyId" => {
+            Some(UNKNOWN_KEY)
+        }
+        "SignatureDoesNotMatch" | "InvalidSignatureException" | "IncompleteSignature" => {
+            Some(WRONG_SECRET)
+        }
         _ => None,
     }
 }
@@ -152,9 +193,11 @@ fn credentials_hint(code: &str) -> Option<&'static str> {
 fn clock_finding(clock: &Clock) -> Finding {
     match clock.seconds_ahead() {
         Some(seconds) => Finding::clock("AWS", seconds, CLOCK_LIMIT, SET_THE_CLOCK),
-        None => {
-            Finding::unknown(subject::CLOCK, "no answer of AWS had a time", "compare this machine's clock with another")
-        }
+        None => Finding::unknown(
+            subject::CLOCK,
+            "no answer of AWS had a time",
+            "compare this machine's clock with another",
+        ),
     }
 }
 
@@ -162,9 +205,14 @@ fn clock_finding(clock: &Clock) -> Finding {
 pub(super) fn access_findings(clock: &Clock, error: Option<&ProviderError>) -> Vec<Finding> {
     let access = match error {
         None => Finding::pass(subject::CREDENTIALS, "AWS knows the access key"),
-        Some(error) => {
-            Finding::from_error(if is_about_credentials(error) { subject::CREDENTIALS } else { subject::ZONE }, error)
-        }
+        Some(error) => Finding::from_error(
+            if is_about_credentials(error) {
+                subject::CREDENTIALS
+            } else {
+                subject::ZONE
+            },
+            error,
+        ),
     };
     vec![access, clock_finding(clock)]
 }

@@ -22,7 +22,9 @@ impl fmt::Display for Reading {
         match &self.fence {
             FenceReading::Absent => f.write_str(" without a fence"),
             FenceReading::Present(fence) => write!(f, " under `{fence}`"),
-            FenceReading::Unreadable(texts) => write!(f, " under `{}`", excerpt(&texts.join(" | "))),
+            FenceReading::Unreadable(texts) => {
+                write!(f, " under `{}`", excerpt(&texts.join(" | ")))
+            }
         }
     }
 }
@@ -85,7 +87,10 @@ impl ConditionalWrite {
         if self.condition_holds(now) {
             return Ok(());
         }
-        Err(ProviderError::Stale(format!("{} is not what was read: {now}", self.record)))
+        Err(ProviderError::Stale(format!(
+            "{} is not what was read: {now}",
+            self.record
+        )))
     }
 
     /// Refuses what no provider may write. Every provider calls this before it sends anything. It does not stop a late write: the
@@ -95,7 +100,12 @@ impl ConditionalWrite {
     /// [`ProviderError::Permanent`] for a write that would empty the record, has values of another type, or would
     /// overwrite another cluster's record; [`ProviderError::Stale`] if its fence is older than the one that was read.
     pub fn check(&self) -> Result<()> {
-        self.check_values(|value| matches!(value, RecordValue::A(_) | RecordValue::Aaaa(_) | RecordValue::Cname(_)))
+        self.check_values(|value| {
+            matches!(
+                value,
+                RecordValue::A(_) | RecordValue::Aaaa(_) | RecordValue::Cname(_)
+            )
+        })
     }
 
     /// As [`Self::check`], for a provider with other values than those of plain DNS: `can_write` says which.
@@ -103,15 +113,31 @@ impl ConditionalWrite {
     /// # Errors
     /// As [`Self::check`].
     pub fn check_values(&self, can_write: impl Fn(&RecordValue) -> bool) -> Result<()> {
-        let Self { record, expected, rrset, fence } = self;
+        let Self {
+            record,
+            expected,
+            rrset,
+            fence,
+        } = self;
         let refuse = |message: String, hint: &str| Err(ProviderError::permanent(message, hint));
         let bug = "report this as a bug: a validated service has no such values";
-        if rrset.values.is_empty() || expected.rrset.as_ref().is_some_and(|old| old.values.is_empty()) {
-            return refuse(format!("a change of {record} from or to no value was refused"), bug);
+        if rrset.values.is_empty()
+            || expected
+                .rrset
+                .as_ref()
+                .is_some_and(|old| old.values.is_empty())
+        {
+            return refuse(
+                format!("a change of {record} from or to no value was refused"),
+                bug,
+            );
         }
-        let is_single = |value: &RecordValue| matches!(value, RecordValue::Cname(_) | RecordValue::Alias(_));
+        let is_single =
+            |value: &RecordValue| matches!(value, RecordValue::Cname(_) | RecordValue::Alias(_));
         let is_wrong = |part: &Part| part.values.len() != 1 && part.values.iter().any(is_single);
-        if !rrset.values.iter().all(|value| value.fits(record.rtype)) || rrset.parts().iter().any(is_wrong) {
+        if !rrset.values.iter().all(|value| value.fits(record.rtype))
+            || rrset.parts().iter().any(is_wrong)
+        {
             return refuse(format!("{record} cannot have the values {rrset}"), bug);
         }
         if let Some(value) = rrset.values.iter().find(|value| !can_write(value)) {
@@ -134,11 +160,18 @@ impl ConditionalWrite {
         }
         match &expected.fence {
             FenceReading::Unreadable(texts) => refuse(
-                format!("{} is no fence: {}", record.fence_place(), excerpt(&texts.join(" | "))),
+                format!(
+                    "{} is no fence: {}",
+                    record.fence_place(),
+                    excerpt(&texts.join(" | "))
+                ),
                 "remove that text",
             ),
             FenceReading::Present(old) if old.epoch > fence.epoch => {
-                Err(ProviderError::Stale(format!("{record} has epoch {}, this is epoch {}", old.epoch, fence.epoch)))
+                Err(ProviderError::Stale(format!(
+                    "{record} has epoch {}, this is epoch {}",
+                    old.epoch, fence.epoch
+                )))
             }
             FenceReading::Present(_) | FenceReading::Absent => Ok(()),
         }
@@ -151,7 +184,10 @@ pub(super) fn require_dns(record: &Record) -> Result<()> {
         return Ok(());
     }
     let hint = "give the record a type of DNS, or a provider that switches pools";
-    Err(ProviderError::permanent(format!("{record} is no DNS record"), hint))
+    Err(ProviderError::permanent(
+        format!("{record} is no DNS record"),
+        hint,
+    ))
 }
 
 /// The value as a zone file has it: a name without a final dot would be one in the zone.

@@ -79,21 +79,36 @@ pub fn build(
     for (name, config) in configs {
         match build_provider(&config.access) {
             Ok(provider) => drop(providers.insert(name.clone(), provider)),
-            Err(problem) => errors.push(BuildError { provider: name.clone(), problem }),
+            Err(problem) => errors.push(BuildError {
+                provider: name.clone(),
+                problem,
+            }),
         }
     }
     if !errors.is_empty() {
         return Err(errors);
     }
-    let nameservers = configs.iter().map(|(name, config)| (name.clone(), config.nameservers.clone())).collect();
-    Ok(Dns { providers: Arc::new(providers), nameservers: NameserverClient::new(nameservers, resolvers) })
+    let nameservers = configs
+        .iter()
+        .map(|(name, config)| (name.clone(), config.nameservers.clone()))
+        .collect();
+    Ok(Dns {
+        providers: Arc::new(providers),
+        nameservers: NameserverClient::new(nameservers, resolvers),
+    })
 }
 
 fn build_provider(settings: &ProviderSettings) -> Result<Arc<dyn Provider>, String> {
     Ok(match settings {
-        ProviderSettings::Rfc2136(config) => Arc::new(Rfc2136::new(config).map_err(|error| error.to_string())?),
-        ProviderSettings::Ovh(config) => Arc::new(Ovh::new(config).map_err(|error| error.to_string())?),
-        ProviderSettings::OvhOAuth2(config) => Arc::new(Ovh::with_oauth2(config).map_err(|error| error.to_string())?),
+        ProviderSettings::Rfc2136(config) => {
+            Arc::new(Rfc2136::new(config).map_err(|error| error.to_string())?)
+        }
+        ProviderSettings::Ovh(config) => {
+            Arc::new(Ovh::new(config).map_err(|error| error.to_string())?)
+        }
+        ProviderSettings::OvhOAuth2(config) => {
+            Arc::new(Ovh::with_oauth2(config).map_err(|error| error.to_string())?)
+        }
         ProviderSettings::Route53(config) => Arc::new(Route53::new(config)),
         ProviderSettings::GlobalAccelerator(config) => Arc::new(Accelerator::new(config)),
         ProviderSettings::Cloudflare(config) => Arc::new(Cloudflare::new(config)?),
@@ -131,17 +146,27 @@ mod tests {
             }),
             nameservers: vec![],
         };
-        let configs = |entries: Vec<(&str, ProviderConfig)>| -> BTreeMap<ProviderName, ProviderConfig> {
-            entries.into_iter().map(|(name, config)| (name.parse().unwrap(), config)).collect()
-        };
-        let bad =
-            configs(vec![("one", rfc2136("n0t-base64")), ("two", ovh("ovh-eu", " ")), ("good", ovh("ovh-ca", "s"))]);
+        let configs =
+            |entries: Vec<(&str, ProviderConfig)>| -> BTreeMap<ProviderName, ProviderConfig> {
+                entries
+                    .into_iter()
+                    .map(|(name, config)| (name.parse().unwrap(), config))
+                    .collect()
+            };
+        let bad = configs(vec![
+            ("one", rfc2136("n0t-base64")),
+            ("two", ovh("ovh-eu", " ")),
+            ("good", ovh("ovh-ca", "s")),
+        ]);
         let errors = build(&bad, vec![]).unwrap_err();
         let named: Vec<_> = errors.iter().map(|error| error.provider.as_str()).collect();
         assert_eq!(named, ["one", "two"]);
         assert!(!format!("{errors:?}{bad:?}").contains("n0t-base64"));
 
-        let good = configs(vec![("one", rfc2136("MDEyMzQ1Njc4OWFiY2RlZg==")), ("two", ovh("ovh-eu", "s"))]);
+        let good = configs(vec![
+            ("one", rfc2136("MDEyMzQ1Njc4OWFiY2RlZg==")),
+            ("two", ovh("ovh-eu", "s")),
+        ]);
         assert_eq!(build(&good, vec![]).unwrap().providers.len(), 2);
     }
 }

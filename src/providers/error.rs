@@ -58,19 +58,28 @@ impl ProviderError {
     /// Whether another attempt can succeed without anybody's help.
     pub fn retryable(&self) -> bool {
         match self {
-            Self::Stale(_) | Self::Indeterminate(_) | Self::Unfinished { .. } | Self::Transient { .. } => true,
+            Self::Stale(_)
+            | Self::Indeterminate(_)
+            | Self::Unfinished { .. }
+            | Self::Transient { .. } => true,
             Self::Permanent { .. } => false,
         }
     }
 
     /// Nothing was changed; another attempt may succeed at any time.
     pub(super) fn transient(message: String) -> Self {
-        Self::Transient { message, retry_after: None }
+        Self::Transient {
+            message,
+            retry_after: None,
+        }
     }
 
     /// Nothing was changed; `hint` says what a person must do.
     pub(super) fn permanent(message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self::Permanent { message: message.into(), hint: hint.into() }
+        Self::Permanent {
+            message: message.into(),
+            hint: hint.into(),
+        }
     }
 
     /// The call was sent and its result is unknown, which matters only if it was a write.
@@ -84,18 +93,33 @@ impl ProviderError {
     /// An error after a part of the write was applied: it must not claim that nothing was changed.
     pub(super) fn after(self, progress: &str) -> Self {
         match self {
-            Self::Permanent { message, hint } => Self::permanent(format!("{message} ({progress})"), hint),
-            Self::Indeterminate(why) | Self::Stale(why) => Self::Indeterminate(format!("{progress}: {why}")),
-            Self::Transient { message, retry_after } | Self::Unfinished { message, retry_after } => {
-                Self::Unfinished { message: format!("{progress}: {message}"), retry_after }
+            Self::Permanent { message, hint } => {
+                Self::permanent(format!("{message} ({progress})"), hint)
             }
+            Self::Indeterminate(why) | Self::Stale(why) => {
+                Self::Indeterminate(format!("{progress}: {why}"))
+            }
+            Self::Transient {
+                message,
+                retry_after,
+            }
+            | Self::Unfinished {
+                message,
+                retry_after,
+            } => Self::Unfinished {
+                message: format!("{progress}: {message}"),
+                retry_after,
+            },
         }
     }
 
     /// The record has a value that Quorate could not write back.
     pub(super) fn unwritable(record: &Record, error: &str) -> Self {
         let hint = "replace that value at the provider";
-        Self::permanent(format!("{record} has a value that Quorate cannot write: {error}"), hint)
+        Self::permanent(
+            format!("{record} has a value that Quorate cannot write: {error}"),
+            hint,
+        )
     }
 
     /// A request could not be built, which no configuration can cause.

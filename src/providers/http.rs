@@ -33,7 +33,9 @@ pub enum BaseUrlError {
     Malformed(String),
     #[error("a base URL has no query")]
     Query,
-    #[error("this would send credentials in clear text: use https (http is for loopback addresses only)")]
+    #[error(
+        "this would send credentials in clear text: use https (http is for loopback addresses only)"
+    )]
     Clear,
 }
 
@@ -47,19 +49,25 @@ impl FromStr for BaseUrl {
             return Err(BaseUrlError::Query);
         }
         let host = parsed.target.host.as_str();
-        let here = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        let here = host == "localhost"
+            || host
+                .parse::<IpAddr>()
+                .is_ok_and(|address| address.is_loopback());
         if !parsed.tls && !here {
             return Err(BaseUrlError::Clear);
         }
-        text.parse().map(Self).map_err(|error| BaseUrlError::Malformed(format!("this is not a URL: {error}")))
+        text.parse()
+            .map(Self)
+            .map_err(|error| BaseUrlError::Malformed(format!("this is not a URL: {error}")))
     }
 }
 
 impl BaseUrl {
     /// Adds a path that begins with `/`, and encodes the query.
     pub(super) fn join(&self, path: &str, query: &[(&str, &str)]) -> Result<Url, CallError> {
-        let mut url: Url =
-            format!("{self}{path}").parse().map_err(|error| CallError::NotSent(format!("{path}: {error}")))?;
+        let mut url: Url = format!("{self}{path}")
+            .parse()
+            .map_err(|error| CallError::NotSent(format!("{path}: {error}")))?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
@@ -96,7 +104,9 @@ impl CallError {
     /// The meaning for the record. `server` is the name for people.
     pub(super) fn into_provider_error(self, server: &str, kind: CallKind) -> ProviderError {
         match self {
-            Self::NotSent(why) => ProviderError::transient(format!("{server} was not reached: {why}")),
+            Self::NotSent(why) => {
+                ProviderError::transient(format!("{server} was not reached: {why}"))
+            }
             Self::Unanswered(why) => ProviderError::no_answer(why, kind),
         }
     }
@@ -133,17 +143,21 @@ pub(super) fn temporary_error(
     match (status, kind) {
         // A gateway that gave up does not know what the server behind it did.
         (408 | 500.., CallKind::Write) => ProviderError::Indeterminate(message),
-        _ => ProviderError::Transient { message, retry_after },
+        _ => ProviderError::Transient {
+            message,
+            retry_after,
+        },
     }
 }
 
 /// Trusts the certificate authorities of this machine. All clients share them, because loading them takes longer than a
 /// call.
 static TLS: LazyLock<Result<ClientConfig, String>> = LazyLock::new(|| {
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(BuilderVerifierExt::with_platform_verifier)
-        .map_err(|error| format!("no TLS: {error}"))?;
+    let config =
+        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(BuilderVerifierExt::with_platform_verifier)
+            .map_err(|error| format!("no TLS: {error}"))?;
     let mut config = config.with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
@@ -168,10 +182,18 @@ pub(crate) async fn send(call: &str, request: RequestBuilder) -> Result<Answer, 
     let response = request.send().await.map_err(|error| {
         // Without a connection nothing was sent. After that, anything may have arrived.
         let why = format!("{call}: {}", describe(&error));
-        if error.is_connect() || error.is_builder() { CallError::NotSent(why) } else { CallError::Unanswered(why) }
+        if error.is_connect() || error.is_builder() {
+            CallError::NotSent(why)
+        } else {
+            CallError::Unanswered(why)
+        }
     })?;
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
-    let answer = |body| Answer { status, headers, body };
+    let answer = |body| Answer {
+        status,
+        headers,
+        body,
+    };
     match read_body(response).await {
         Ok(body) => Ok(answer(body)),
         // The body is lost, but the status says that the call was refused.
@@ -182,8 +204,9 @@ pub(crate) async fn send(call: &str, request: RequestBuilder) -> Result<Answer, 
 
 /// A header value that is never logged.
 pub(crate) fn sensitive(text: &str) -> Result<header::HeaderValue, CallError> {
-    let mut value = header::HeaderValue::from_str(text)
-        .map_err(|_| CallError::NotSent("a credential has characters that no header can carry".to_owned()))?;
+    let mut value = header::HeaderValue::from_str(text).map_err(|_| {
+        CallError::NotSent("a credential has characters that no header can carry".to_owned())
+    })?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -203,7 +226,11 @@ async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, String> {
 /// The innermost cause, because the outer ones only say that there was no answer. Without the URL, which `call` names.
 fn describe(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return if error.is_connect() { "no connection in time".to_owned() } else { "no answer in time".to_owned() };
+        return if error.is_connect() {
+            "no connection in time".to_owned()
+        } else {
+            "no answer in time".to_owned()
+        };
     }
     innermost(error)
 }
@@ -220,20 +247,38 @@ mod tests {
     #[test]
     fn a_base_url_is_encrypted_or_on_this_machine() {
         for (text, shown) in [
-            ("https://proxy.example.net/ovh/", "https://proxy.example.net/ovh"),
+            (
+                "https://proxy.example.net/ovh/",
+                "https://proxy.example.net/ovh",
+            ),
             ("http://127.0.0.1:8080/1.0", "http://127.0.0.1:8080/1.0"),
             ("http://[::1]:8081", "http://[::1]:8081"),
             ("http://localhost", "http://localhost"),
         ] {
             assert_eq!(text.parse::<BaseUrl>().unwrap().to_string(), shown);
         }
-        for clear in ["http://eu.api.ovh.com/1.0", "http://10.0.0.1:8081", "http://localhost.example.net"] {
-            assert_eq!(clear.parse::<BaseUrl>(), Err(BaseUrlError::Clear), "{clear}");
+        for clear in [
+            "http://eu.api.ovh.com/1.0",
+            "http://10.0.0.1:8081",
+            "http://localhost.example.net",
+        ] {
+            assert_eq!(
+                clear.parse::<BaseUrl>(),
+                Err(BaseUrlError::Clear),
+                "{clear}"
+            );
         }
-        assert_eq!("https://x/?a=b".parse::<BaseUrl>(), Err(BaseUrlError::Query));
+        assert_eq!(
+            "https://x/?a=b".parse::<BaseUrl>(),
+            Err(BaseUrlError::Query)
+        );
         for bad in ["", "ovh-fr", "ftp://x/", "https://u:hunter2@x/", "https://"] {
             let error = bad.parse::<BaseUrl>().unwrap_err();
-            assert!(matches!(error, BaseUrlError::Malformed(_)) && !error.to_string().contains("hunter2"), "{error}");
+            assert!(
+                matches!(error, BaseUrlError::Malformed(_))
+                    && !error.to_string().contains("hunter2"),
+                "{error}"
+            );
         }
     }
 
@@ -244,12 +289,20 @@ mod tests {
         let url = format!("http://{}/zones/example.com.", mute.local_addr().unwrap());
         let http = client(Duration::from_millis(100)).unwrap();
         let error = send("GET /zones", http.get(&url)).await.unwrap_err();
-        assert!(matches!(&error, CallError::Unanswered(why) if why == "GET /zones: no answer in time"), "{error:?}");
+        assert!(
+            matches!(&error, CallError::Unanswered(why) if why == "GET /zones: no answer in time"),
+            "{error:?}"
+        );
         drop(mute);
         let http = client(Duration::from_mins(1)).unwrap();
         let error = send("GET /zones", http.get(&url)).await.unwrap_err();
-        let CallError::NotSent(why) = &error else { panic!("{error:?}") };
-        assert!(why.starts_with("GET /zones: ") && why.contains("refused") && !why.contains("http://"), "{why}");
+        let CallError::NotSent(why) = &error else {
+            panic!("{error:?}")
+        };
+        assert!(
+            why.starts_with("GET /zones: ") && why.contains("refused") && !why.contains("http://"),
+            "{why}"
+        );
     }
 
     #[test]

@@ -11,7 +11,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Grade, Provider, ProviderError, Providers, Reading, Result};
-use crate::core::{DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, ServiceName, clock_difference};
+use crate::core::{
+    DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, ServiceName, clock_difference,
+};
 
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,17 +56,40 @@ impl Finding {
 
     /// A switch can rely on it.
     pub fn pass(subject: impl Into<Cow<'static, str>>, detail: impl Into<String>) -> Self {
-        Self { subject: subject.into(), outcome: RuleOutcome::Pass, detail: detail.into(), hint: String::new() }
+        Self {
+            subject: subject.into(),
+            outcome: RuleOutcome::Pass,
+            detail: detail.into(),
+            hint: String::new(),
+        }
     }
 
     /// It would stop a switch.
-    pub fn fail(subject: impl Into<Cow<'static, str>>, detail: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { subject: subject.into(), outcome: RuleOutcome::Fail, detail: detail.into(), hint: hint.into() }
+    pub fn fail(
+        subject: impl Into<Cow<'static, str>>,
+        detail: impl Into<String>,
+        hint: impl Into<String>,
+    ) -> Self {
+        Self {
+            subject: subject.into(),
+            outcome: RuleOutcome::Fail,
+            detail: detail.into(),
+            hint: hint.into(),
+        }
     }
 
     /// The check could not tell; the hint says how a person can find out.
-    pub fn unknown(subject: impl Into<Cow<'static, str>>, detail: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { subject: subject.into(), outcome: RuleOutcome::Unknown, detail: detail.into(), hint: hint.into() }
+    pub fn unknown(
+        subject: impl Into<Cow<'static, str>>,
+        detail: impl Into<String>,
+        hint: impl Into<String>,
+    ) -> Self {
+        Self {
+            subject: subject.into(),
+            outcome: RuleOutcome::Unknown,
+            detail: detail.into(),
+            hint: hint.into(),
+        }
     }
 
     /// A check that ended with an error: a permanent one fails, any other leaves the outcome unknown.
@@ -82,12 +107,18 @@ impl Finding {
     /// Compares the clock of `server` with this node's. A difference above `limit` seconds fails. From half of `limit`,
     /// the finding passes with the hint.
     pub fn clock(server: &str, seconds_ahead: i64, limit: u64, hint: &str) -> Self {
-        let (seconds, detail) = (seconds_ahead.unsigned_abs(), clock_difference(server, seconds_ahead));
+        let (seconds, detail) = (
+            seconds_ahead.unsigned_abs(),
+            clock_difference(server, seconds_ahead),
+        );
         if seconds > limit {
             return Self::fail(subject::CLOCK, detail, hint);
         }
         let hint = if seconds > limit / 2 { hint } else { "" };
-        Self { hint: hint.to_owned(), ..Self::pass(subject::CLOCK, detail) }
+        Self {
+            hint: hint.to_owned(),
+            ..Self::pass(subject::CLOCK, detail)
+        }
     }
 }
 
@@ -114,7 +145,10 @@ pub type Inspectors = BTreeMap<ProviderName, Inspector>;
 
 /// Wraps the providers so that callers cannot write.
 pub fn read_only(providers: &Providers) -> Inspectors {
-    providers.iter().map(|(name, provider)| (name.clone(), Inspector(provider.clone()))).collect()
+    providers
+        .iter()
+        .map(|(name, provider)| (name.clone(), Inspector(provider.clone())))
+        .collect()
 }
 
 impl Inspector {
@@ -160,7 +194,11 @@ impl Inspector {
         self.0.check_permissions(record).await
     }
 
-    pub async fn check_region_values(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
+    pub async fn check_region_values(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
         self.0.check_region_values(record, regions).await
     }
 

@@ -99,7 +99,11 @@ pub trait Provider: Send + Sync + fmt::Debug {
     /// that names what to grant. The caller compares the record, its TTL and its fence itself, from [`Self::read`].
     async fn check_permissions(&self, _: &Record) -> Vec<Finding> {
         let hint = "compare what was granted with `quoratectl provider policy`";
-        vec![Finding::unknown(subject::PERMISSIONS, "only a write can show them", hint)]
+        vec![Finding::unknown(
+            subject::PERMISSIONS,
+            "only a write can show them",
+            hint,
+        )]
     }
 
     /// Checks **without changing anything** whether the record can have every region's values. Only the provider knows
@@ -118,7 +122,9 @@ pub trait Provider: Send + Sync + fmt::Debug {
 
 /// The provider with every request naming this service, where its requests name one.
 pub fn for_service(provider: &Arc<dyn Provider>, service: &ServiceName) -> Arc<dyn Provider> {
-    provider.for_service(service).unwrap_or_else(|| provider.clone())
+    provider
+        .for_service(service)
+        .unwrap_or_else(|| provider.clone())
 }
 
 /// The providers that a node is configured for.

@@ -8,7 +8,10 @@ use async_trait::async_trait;
 use metrics::histogram;
 use tokio::time::Instant;
 
-use super::{ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Providers, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Providers, Reading, Receipt,
+    Result,
+};
 use crate::core::{ProviderName, Record, RegionName, RrSet, ServiceName};
 
 /// The handle that replaces providers. A call that has begun ends with the old one.
@@ -18,11 +21,16 @@ impl Replacer {
     /// Wraps providers, so that they can be replaced.
     pub fn wrap(providers: &Providers) -> (Self, Providers) {
         let wrap = |(name, provider): (&ProviderName, &Arc<dyn Provider>)| {
-            (name.clone(), Arc::new(Replaceable::new(name.clone(), provider.clone())))
+            (
+                name.clone(),
+                Arc::new(Replaceable::new(name.clone(), provider.clone())),
+            )
         };
         let wrapped: BTreeMap<_, _> = providers.iter().map(wrap).collect();
-        let providers =
-            wrapped.iter().map(|(name, provider)| (name.clone(), provider.clone() as Arc<dyn Provider>)).collect();
+        let providers = wrapped
+            .iter()
+            .map(|(name, provider)| (name.clone(), provider.clone() as Arc<dyn Provider>))
+            .collect();
         (Self(wrapped), Arc::new(providers))
     }
 
@@ -30,11 +38,17 @@ impl Replacer {
     pub fn replace(&self, new: &Providers) -> Vec<ProviderName> {
         for (name, provider) in new.iter() {
             if let Some(replaceable) = self.0.get(name) {
-                *replaceable.current.write().unwrap_or_else(PoisonError::into_inner) = provider.clone();
+                *replaceable
+                    .current
+                    .write()
+                    .unwrap_or_else(PoisonError::into_inner) = provider.clone();
             }
         }
         let unmatched = new.keys().filter(|name| !self.0.contains_key(*name));
-        unmatched.chain(self.0.keys().filter(|name| !new.contains_key(*name))).cloned().collect()
+        unmatched
+            .chain(self.0.keys().filter(|name| !new.contains_key(*name)))
+            .cloned()
+            .collect()
     }
 }
 
@@ -47,20 +61,34 @@ struct Replaceable {
 
 impl Replaceable {
     fn new(name: ProviderName, provider: Arc<dyn Provider>) -> Self {
-        Self { name, current: RwLock::new(provider) }
+        Self {
+            name,
+            current: RwLock::new(provider),
+        }
     }
 
-    async fn measure<T>(&self, call: &'static str, answer: impl Future<Output = Result<T>>) -> Result<T> {
+    async fn measure<T>(
+        &self,
+        call: &'static str,
+        answer: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         let began = Instant::now();
         let answer = answer.await;
         let result = answer.as_ref().map_or_else(ProviderError::word, |_| "done");
-        let labels = [("provider", self.name.to_string()), ("call", call.to_owned()), ("result", result.to_owned())];
+        let labels = [
+            ("provider", self.name.to_string()),
+            ("call", call.to_owned()),
+            ("result", result.to_owned()),
+        ];
         histogram!("quorate_provider_call_seconds", &labels).record(began.elapsed());
         answer
     }
 
     fn current(&self) -> Arc<dyn Provider> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -115,7 +143,11 @@ impl Provider for Replaceable {
         self.current().check_permissions(record).await
     }
 
-    async fn check_region_values(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
+    async fn check_region_values(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
         self.current().check_region_values(record, regions).await
     }
 

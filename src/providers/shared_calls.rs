@@ -14,7 +14,10 @@ pub(super) struct SharedCalls<Request, Answer> {
 
 impl<Request, Answer> Default for SharedCalls<Request, Answer> {
     fn default() -> Self {
-        Self { waiting: Mutex::default(), turn: tokio::sync::Mutex::default() }
+        Self {
+            waiting: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+        }
     }
 }
 
@@ -22,21 +25,31 @@ impl<Request, Answer> SharedCalls<Request, Answer> {
     /// Returns the answer to this request. `call` answers every request that it gets, in order.
     ///
     /// `None` if another caller made the call and gave up before the answer came.
-    pub(super) async fn answer<F>(&self, request: Request, call: impl Fn(Vec<Request>) -> F) -> Option<Answer>
+    pub(super) async fn answer<F>(
+        &self,
+        request: Request,
+        call: impl Fn(Vec<Request>) -> F,
+    ) -> Option<Answer>
     where
         F: Future<Output = Vec<Answer>>,
     {
         let (sender, mut answer) = oneshot::channel();
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push((request, sender));
+        self.waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push((request, sender));
         let _turn = tokio::select! {
             biased;
             answer = &mut answer => return answer.ok(),
             turn = self.turn.lock() => turn,
         };
-        let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+        let waiting =
+            std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
         // Skip the requests of cancelled callers.
-        let (requests, senders): (Vec<_>, Vec<_>) =
-            waiting.into_iter().filter(|(_, sender)| !sender.is_closed()).unzip();
+        let (requests, senders): (Vec<_>, Vec<_>) = waiting
+            .into_iter()
+            .filter(|(_, sender)| !sender.is_closed())
+            .unzip();
         if !requests.is_empty() {
             for (sender, answer) in senders.into_iter().zip(call(requests).await) {
                 let _ = sender.send(answer);
@@ -66,14 +79,22 @@ mod tests {
         let calls = SharedCalls::default();
         let answers = join_all((0..100).map(|i| calls.answer(i, count))).await;
         assert_eq!(answers[0], Some(1));
-        assert!(answers[1..].iter().all(|answer| *answer == Some(99)), "{answers:?}");
+        assert!(
+            answers[1..].iter().all(|answer| *answer == Some(99)),
+            "{answers:?}"
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_caller_that_gives_up_leaves_nobody_waiting() {
         let calls = SharedCalls::default();
-        let given_up = async { timeout(Duration::from_millis(1500), calls.answer(1, count)).await.is_ok() };
-        let (first, second, third) = tokio::join!(calls.answer(0, count), given_up, calls.answer(2, count));
+        let given_up = async {
+            timeout(Duration::from_millis(1500), calls.answer(1, count))
+                .await
+                .is_ok()
+        };
+        let (first, second, third) =
+            tokio::join!(calls.answer(0, count), given_up, calls.answer(2, count));
         // The second caller made the call for the third.
         assert_eq!((first, second, third), (Some(1), false, None));
         assert_eq!(calls.answer(3, count).await, Some(1));

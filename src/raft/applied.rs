@@ -8,7 +8,9 @@ use prost::Message;
 use tracing::error;
 
 use super::store::format::{self, Kind, Unreadable};
-use super::types::{Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position};
+use super::types::{
+    Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position,
+};
 use super::wire;
 use crate::core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
 use crate::proto::raft as pb;
@@ -53,7 +55,11 @@ pub(super) enum ApplyError {
 }
 
 impl AppliedState {
-    pub(super) fn apply(&mut self, entry: Entry, recorder: Option<&Recorder>) -> Result<Response, ApplyError> {
+    pub(super) fn apply(
+        &mut self,
+        entry: Entry,
+        recorder: Option<&Recorder>,
+    ) -> Result<Response, ApplyError> {
         let at = position(entry.log_id);
         if let EntryPayload::Normal(LoggedCommand::Current(_)) = entry.payload {
             if let (true, Some(recorder)) = (self.is_earlier(), recorder) {
@@ -68,10 +74,18 @@ impl AppliedState {
         let (response, record) = match entry.payload {
             EntryPayload::Normal(LoggedCommand::Current(command)) => {
                 self.note_stores(&command);
-                (self.state.apply(at, &command), Record::Entry { position: at, command })
+                (
+                    self.state.apply(at, &command),
+                    Record::Entry {
+                        position: at,
+                        command,
+                    },
+                )
             }
             // Only the leader that proposed a command waits for its response, and that is a node of the earlier release.
-            EntryPayload::Normal(LoggedCommand::Earlier(command)) => (Response::Done, self.follow(at, &command)?),
+            EntryPayload::Normal(LoggedCommand::Earlier(command)) => {
+                (Response::Done, self.follow(at, &command)?)
+            }
             EntryPayload::Blank => {
                 self.state.enter_term(at);
                 if let Era::Earlier { state, .. } = &mut self.era {
@@ -79,7 +93,10 @@ impl AppliedState {
                 }
                 (Response::Done, Record::Term { position: at })
             }
-            EntryPayload::Membership(membership) => (Response::Done, self.change_members(entry.log_id, membership)),
+            EntryPayload::Membership(membership) => (
+                Response::Done,
+                self.change_members(entry.log_id, membership),
+            ),
         };
         if let Some(recorder) = recorder {
             recorder.record(record);
@@ -89,7 +106,11 @@ impl AppliedState {
 
     fn note_stores(&mut self, command: &Command) {
         if let Action::Reports(reports) = &command.action {
-            self.stores.extend(reports.iter().filter_map(|report| Some((report.node, report.store?))));
+            self.stores.extend(
+                reports
+                    .iter()
+                    .filter_map(|report| Some((report.node, report.store?))),
+            );
         }
     }
 
@@ -99,11 +120,16 @@ impl AppliedState {
         if let Era::Earlier { state, .. } = &mut self.era {
             state.set_voters(position(id), voters.clone());
         }
-        self.removed.extend(self.membership.nodes().map(|(id, _)| *id));
+        self.removed
+            .extend(self.membership.nodes().map(|(id, _)| *id));
         self.removed.retain(|id| membership.get_node(id).is_none());
-        self.stores.retain(|id, _| membership.get_node(id).is_some());
+        self.stores
+            .retain(|id, _| membership.get_node(id).is_some());
         self.membership = StoredMembership::new(Some(id), membership);
-        Record::Voters { position: position(id), voters }
+        Record::Voters {
+            position: position(id),
+            voters,
+        }
     }
 
     /// Applies a command of an earlier release.
@@ -111,9 +137,16 @@ impl AppliedState {
         if let Era::Unknown = self.era {
             let state = EarlierState::begin(self.state.position, self.state.voters.clone());
             self.state = state.view()?;
-            self.era = Era::Earlier { state, is_view_stale: false };
+            self.era = Era::Earlier {
+                state,
+                is_view_stale: false,
+            };
         }
-        let Era::Earlier { state, is_view_stale } = &mut self.era else {
+        let Era::Earlier {
+            state,
+            is_view_stale,
+        } = &mut self.era
+        else {
             return Err(ApplyError::EarlierAfterCurrent(at.index));
         };
         let entry = state.follow(&mut self.state, at, command)?;
@@ -143,12 +176,21 @@ impl AppliedState {
 
     /// Whether `state` needs [`Self::refresh_view`] before it is shown.
     pub(super) fn is_view_stale(&self) -> bool {
-        matches!(self.era, Era::Earlier { is_view_stale: true, .. })
+        matches!(
+            self.era,
+            Era::Earlier {
+                is_view_stale: true,
+                ..
+            }
+        )
     }
 
     /// Makes `state` show exactly what the earlier release decided.
     pub(super) fn refresh_view(&mut self) {
-        if let Era::Earlier { state, is_view_stale } = &mut self.era
+        if let Era::Earlier {
+            state,
+            is_view_stale,
+        } = &mut self.era
             && std::mem::take(is_view_stale)
         {
             match state.view() {
@@ -167,7 +209,10 @@ impl AppliedState {
     }
 
     pub(super) fn meta(&self) -> SnapshotMeta {
-        SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() }
+        SnapshotMeta {
+            last_log_id: self.last,
+            last_membership: self.membership.clone(),
+        }
     }
 
     /// As a snapshot. Until the conversion it has the earlier format, which all members can install.
@@ -197,14 +242,27 @@ impl AppliedState {
         let message = pb::SnapshotFile::decode(payload).map_err(Unreadable::damaged)?;
         let (state, era) = if format::frame_version(bytes) == EARLIER_FORMAT {
             let state = EarlierState::decode(&message.state)?;
-            (state.view()?, Era::Earlier { state, is_view_stale: false })
+            (
+                state.view()?,
+                Era::Earlier {
+                    state,
+                    is_view_stale: false,
+                },
+            )
         } else {
-            let state: State = wire::from_cbor("state", &message.state).map_err(Unreadable::unknown)?;
+            let state: State =
+                wire::from_cbor("state", &message.state).map_err(Unreadable::unknown)?;
             state.check().map_err(Unreadable::Damaged)?;
             (state, Era::Current)
         };
-        let membership = wire::stored_membership_from_proto(message.membership_at, message.membership)?;
-        let logged_mark = |store: &pb::NodeStore| Some((store.node, wire::store_mark_from_proto(store.mark.as_ref()?)));
+        let membership =
+            wire::stored_membership_from_proto(message.membership_at, message.membership)?;
+        let logged_mark = |store: &pb::NodeStore| {
+            Some((
+                store.node,
+                wire::store_mark_from_proto(store.mark.as_ref()?),
+            ))
+        };
         Ok(Self {
             state,
             era,

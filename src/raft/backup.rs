@@ -44,13 +44,28 @@ pub enum BackupError {
 }
 
 impl Backup {
-    pub(super) fn new(cluster: ClusterId, node: NodeId, written_at: u64, applied: AppliedState) -> Self {
-        Self { cluster, node, written_at, applied }
+    pub(super) fn new(
+        cluster: ClusterId,
+        node: NodeId,
+        written_at: u64,
+        applied: AppliedState,
+    ) -> Self {
+        Self {
+            cluster,
+            node,
+            written_at,
+            applied,
+        }
     }
 
     /// As a file with a checksum.
     pub fn encode(&self) -> Bytes {
-        let Self { cluster, node, written_at, applied } = self;
+        let Self {
+            cluster,
+            node,
+            written_at,
+            applied,
+        } = self;
         let file = pb::BackupFile {
             cluster: cluster.to_string(),
             node: *node,
@@ -68,7 +83,9 @@ impl Backup {
             return Err(BackupError::OtherFile);
         }
         let payload = format::read_frame(Kind::Backup, file).map_err(|error| match error {
-            FormatError::Length { .. } => BackupError::Unusable(format!("it is incomplete: {error}")),
+            FormatError::Length { .. } => {
+                BackupError::Unusable(format!("it is incomplete: {error}"))
+            }
             error => BackupError::Unusable(error.to_string()),
         })?;
         let read = || -> Result<Self, Unreadable> {
@@ -130,8 +147,21 @@ pub struct Restoration {
 impl StoppedNode {
     /// Opens and checks the store. No other process may use it until this value is dropped.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
-        let OpenedStore { cluster, node, log, state_machine, upgrade } = OpenedStore::open(dir)?;
-        Ok(Self { cluster, id: node, dir: dir.to_owned(), log, applied: state_machine.applied(), upgrade })
+        let OpenedStore {
+            cluster,
+            node,
+            log,
+            state_machine,
+            upgrade,
+        } = OpenedStore::open(dir)?;
+        Ok(Self {
+            cluster,
+            id: node,
+            dir: dir.to_owned(),
+            log,
+            applied: state_machine.applied(),
+            upgrade,
+        })
     }
 
     /// What this node knows of its cluster; `None` if it was never in one. `now` is the wall time in ms since 1970.
@@ -144,22 +174,56 @@ impl StoppedNode {
             applied.apply(entry, None).map_err(io::Error::other)?;
         }
         applied.convert().map_err(io::Error::other)?;
-        Ok(applied.last.is_some().then(|| Backup::new(self.cluster.clone(), self.id, now, applied)))
+        Ok(applied
+            .last
+            .is_some()
+            .then(|| Backup::new(self.cluster.clone(), self.id, now, applied)))
     }
 
     /// Makes this node the only member of a cluster that continues from this state.
     pub async fn restore(mut self, backup: Backup, restoration: Restoration) -> io::Result<()> {
         let (id, last, mut applied) = (self.id, backup.position(), backup.applied);
-        let Restoration { member, by, source, reason, now } = restoration;
+        let Restoration {
+            member,
+            by,
+            source,
+            reason,
+            now,
+        } = restoration;
         let incarnation = applied.state.next_incarnation(now);
-        let voted = self.log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
+        let voted = self
+            .log
+            .read_vote()
+            .await?
+            .map_or(0, |vote| vote.leader_id.term);
         let term = incarnation.start().max(voted).max(last.term) + 1;
         let at = log_id(term, last.index + 1);
-        let stamp = Stamp { at: applied.state.log_time, wall: now, term, index: at.index() };
-        applied.state.restore(incarnation, stamp, &by, AuditAction::RestoreCluster { node: id, source, reason });
-        let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)])).expect("the voter is a member");
+        let stamp = Stamp {
+            at: applied.state.log_time,
+            wall: now,
+            term,
+            index: at.index(),
+        };
+        applied.state.restore(
+            incarnation,
+            stamp,
+            &by,
+            AuditAction::RestoreCluster {
+                node: id,
+                source,
+                reason,
+            },
+        );
+        let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)]))
+            .expect("the voter is a member");
         applied
-            .apply(Entry { log_id: at, payload: EntryPayload::Membership(alone) }, None)
+            .apply(
+                Entry {
+                    log_id: at,
+                    payload: EntryPayload::Membership(alone),
+                },
+                None,
+            )
             .map_err(io::Error::other)?;
         // The node may have a new store now. The old marks would make the new members refuse it.
         applied.stores.clear();
@@ -183,9 +247,21 @@ mod tests {
     use crate::raft::types::LoggedCommand;
 
     fn restoration(now: u64) -> Restoration {
-        let member = Member { site: "paris".parse().unwrap(), address: "192.0.2.1:7700".to_owned() };
-        let by = Actor { name: "alice".to_owned(), role: "admin".to_owned() };
-        Restoration { member, by, source: "a test".to_owned(), reason: String::new(), now }
+        let member = Member {
+            site: "paris".parse().unwrap(),
+            address: "192.0.2.1:7700".to_owned(),
+        };
+        let by = Actor {
+            name: "alice".to_owned(),
+            role: "admin".to_owned(),
+        };
+        Restoration {
+            member,
+            by,
+            source: "a test".to_owned(),
+            reason: String::new(),
+            now,
+        }
     }
 
     #[tokio::test]
@@ -193,16 +269,46 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cluster = "test".parse().unwrap();
         create_store(dir.path(), &cluster, 1).unwrap();
-        assert!(StoppedNode::open(dir.path()).unwrap().own_state(0).await.unwrap().is_none(), "a new node");
+        assert!(
+            StoppedNode::open(dir.path())
+                .unwrap()
+                .own_state(0)
+                .await
+                .unwrap()
+                .is_none(),
+            "a new node"
+        );
         let mut log = LogStore::open(StoreDir::open(dir.path()).unwrap()).unwrap();
         let member = |id| (id, restoration(0).member);
-        let members = Membership::new(vec![[1, 2, 3].into()], BTreeMap::from([1, 2, 3].map(member))).unwrap();
-        let freeze = Freeze { by: "bob".to_owned(), reason: "tests".into() };
-        let action = Action::Freeze { service: None, freeze };
-        let command = LoggedCommand::Current(Command { at: LogTime(1), wall: 1, action });
-        let payloads = [EntryPayload::Membership(members), EntryPayload::Normal(command)];
-        let entries = (0..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(7, index), payload });
-        log.blocking_append(entries.collect::<Vec<_>>()).await.unwrap();
+        let members = Membership::new(
+            vec![[1, 2, 3].into()],
+            BTreeMap::from([1, 2, 3].map(member)),
+        )
+        .unwrap();
+        let freeze = Freeze {
+            by: "bob".to_owned(),
+            reason: "tests".into(),
+        };
+        let action = Action::Freeze {
+            service: None,
+            freeze,
+        };
+        let command = LoggedCommand::Current(Command {
+            at: LogTime(1),
+            wall: 1,
+            action,
+        });
+        let payloads = [
+            EntryPayload::Membership(members),
+            EntryPayload::Normal(command),
+        ];
+        let entries = (0..).zip(payloads).map(|(index, payload)| Entry {
+            log_id: log_id(7, index),
+            payload,
+        });
+        log.blocking_append(entries.collect::<Vec<_>>())
+            .await
+            .unwrap();
         drop(log);
 
         let mut first = Incarnation(0);
@@ -211,15 +317,29 @@ mod tests {
             let mut node = StoppedNode::open(dir.path()).unwrap();
             let own = node.own_state(now).await.unwrap().unwrap();
             assert!(
-                own.state().freeze.as_ref().unwrap().reason.to_string().contains("tests"),
+                own.state()
+                    .freeze
+                    .as_ref()
+                    .unwrap()
+                    .reason
+                    .to_string()
+                    .contains("tests"),
                 "{:?}",
                 own.state().freeze
             );
             node.restore(own, restoration(now)).await.unwrap();
-            let restored = StoppedNode::open(dir.path()).unwrap().own_state(now).await.unwrap().unwrap();
+            let restored = StoppedNode::open(dir.path())
+                .unwrap()
+                .own_state(now)
+                .await
+                .unwrap()
+                .unwrap();
             let incarnation = restored.state().incarnation;
             assert!(incarnation > first && restored.position().term > incarnation.start());
-            assert_eq!(restored.members().map(|(id, _)| *id).collect::<Vec<_>>(), [1]);
+            assert_eq!(
+                restored.members().map(|(id, _)| *id).collect::<Vec<_>>(),
+                [1]
+            );
             assert!(restored.is_removed(2) && restored.is_removed(3));
             first = incarnation;
         }

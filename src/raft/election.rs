@@ -34,7 +34,11 @@ impl Raft {
                 (silent_since, stood) = (now, 0);
                 (trigger.heartbeat().await, now + round_trip)
             } else {
-                if let Some(heard) = self.heard_leader().last().filter(|heard| *heard > silent_since) {
+                if let Some(heard) = self
+                    .heard_leader()
+                    .last()
+                    .filter(|heard| *heard > silent_since)
+                {
                     (silent_since, stood) = (heard, 0);
                 }
                 match self.turn(stood).map(|turn| silent_since + silence + turn) {
@@ -60,7 +64,10 @@ impl Raft {
     /// Waits for the end of the leader's lease, if it is near. The voters do not hear the last heartbeat at the same time, so the first
     /// one that misses the leader may ask up to one heartbeat too early.
     pub(super) async fn wait_for_lease_end(&self) {
-        let end = self.heard_leader().last().map(|heard| heard + silence(self.0.round_trip));
+        let end = self
+            .heard_leader()
+            .last()
+            .map(|heard| heard + silence(self.0.round_trip));
         if let Some(end) = end.filter(|end| *end < Instant::now() + self.0.round_trip) {
             sleep_until(end).await;
         }
@@ -77,8 +84,19 @@ impl Raft {
 
     /// The delay from the first voter's first turn to this node's turn number `n`; `None` if it is not a voter.
     fn turn(&self, n: u32) -> Option<Duration> {
-        let lost = self.leadership().borrow().leader.as_ref().map(|(id, _)| *id);
-        let membership = self.0.openraft.metrics().borrow_watched().membership_config.clone();
+        let lost = self
+            .leadership()
+            .borrow()
+            .leader
+            .as_ref()
+            .map(|(id, _)| *id);
+        let membership = self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
         let mut voters: Vec<_> = membership.voter_ids().collect();
         voters.sort_by_key(|id| (Some(*id) == lost, *id));
         let (place, count) = (voters.iter().position(|id| *id == self.id())?, voters.len());

@@ -14,9 +14,16 @@ pub enum StartError {
     #[error(
         "the store in {dir} belongs to node {store}, but this is node {configured}: check `node.id` and `node.data`"
     )]
-    WrongNode { dir: PathBuf, store: NodeId, configured: NodeId },
+    WrongNode {
+        dir: PathBuf,
+        store: NodeId,
+        configured: NodeId,
+    },
     #[error("the certificate belongs to {certificate}, but the store to {store}")]
-    WrongCertificate { certificate: Identity, store: Identity },
+    WrongCertificate {
+        certificate: Identity,
+        store: Identity,
+    },
     #[error("consensus does not start: {0}")]
     Consensus(String),
 }

@@ -45,7 +45,10 @@ impl HeardLeader {
 
     /// Notes that the leader of `term` hands over to a node.
     pub(super) fn hands_over(&self, term: u64, to: NodeId) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).successor = Some((term, to));
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .successor = Some((term, to));
     }
 
     /// When this node heard from its leader last.
@@ -66,14 +69,22 @@ impl Raft {
 
     /// The leader, if a quorum or this node has heard from it within this time.
     fn leader_heard_within(&self, limit: Duration) -> Option<(NodeId, Member)> {
-        let Leadership { leader, is_leader, .. } = self.leadership().borrow().clone();
+        let Leadership {
+            leader, is_leader, ..
+        } = self.leadership().borrow().clone();
         let is_alive = if is_leader {
             let metrics = self.0.openraft.metrics().borrow_watched().clone();
             // A single voter needs no acknowledgement.
             let is_alone = metrics.membership_config.voter_ids().count() == 1;
-            is_alone || metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < limit)
+            is_alone
+                || metrics
+                    .last_quorum_acked
+                    .is_some_and(|at| at.elapsed() < limit)
         } else {
-            self.heard_leader().get().at.is_some_and(|at| at.elapsed() < limit)
+            self.heard_leader()
+                .get()
+                .at
+                .is_some_and(|at| at.elapsed() < limit)
         };
         leader.filter(|_| is_alive)
     }
@@ -102,13 +113,25 @@ impl Raft {
         self.check_peer(caller)?;
         let named = vote.leader_id.voted_for;
         if named != caller {
-            return Err(Status::permission_denied(format!("node {caller} may not speak for node {named}")));
+            return Err(Status::permission_denied(format!(
+                "node {caller} may not speak for node {named}"
+            )));
         }
         let (term, current) = (vote.leader_id.term, self.leadership().borrow().term);
         // A node that has not joined a cluster yet accepts any term.
-        let is_new = self.0.openraft.metrics().borrow_watched().membership_config.nodes().next().is_none();
+        let is_new = self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .nodes()
+            .next()
+            .is_none();
         if !is_plausible(current, vote) && !is_new {
-            return Err(Status::failed_precondition(format!("term {term} is too far ahead of term {current}")));
+            return Err(Status::failed_precondition(format!(
+                "term {term} is too far ahead of term {current}"
+            )));
         }
         Ok(())
     }
@@ -117,7 +140,9 @@ impl Raft {
     pub(super) fn check_leader(&self, caller: NodeId, vote: &Vote) -> Result<(), Status> {
         self.check_vote(caller, vote)?;
         if !vote.committed {
-            return Err(Status::invalid_argument("only a leader that was elected sends this"));
+            return Err(Status::invalid_argument(
+                "only a leader that was elected sends this",
+            ));
         }
         let Leadership { term, leader, .. } = self.leadership().borrow().clone();
         if leader.is_some_and(|(leader, _)| leader == caller) {
@@ -126,7 +151,9 @@ impl Raft {
             && !self.is_successor(caller)
             && self.leader_heard_within(lease(self.0.round_trip)).is_some()
         {
-            return Err(Status::failed_precondition(format!("node {caller} does not lead: another leader is alive")));
+            return Err(Status::failed_precondition(format!(
+                "node {caller} does not lead: another leader is alive"
+            )));
         }
         Ok(())
     }
@@ -135,9 +162,12 @@ impl Raft {
     pub(super) fn check_snapshot_sender(&self, caller: NodeId, vote: &Vote) -> Result<(), Status> {
         self.check_leader(caller, vote)?;
         let Leadership { term, leader, .. } = self.leadership().borrow().clone();
-        let is_superseded = vote.leader_id.term == term && leader.is_some_and(|(leader, _)| leader != caller);
+        let is_superseded =
+            vote.leader_id.term == term && leader.is_some_and(|(leader, _)| leader != caller);
         if vote.leader_id.term < term || is_superseded {
-            return Err(Status::failed_precondition(format!("node {caller} does not lead in term {term}")));
+            return Err(Status::failed_precondition(format!(
+                "node {caller} does not lead in term {term}"
+            )));
         }
         Ok(())
     }

@@ -41,7 +41,12 @@ impl Installer {
         let _alone = self.0.lock().await;
         let last = snapshot.meta.last_log_id;
         // The snapshot shows that its sender has committed `last`, so these are heartbeats that it could have sent itself.
-        let heartbeat = |prev_log_id| AppendEntriesRequest { vote, prev_log_id, entries: vec![], leader_commit: last };
+        let heartbeat = |prev_log_id| AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries: vec![],
+            leader_commit: last,
+        };
         // This one fits every log. openraft answers it when all earlier writes are durable.
         openraft.append_entries(heartbeat(None)).await?;
         if let AppendEntriesResponse::Success = openraft.append_entries(heartbeat(last)).await? {

@@ -9,7 +9,10 @@ use tonic::Code;
 use tracing::{info, warn};
 
 use super::types::TypeConfig;
-use super::{ANSWER_TIMEOUT, BATCH, Member, MemberError, MemberStatus, NotLeader, OUTCOME_TIMEOUT, Raft, known_leader};
+use super::{
+    ANSWER_TIMEOUT, BATCH, Member, MemberError, MemberStatus, NotLeader, OUTCOME_TIMEOUT, Raft,
+    known_leader,
+};
 use crate::core::{MembershipChange, NodeId};
 
 /// How long a replacement waits for the new member to catch up.
@@ -19,12 +22,22 @@ impl Raft {
     /// Makes a change. Only the leader can.
     pub async fn change(&self, change: MembershipChange) -> Result<(), MemberError> {
         match change {
-            MembershipChange::Init { .. } => Err(MemberError::Refused("the cluster is formed already".to_owned())),
-            MembershipChange::Add { id, site, address } => self.add_learner(id, Member { site, address }).await,
+            MembershipChange::Init { .. } => Err(MemberError::Refused(
+                "the cluster is formed already".to_owned(),
+            )),
+            MembershipChange::Add { id, site, address } => {
+                self.add_learner(id, Member { site, address }).await
+            }
             MembershipChange::Promote { id } => self.promote(id).await,
             MembershipChange::Remove { id } => self.remove(id).await,
-            MembershipChange::Replace { old, id, site, address } => {
-                self.replace(old, id, Member { site, address }, CATCH_UP).await
+            MembershipChange::Replace {
+                old,
+                id,
+                site,
+                address,
+            } => {
+                self.replace(old, id, Member { site, address }, CATCH_UP)
+                    .await
             }
             MembershipChange::Transfer { to, .. } => self.transfer_leader(to).await,
         }
@@ -34,20 +47,23 @@ impl Raft {
     pub async fn add_learner(&self, id: NodeId, member: Member) -> Result<(), MemberError> {
         if self.member(id).is_some() || self.is_removed(id) {
             // The certificate of a removed node must not become valid again.
-            let why =
-                format!("node {id} is or was a member, and ids are never used again: set up the node under a new id");
+            let why = format!(
+                "node {id} is or was a member, and ids are never used again: set up the node under a new id"
+            );
             return Err(MemberError::Refused(why));
         }
         self.voters()?;
         self.greet(id, &member).await?;
-        self.finish_change(self.0.openraft.add_learner(id, member, false)).await
+        self.finish_change(self.0.openraft.add_learner(id, member, false))
+            .await
     }
 
     /// Makes a learner a voter. It must have nearly the whole log.
     pub async fn promote(&self, id: NodeId) -> Result<(), MemberError> {
         self.check_caught_up(id)?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        self.finish_change(self.0.openraft.change_membership(change, true)).await
+        self.finish_change(self.0.openraft.change_membership(change, true))
+            .await
     }
 
     /// Removes a member for good.
@@ -61,13 +77,20 @@ impl Raft {
         if self.member(id).is_none() {
             return Err(MemberError::Refused(format!("node {id} is not a member")));
         }
-        self.finish_change(self.0.openraft.change_membership(change, false)).await
+        self.finish_change(self.0.openraft.change_membership(change, false))
+            .await
     }
 
     /// Replaces the voter `old` by the node `id` in one step, after the new node has caught up as a learner.
     ///
     /// If that takes longer than `timeout`, call it again.
-    pub async fn replace(&self, old: NodeId, id: NodeId, member: Member, timeout: Duration) -> Result<(), MemberError> {
+    pub async fn replace(
+        &self,
+        old: NodeId,
+        id: NodeId,
+        member: Member,
+        timeout: Duration,
+    ) -> Result<(), MemberError> {
         let mut voters = self.voters()?;
         if !voters.remove(&old) {
             return Err(MemberError::Refused(format!("node {old} is not a voter")));
@@ -93,7 +116,12 @@ impl Raft {
             self.check_caught_up(id)?;
         }
         voters.insert(id);
-        self.finish_change(self.0.openraft.change_membership(ChangeMembers::ReplaceAllVoters(voters), false)).await
+        self.finish_change(
+            self.0
+                .openraft
+                .change_membership(ChangeMembers::ReplaceAllVoters(voters), false),
+        )
+        .await
     }
 
     /// Transfers the leadership to the voter `to`, and waits until it leads.
@@ -109,13 +137,20 @@ impl Raft {
             return Ok(());
         }
         let trigger = self.0.openraft.trigger();
-        trigger.transfer_leader(to).await.map_err(|e| MemberError::Fatal(e.to_string()))?;
+        trigger
+            .transfer_leader(to)
+            .await
+            .map_err(|e| MemberError::Fatal(e.to_string()))?;
         let mut leadership = self.leadership();
         let led = leadership.wait_for(|l| l.leader.as_ref().is_some_and(|(id, _)| *id == to));
         match tokio::time::timeout(OUTCOME_TIMEOUT, led).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(MemberError::Fatal("it ended during the transfer".to_owned())),
-            Err(_) => Err(MemberError::Unknown(format!("node {to} is not the leader yet"))),
+            Ok(Err(_)) => Err(MemberError::Fatal(
+                "it ended during the transfer".to_owned(),
+            )),
+            Err(_) => Err(MemberError::Unknown(format!(
+                "node {to} is not the leader yet"
+            ))),
         }
     }
 
@@ -126,8 +161,16 @@ impl Raft {
             let takes_part = member.refused.is_none() && member.needs_upgrade.is_none();
             member.id != self.id() && member.voter && takes_part && member.silent < ANSWER_TIMEOUT
         };
-        let successor = self.status().members.into_iter().filter(can_lead).max_by_key(|member| member.applied);
-        let Some(to) = successor.filter(|_| self.leadership().borrow().is_leader).map(|member| member.id) else {
+        let successor = self
+            .status()
+            .members
+            .into_iter()
+            .filter(can_lead)
+            .max_by_key(|member| member.applied);
+        let Some(to) = successor
+            .filter(|_| self.leadership().borrow().is_leader)
+            .map(|member| member.id)
+        else {
             return;
         };
         match self.transfer_leader(to).await {
@@ -140,18 +183,33 @@ impl Raft {
     fn voters(&self) -> Result<BTreeSet<NodeId>, MemberError> {
         let leadership = self.leadership().borrow().clone();
         if !leadership.is_leader {
-            return Err(NotLeader { leader: leadership.leader }.into());
+            return Err(NotLeader {
+                leader: leadership.leader,
+            }
+            .into());
         }
-        Ok(self.0.openraft.metrics().borrow_watched().membership_config.voter_ids().collect())
+        Ok(self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .voter_ids()
+            .collect())
     }
 
     fn check_caught_up(&self, id: NodeId) -> Result<(), MemberError> {
         self.voters()?;
         if self.member(id).is_none() {
-            return Err(MemberError::Refused(format!("node {id} is not a member: add it as a learner first")));
+            return Err(MemberError::Refused(format!(
+                "node {id} is not a member: add it as a learner first"
+            )));
         }
         let metrics = self.0.openraft.metrics().borrow_watched().clone();
-        let matched = metrics.replication.and_then(|peers| peers.get(&id).copied().flatten()).map(|at| at.index());
+        let matched = metrics
+            .replication
+            .and_then(|peers| peers.get(&id).copied().flatten())
+            .map(|at| at.index());
         // One more batch brings the rest.
         let last = metrics.last_log_index;
         match matched {
@@ -162,13 +220,19 @@ impl Raft {
 
     /// Fails unless a new node answers. After a typing error in its address, the id would be used up.
     pub async fn greet(&self, id: NodeId, member: &Member) -> Result<(), MemberError> {
-        let Err(status) = self.peers().greet(id, member).await else { return Ok(()) };
+        let Err(status) = self.peers().greet(id, member).await else {
+            return Ok(());
+        };
         let (address, why) = (&member.address, status.message());
-        Err(MemberError::Refused(if status.code() == Code::FailedPrecondition {
-            format!("node {id} at {address} cannot be added: {why}")
-        } else {
-            format!("node {id} does not answer at {address} ({why}): start it there, or correct the address")
-        }))
+        Err(MemberError::Refused(
+            if status.code() == Code::FailedPrecondition {
+                format!("node {id} at {address} cannot be added: {why}")
+            } else {
+                format!(
+                    "node {id} does not answer at {address} ({why}): start it there, or correct the address"
+                )
+            },
+        ))
     }
 
     async fn finish_change<T>(
@@ -177,15 +241,18 @@ impl Raft {
     ) -> Result<(), MemberError> {
         match tokio::time::timeout(OUTCOME_TIMEOUT * 2, change).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
-                Err(NotLeader { leader: known_leader(to) }.into())
+            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => Err(NotLeader {
+                leader: known_leader(to),
             }
+            .into()),
             Ok(Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_)))) => {
                 Err(MemberError::Unknown(e.to_string()))
             }
             Ok(Err(RaftError::APIError(e))) => Err(MemberError::Refused(e.to_string())),
             Ok(Err(RaftError::Fatal(e))) => Err(MemberError::Fatal(e.to_string())),
-            Err(_) => Err(MemberError::Unknown("no quorum answered in time".to_owned())),
+            Err(_) => Err(MemberError::Unknown(
+                "no quorum answered in time".to_owned(),
+            )),
         }
     }
 }

@@ -36,7 +36,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, RaftError};
+use openraft::errors::{
+    ClientWriteError, ForwardReason, ForwardToLeader, InitializeError, RaftError,
+};
 use openraft::impls::ProgressResponder;
 use openraft::storage::RaftLogStorage;
 use openraft::{Config, SnapshotPolicy};
@@ -140,7 +142,13 @@ impl OpenedStore {
         let upgrade = dir.begin_upgrade()?;
         let log = LogStore::open(dir)?;
         let state_machine = StateMachine::open(path, log.purged())?;
-        Ok(Self { cluster, node, log, state_machine, upgrade })
+        Ok(Self {
+            cluster,
+            node,
+            log,
+            state_machine,
+            upgrade,
+        })
     }
 }
 
@@ -151,7 +159,16 @@ impl Raft {
         if let Some(disk) = simulated::Disk::at(&options.data) {
             let (cluster, node) = disk.owner();
             let released = CancellationToken::new();
-            return Self::join(options, cluster, node, disk.log(), disk.writes(), disk.state_machine(), released).await;
+            return Self::join(
+                options,
+                cluster,
+                node,
+                disk.log(),
+                disk.writes(),
+                disk.state_machine(),
+                released,
+            )
+            .await;
         }
         let data = options.data.clone();
         let configured = options.node;
@@ -165,8 +182,16 @@ impl Raft {
             }
             Ok(store)
         });
-        let opened = opened.await.map_err(|e| StartError::Consensus(e.to_string()))?;
-        let OpenedStore { cluster, node, log, state_machine, .. } = opened?;
+        let opened = opened
+            .await
+            .map_err(|e| StartError::Consensus(e.to_string()))?;
+        let OpenedStore {
+            cluster,
+            node,
+            log,
+            state_machine,
+            ..
+        } = opened?;
         if let Some(history) = &options.history {
             state_machine.set_recorder(history.clone());
         }
@@ -189,16 +214,32 @@ impl Raft {
         let config = openraft_config(&options)?;
         let certificate = options.tls.borrow().identity().clone();
         if node != options.node {
-            return Err(StartError::WrongNode { dir: options.data, store: node, configured: options.node });
+            return Err(StartError::WrongNode {
+                dir: options.data,
+                store: node,
+                configured: options.node,
+            });
         }
-        let expected = Identity::Node { cluster: cluster.clone(), id: node };
+        let expected = Identity::Node {
+            cluster: cluster.clone(),
+            id: node,
+        };
         if certificate != expected {
-            return Err(StartError::WrongCertificate { certificate, store: expected });
+            return Err(StartError::WrongCertificate {
+                certificate,
+                store: expected,
+            });
         }
         let statuses = PeerStatuses::new(node, writes, state_machine.clone());
         let peers = Peers::new(options.tls, options.routes, statuses);
-        let openraft =
-            OpenRaft::new(node, Arc::new(config), Network::new(peers.clone()), log, state_machine.clone()).await;
+        let openraft = OpenRaft::new(
+            node,
+            Arc::new(config),
+            Network::new(peers.clone()),
+            log,
+            state_machine.clone(),
+        )
+        .await;
         let openraft = openraft.map_err(|e| StartError::Consensus(e.to_string()))?;
         let leadership = watch_leadership(node, &openraft);
         let raft = Self(Arc::new(Node {
@@ -227,17 +268,29 @@ impl Raft {
 
     /// Forms the cluster. To be called once, on one of its first members.
     pub async fn init_cluster(&self, members: BTreeMap<NodeId, Member>) -> Result<(), InitError> {
-        self.0.openraft.initialize(members).await.map_err(|e| match e {
-            RaftError::APIError(InitializeError::NotAllowed(_)) => InitError::AlreadyInitialised,
-            RaftError::APIError(InitializeError::NotInMembers(_)) => InitError::NotAMember(self.0.id),
-            RaftError::Fatal(e) => InitError::Fatal(e.to_string()),
-        })
+        self.0
+            .openraft
+            .initialize(members)
+            .await
+            .map_err(|e| match e {
+                RaftError::APIError(InitializeError::NotAllowed(_)) => {
+                    InitError::AlreadyInitialised
+                }
+                RaftError::APIError(InitializeError::NotInMembers(_)) => {
+                    InitError::NotAMember(self.0.id)
+                }
+                RaftError::Fatal(e) => InitError::Fatal(e.to_string()),
+            })
     }
 
     /// Adds a command to the log as the leader of exactly `term`. Returns the response once the command is applied here.
     ///
     /// If that takes longer than [`OUTCOME_TIMEOUT`], the outcome is unknown.
-    pub async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), ProposeError> {
+    pub async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), ProposeError> {
         // The first command of this release converts the state, and only `upgrade` knows when that is due.
         if self.with_state(|state| state.is_provisional) {
             return Err(ProposeError::NotLeader { leader: None });
@@ -245,10 +298,17 @@ impl Raft {
         self.append(term, command).await
     }
 
-    async fn append(&self, term: u64, command: Command) -> Result<(Position, Response), ProposeError> {
+    async fn append(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), ProposeError> {
         let length = wire::to_cbor(&command).len();
         if length > MAX_ENTRY {
-            return Err(ProposeError::TooLong { length, max: MAX_ENTRY });
+            return Err(ProposeError::TooLong {
+                length,
+                max: MAX_ENTRY,
+            });
         }
         let give_up_at = Instant::now() + lease(self.0.round_trip);
         loop {
@@ -258,16 +318,29 @@ impl Raft {
                 .openraft
                 .write(LoggedCommand::Current(command.clone()))
                 .with_leader(CommittedLeaderId::new(term));
-            write.responder(responder).await.map_err(|e| ProposeError::Fatal(e.to_string()))?;
+            write
+                .responder(responder)
+                .await
+                .map_err(|e| ProposeError::Fatal(e.to_string()))?;
             let refusal = match tokio::time::timeout(OUTCOME_TIMEOUT, answer).await {
                 Ok(Ok(Ok(written))) => return Ok((position(written.log_id), written.data)),
                 Ok(Ok(Err(ClientWriteError::ForwardToLeader(refusal)))) => refusal,
                 Ok(Ok(Err(other))) => return Err(ProposeError::Unknown(other.to_string())),
-                Ok(Err(_)) => return Err(ProposeError::Fatal("it ended before the command was applied".to_owned())),
-                Err(_) => return Err(ProposeError::Unknown("no quorum answered in time".to_owned())),
+                Ok(Err(_)) => {
+                    return Err(ProposeError::Fatal(
+                        "it ended before the command was applied".to_owned(),
+                    ));
+                }
+                Err(_) => {
+                    return Err(ProposeError::Unknown(
+                        "no quorum answered in time".to_owned(),
+                    ));
+                }
             };
             if refusal.reason != ForwardReason::LeaseExpired || Instant::now() >= give_up_at {
-                return Err(ProposeError::NotLeader { leader: known_leader(refusal) });
+                return Err(ProposeError::NotLeader {
+                    leader: known_leader(refusal),
+                });
             }
             // Between distant sites, a lease often ends just before the next one arrives. Nothing was added to the log.
             tokio::time::sleep(self.0.round_trip / 4).await;
@@ -281,9 +354,10 @@ impl Raft {
         let reached = applied.wait_for(|at| at.term > 0 && at.index >= index);
         match tokio::time::timeout(timeout, reached).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => {
-                Err(NotApplied { wanted: index, applied: self.0.state_machine.position().borrow().index })
-            }
+            Ok(Err(_)) | Err(_) => Err(NotApplied {
+                wanted: index,
+                applied: self.0.state_machine.position().borrow().index,
+            }),
         }
     }
 
@@ -304,7 +378,12 @@ impl Raft {
 
     /// A backup of the applied state. `now` is the wall time in ms since 1970.
     pub fn backup(&self, now: u64) -> Backup {
-        Backup::new(self.0.cluster.clone(), self.0.id, now, self.0.state_machine.applied())
+        Backup::new(
+            self.0.cluster.clone(),
+            self.0.id,
+            now,
+            self.0.state_machine.applied(),
+        )
     }
 
     /// Waits until consensus stops, and returns the reason. If it was not [`Raft::shutdown`] but a full disk, for example,
@@ -312,13 +391,27 @@ impl Raft {
     pub async fn stopped(&self) -> String {
         // This channel closes with consensus. Unlike the metrics, it does not wake the caller at every heartbeat.
         let _ = self.leadership().wait_for(|_| false).await;
-        let running = self.0.openraft.metrics().borrow_watched().running_state.clone();
-        running.err().map_or_else(|| "consensus ended".to_owned(), |fatal| fatal.to_string())
+        let running = self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .running_state
+            .clone();
+        running
+            .err()
+            .map_or_else(|| "consensus ended".to_owned(), |fatal| fatal.to_string())
     }
 
     /// The member with this id, if this node knows it.
     pub fn member(&self, id: NodeId) -> Option<Member> {
-        self.0.openraft.metrics().borrow_watched().membership_config.get_node(&id).cloned()
+        self.0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .get_node(&id)
+            .cloned()
     }
 
     /// Leaves consensus, and waits until another process may open the store.
@@ -326,13 +419,19 @@ impl Raft {
         if let Err(e) = self.0.openraft.shutdown().await {
             tracing::warn!(why = %e, "consensus ended with an error");
         }
-        if tokio::time::timeout(RELEASE, self.0.released.cancelled()).await.is_err() {
+        if tokio::time::timeout(RELEASE, self.0.released.cancelled())
+            .await
+            .is_err()
+        {
             tracing::warn!("consensus ended, but the store is still locked");
         }
     }
 
     /// The service for this node's peer listener, which must require client certificates.
-    pub fn peer_service<H: PeerHandler>(&self, handler: Arc<H>) -> PeerServiceServer<impl PeerService + use<H>> {
+    pub fn peer_service<H: PeerHandler>(
+        &self,
+        handler: Arc<H>,
+    ) -> PeerServiceServer<impl PeerService + use<H>> {
         PeerServer::service(self.clone(), handler)
     }
 
@@ -390,7 +489,9 @@ fn openraft_config(options: &Options) -> Result<Config, StartError> {
         notification_channel_size: Some(4_096),
         ..Config::default()
     };
-    config.validate().map_err(|e| StartError::Consensus(e.to_string()))
+    config
+        .validate()
+        .map_err(|e| StartError::Consensus(e.to_string()))
 }
 
 /// Publishes the leader from openraft's metrics, until consensus ends.

@@ -13,8 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use tokio::{sync::Notify, time::Instant};
@@ -48,7 +48,12 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(peers: Peers) -> Self {
-        Self { peers, unreachable: Arc::default(), candidacy: Arc::default(), acknowledged: Acknowledged::default() }
+        Self {
+            peers,
+            unreachable: Arc::default(),
+            candidacy: Arc::default(),
+            acknowledged: Acknowledged::default(),
+        }
     }
 }
 
@@ -70,7 +75,10 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     /// Each linearizable read waits for the end of a heartbeat's stream, so there is no pause.
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerClient {
-        PeerClient { stream_pause: None, ..self.new_client(target, node).await }
+        PeerClient {
+            stream_pause: None,
+            ..self.new_client(target, node).await
+        }
     }
 }
 
@@ -87,9 +95,12 @@ impl Candidacy {
     ///
     /// Such a vote is sent only when the voter's log is durable, and from then on only this leader or a later one changes that log.
     fn voter_has(&self, voter: NodeId, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-        let (Some(end), Some(last)) = (self.voters.get(&voter), request.entries.last()) else { return false };
+        let (Some(end), Some(last)) = (self.voters.get(&voter), request.entries.last()) else {
+            return false;
+        };
         // Two logs are equal up to an entry that one leader wrote to both.
-        let is_prefix = end.committed_leader_id() == self.log_end.committed_leader_id() && *end <= self.log_end;
+        let is_prefix =
+            end.committed_leader_id() == self.log_end.committed_leader_id() && *end <= self.log_end;
         request.vote.leader_id.term == self.term && is_prefix && last.log_id <= *end
     }
 }
@@ -113,7 +124,9 @@ type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 impl PeerClient {
     fn candidacy(&self) -> MutexGuard<'_, Option<Candidacy>> {
         // Nothing panics while it holds the lock.
-        self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
+        self.candidacy
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A client for Raft's calls. Fails if the peer is refused.
@@ -124,7 +137,9 @@ impl PeerClient {
         if let Some(advice) = self.peers.statuses().needs_upgrade(self.target) {
             return Err(refused(advice));
         }
-        self.peers.client(self.target, &self.member).map_err(from_status)
+        self.peers
+            .client(self.target, &self.member)
+            .map_err(from_status)
     }
 
     /// Checks an answer to a vote request. A vote counts only between stores that lack nothing. `known` is the mark of the peer's
@@ -135,7 +150,10 @@ impl PeerClient {
         known: Option<StoreMark>,
         answer: pb::VoteResponse,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        let checked = self.peers.statuses().check_answer(self.target, known, answer.stores.as_ref());
+        let checked =
+            self.peers
+                .statuses()
+                .check_answer(self.target, known, answer.stores.as_ref());
         checked.map_err(|(id, reason)| refused(explain(id, reason)))?;
         let answer = wire::vote_response_from_proto(answer).map_err(from_wire)?;
         check_answer(rpc.vote.leader_id.term, &answer.vote)?;
@@ -149,25 +167,40 @@ impl PeerClient {
     ///
     /// The answer confirms only the entry before the request's entries. openraft would take more as a sign that the peer follows
     /// this leader at present, and it forbids an answer beyond the request.
-    fn answer_from_vote(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Option<AppendResult> {
+    fn answer_from_vote(
+        &mut self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Option<AppendResult> {
         // When the search stops advancing, the entries themselves must go to the peer.
-        if request.prev_log_id <= self.confirmed || !self.candidacy().as_ref()?.voter_has(self.target, request) {
+        if request.prev_log_id <= self.confirmed
+            || !self.candidacy().as_ref()?.voter_has(self.target, request)
+        {
             return None;
         }
         self.confirmed = request.prev_log_id;
-        self.acknowledged.note(self.target, request.vote.leader_id.term, self.confirmed);
+        self.acknowledged
+            .note(self.target, request.vote.leader_id.term, self.confirmed);
         Some(Ok(request.prev_log_id))
     }
 
     /// Opens a stream of entries, as soon as there is one to send.
-    async fn open<S>(&mut self, input: S, option: RPCOption) -> Rpc<BoxStream<'static, Rpc<AppendResult>>>
+    async fn open<S>(
+        &mut self,
+        input: S,
+        option: RPCOption,
+    ) -> Rpc<BoxStream<'static, Rpc<AppendResult>>>
     where
-        S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+        S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>
+            + OptionalSend
+            + Unpin
+            + 'static,
     {
         let mut requests = while_current(input).peekable();
         // openraft pauses between attempts only after it has produced a request. Without waiting for one here, it would
         // retry thousands of times a second while the peer is unreachable.
-        let Some(first) = Pin::new(&mut requests).peek().await else { return Ok(stream::empty().boxed()) };
+        let Some(first) = Pin::new(&mut requests).peek().await else {
+            return Ok(stream::empty().boxed());
+        };
         if let Some(answer) = self.answer_from_vote(first) {
             return Ok(stream::iter([Ok(answer)]).boxed());
         }
@@ -176,24 +209,33 @@ impl PeerClient {
         let patience = patience(&option);
         let unanswered = Arc::new(UnansweredRequests::default());
         let sent = unanswered.clone();
-        let to_message = move |request| sent.add(&request).then(|| wire::append_request_to_proto(&request));
+        let to_message = move |request| {
+            sent.add(&request)
+                .then(|| wire::append_request_to_proto(&request))
+        };
         let requests = tokio_stream::StreamExt::map_while(requests, to_message);
         let mut client = self.client()?;
         let answers = self
             .peers
-            .answer(self.target, patience, client.stream_append(Request::new(requests)))
+            .answer(
+                self.target,
+                patience,
+                client.stream_append(Request::new(requests)),
+            )
             .await
             .map_err(from_status)?;
         let (peers, peer, pause) = (self.peers.clone(), self.target, self.stream_pause);
         let acknowledged = self.acknowledged.clone();
         let answers = stream::unfold(Some(answers), move |answers| {
-            let (unanswered, peers, acknowledged) = (unanswered.clone(), peers.clone(), acknowledged.clone());
+            let (unanswered, peers, acknowledged) =
+                (unanswered.clone(), peers.clone(), acknowledged.clone());
             async move {
                 let overdue = async {
                     unanswered.overdue(patience).await;
                     peers.no_answer(peer, patience)
                 };
-                let (answer, rest) = next_answer(answers?, &unanswered, overdue, term, pause).await?;
+                let (answer, rest) =
+                    next_answer(answers?, &unanswered, overdue, term, pause).await?;
                 let answer = match answer.map(|answer| acknowledged.check(peer, term, answer)) {
                     Ok(Ok(answer)) => Ok(answer),
                     Ok(Err(lost)) => return Some((Err(refused(lost.to_string())), None)),
@@ -214,12 +256,22 @@ impl PeerClient {
     /// Logs when the peer becomes unreachable and when it is reachable again, but not every attempt.
     fn log_reachability(&self, failure: Option<&RPCError<TypeConfig>>) {
         let (peer, address) = (self.target, &self.member.address);
-        let mut unreachable = self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unreachable = self
+            .unreachable
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         match failure {
             Some(why) if unreachable.insert(peer) => {
-                warn!(peer, address, "node {peer} cannot be reached: {}", innermost(why));
+                warn!(
+                    peer,
+                    address,
+                    "node {peer} cannot be reached: {}",
+                    innermost(why)
+                );
             }
-            None if unreachable.remove(&peer) => info!(peer, address, "node {peer} can be reached again"),
+            None if unreachable.remove(&peer) => {
+                info!(peer, address, "node {peer} can be reached again")
+            }
             _ => {}
         }
     }
@@ -236,7 +288,9 @@ fn while_current<S>(requests: S) -> impl futures::Stream<Item = S::Item>
 where
     S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>,
 {
-    tokio_stream::StreamExt::take_while(requests, |request| !wire::has_commit_of_later_term(request))
+    tokio_stream::StreamExt::take_while(requests, |request| {
+        !wire::has_commit_of_later_term(request)
+    })
 }
 
 /// How long an answer may take. openraft's limit is short, and the peer's disk is slow at times.
@@ -248,7 +302,11 @@ fn patience(option: &RPCOption) -> Duration {
 fn from_status(status: Status) -> RPCError<TypeConfig> {
     // The text of a status itself is for programmers.
     let has_cause = std::error::Error::source(&status).is_some();
-    let why = if has_cause { innermost(&status) } else { status.message().to_owned() };
+    let why = if has_cause {
+        innermost(&status)
+    } else {
+        status.message().to_owned()
+    };
     if status.code() == Code::Unavailable {
         RPCError::Unreachable(Unreachable::new(&AnyError::error(why)))
     } else {
@@ -274,7 +332,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         _: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        Err(RPCError::Network(NetworkError::from_string("entries are sent only in streams")))
+        Err(RPCError::Network(NetworkError::from_string(
+            "entries are sent only in streams",
+        )))
     }
 
     fn stream_append<'s, S>(
@@ -283,7 +343,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult>>>>
     where
-        S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+        S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>
+            + OptionalSend
+            + Unpin
+            + 'static,
     {
         Box::pin(async move {
             let opened = self.open(input, option).await;
@@ -292,27 +355,66 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
         let term = rpc.vote.leader_id.term;
-        if self.candidacy().as_ref().is_none_or(|candidacy| candidacy.term != term) {
-            *self.candidacy() = rpc.last_log_id.map(|log_end| Candidacy { term, log_end, voters: BTreeMap::new() });
+        if self
+            .candidacy()
+            .as_ref()
+            .is_none_or(|candidacy| candidacy.term != term)
+        {
+            *self.candidacy() = rpc.last_log_id.map(|log_end| Candidacy {
+                term,
+                log_end,
+                voters: BTreeMap::new(),
+            });
         }
-        let (mut client, known) = (self.client()?, self.peers.statuses().known_mark(self.target));
-        let answer =
-            self.peers.answer(self.target, option.hard_ttl(), client.vote(wire::vote_request_to_proto(&rpc))).await;
+        let (mut client, known) = (
+            self.client()?,
+            self.peers.statuses().known_mark(self.target),
+        );
+        let answer = self
+            .peers
+            .answer(
+                self.target,
+                option.hard_ttl(),
+                client.vote(wire::vote_request_to_proto(&rpc)),
+            )
+            .await;
         let answer = self.check_vote_answer(&rpc, known, answer.map_err(from_status)?)?;
-        if let Some(candidacy) = self.candidacy().as_mut().filter(|candidacy| candidacy.term == term)
+        if let Some(candidacy) = self
+            .candidacy()
+            .as_mut()
+            .filter(|candidacy| candidacy.term == term)
             && answer.vote_granted
         {
-            candidacy.voters.extend(answer.last_log_id.map(|end| (self.target, end)));
+            candidacy
+                .voters
+                .extend(answer.last_log_id.map(|end| (self.target, end)));
         }
         Ok(answer)
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
-        let (mut client, known) = (self.client()?, self.peers.statuses().known_mark(self.target));
-        let answer =
-            self.peers.answer(self.target, option.hard_ttl(), client.pre_vote(wire::vote_request_to_proto(&rpc))).await;
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        let (mut client, known) = (
+            self.client()?,
+            self.peers.statuses().known_mark(self.target),
+        );
+        let answer = self
+            .peers
+            .answer(
+                self.target,
+                option.hard_ttl(),
+                client.pre_vote(wire::vote_request_to_proto(&rpc)),
+            )
+            .await;
         self.check_vote_answer(&rpc, known, answer.map_err(from_status)?)
     }
 
@@ -324,23 +426,34 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let bytes = snapshot.snapshot;
-        let header = pb::SnapshotHeader { vote: Some(wire::vote_to_proto(&vote)), length: bytes.len() as u64 };
+        let header = pb::SnapshotHeader {
+            vote: Some(wire::vote_to_proto(&vote)),
+            length: bytes.len() as u64,
+        };
         let chunks = bytes.len().div_ceil(CHUNK).max(1);
         let messages = stream::iter((0..chunks).map(move |n| pb::SnapshotChunk {
             header: (n == 0).then_some(header),
             data: bytes.slice(n * CHUNK..bytes.len().min((n + 1) * CHUNK)),
         }));
         let mut client = self.client()?;
-        let call = self.peers.answer(self.target, option.hard_ttl(), client.install_snapshot(Request::new(messages)));
+        let call = self.peers.answer(
+            self.target,
+            option.hard_ttl(),
+            client.install_snapshot(Request::new(messages)),
+        );
         let answer = tokio::select! {
             answer = call => answer.map_err(from_status)?,
             closed = cancel => return Err(closed.into()),
         };
-        let answered = answer.vote.ok_or(WireError::Missing("vote")).map_err(from_wire)?;
+        let answered = answer
+            .vote
+            .ok_or(WireError::Missing("vote"))
+            .map_err(from_wire)?;
         let answered = wire::vote_from_proto(answered);
         check_answer(vote.leader_id.term, &answered)?;
         if answered == vote {
-            self.acknowledged.note(self.target, vote.leader_id.term, snapshot.meta.last_log_id);
+            self.acknowledged
+                .note(self.target, vote.leader_id.term, snapshot.meta.last_log_id);
         }
         Ok(SnapshotResponse::new(answered))
     }
@@ -351,11 +464,17 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Rpc<TransferResult> {
         // This node votes for its successor too.
-        self.peers.heard_leader().hands_over(req.from_leader().leader_id.term, *req.to_node_id());
+        self.peers
+            .heard_leader()
+            .hands_over(req.from_leader().leader_id.term, *req.to_node_id());
         let request = Request::new(wire::transfer_request_to_proto(&req));
         let answer = self
             .peers
-            .answer(self.target, option.hard_ttl(), self.client()?.transfer_leader(request))
+            .answer(
+                self.target,
+                option.hard_ttl(),
+                self.client()?.transfer_leader(request),
+            )
             .await
             .map_err(from_status)?;
         wire::transfer_result_from_proto(answer).map_err(from_wire)
@@ -367,7 +486,10 @@ fn check_answer(term: u64, answered: &Vote) -> Rpc<()> {
     if guard::is_plausible(term, answered) {
         return Ok(());
     }
-    let why = format!("the answer's term {} is too far ahead of term {term}", answered.leader_id.term);
+    let why = format!(
+        "the answer's term {} is too far ahead of term {term}",
+        answered.leader_id.term
+    );
     Err(RPCError::Network(NetworkError::from_string(why)))
 }
 
@@ -388,15 +510,19 @@ async fn next_answer(
     match message {
         Ok(None) => {
             OptionFuture::from(pause_at_end.map(tokio::time::sleep)).await;
-            unanswered.has_gap().then(|| (Err(RPCError::Network(NetworkError::from_string(GAP))), None))
+            unanswered
+                .has_gap()
+                .then(|| (Err(RPCError::Network(NetworkError::from_string(GAP))), None))
         }
         Ok(Some(message)) => {
-            let result = wire::append_result_from_proto(message).map_err(from_wire).and_then(|result| {
-                if let Err(StreamAppendError::HigherVote(vote)) = &result {
-                    check_answer(term, vote)?;
-                }
-                Ok(result)
-            });
+            let result = wire::append_result_from_proto(message)
+                .map_err(from_wire)
+                .and_then(|result| {
+                    if let Err(StreamAppendError::HigherVote(vote)) = &result {
+                        check_answer(term, vote)?;
+                    }
+                    Ok(result)
+                });
             let rest = result.is_ok().then_some(answers);
             Some((result, rest))
         }
@@ -434,7 +560,10 @@ impl UnansweredRequests {
     /// peer would never catch up, but believe that its leader is alive.
     fn add(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let mut sent = self.sent();
-        let empty = request.entries.is_empty().then_some((request.prev_log_id, request.leader_commit));
+        let empty = request
+            .entries
+            .is_empty()
+            .then_some((request.prev_log_id, request.leader_commit));
         sent.has_gap = empty.is_some() && sent.empty == empty;
         if !sent.has_gap {
             sent.empty = empty;

@@ -65,7 +65,9 @@ impl fmt::Display for RefusalReason {
             Self::StoreCreatedAgain => "its store was created again under its old id",
             Self::StoreOutdated => "its store is an older copy, which lacks votes or log entries",
             Self::StateDiffers => "its state differs from that of the other nodes",
-            Self::Removed => "it was removed from the cluster, or the cluster was restored without it",
+            Self::Removed => {
+                "it was removed from the cluster, or the cluster was restored without it"
+            }
         })
     }
 }
@@ -143,8 +145,18 @@ impl HeardStatus {
 }
 
 impl PeerStatuses {
-    pub(super) fn new(node: NodeId, own_writes: DurableWrites, state_machine: StateMachine) -> Self {
-        Self { node, own_writes, state_machine, heard: Mutex::default(), refused: Mutex::default() }
+    pub(super) fn new(
+        node: NodeId,
+        own_writes: DurableWrites,
+        state_machine: StateMachine,
+    ) -> Self {
+        Self {
+            node,
+            own_writes,
+            state_machine,
+            heard: Mutex::default(),
+            refused: Mutex::default(),
+        }
     }
 
     fn heard(&self) -> MutexGuard<'_, BTreeMap<NodeId, HeardStatus>> {
@@ -153,15 +165,26 @@ impl PeerStatuses {
 
     /// How long ago a peer answered last, and the last entry that it had applied.
     pub(super) fn last(&self, id: NodeId) -> (Duration, Option<u64>) {
-        self.heard().get(&id).map_or((Duration::ZERO, None), |last| (last.at.elapsed(), last.applied))
+        self.heard()
+            .get(&id)
+            .map_or((Duration::ZERO, None), |last| {
+                (last.at.elapsed(), last.applied)
+            })
     }
 
     /// A node's program.
     pub(super) fn program(&self, id: NodeId) -> Program {
         if id == self.node {
-            return Program { release: RELEASE.to_owned(), known_version: ClusterVersion::known(), format: FORMAT };
+            return Program {
+                release: RELEASE.to_owned(),
+                known_version: ClusterVersion::known(),
+                format: FORMAT,
+            };
         }
-        self.heard().get(&id).map(|last| last.program.clone()).unwrap_or_default()
+        self.heard()
+            .get(&id)
+            .map(|last| last.program.clone())
+            .unwrap_or_default()
     }
 
     /// What to do about a node whose release cannot read the log, if it is one.
@@ -175,7 +198,11 @@ impl PeerStatuses {
 
     /// Why a node is refused, if it is.
     pub(super) fn refusal(&self, id: NodeId) -> Option<RefusalReason> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied()
+        self.refused
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&id)
+            .copied()
     }
 
     fn refuse(&self, id: NodeId, reason: RefusalReason) {
@@ -191,11 +218,15 @@ impl PeerStatuses {
 
     /// Checks that a call in the name of a node comes from its store. A stolen certificate is not enough.
     pub(super) fn check_proof(&self, caller: NodeId, headers: &MetadataMap) -> Result<(), Status> {
-        let key = headers.get_bin(STORE_KEY).and_then(|key| key.to_bytes().ok()?.as_ref().try_into().ok());
+        let key = headers
+            .get_bin(STORE_KEY)
+            .and_then(|key| key.to_bytes().ok()?.as_ref().try_into().ok());
         match self.known_mark(caller) {
-            Some(known) if key.is_none_or(|key| StoreKey(key).id() != known.id) => Err(Status::permission_denied(
-                format!("the caller has the certificate of node {caller}, but not its store"),
-            )),
+            Some(known) if key.is_none_or(|key| StoreKey(key).id() != known.id) => {
+                Err(Status::permission_denied(format!(
+                    "the caller has the certificate of node {caller}, but not its store"
+                )))
+            }
             _ => Ok(()),
         }
     }
@@ -208,7 +239,11 @@ impl PeerStatuses {
         let logged = self.state_machine.logged_store(id);
         let heard = self.heard().get(&id).and_then(|last| last.store);
         match (logged, heard) {
-            (Some(logged), Some(heard)) if logged.id == heard.id && heard.writes > logged.writes => Some(heard),
+            (Some(logged), Some(heard))
+                if logged.id == heard.id && heard.writes > logged.writes =>
+            {
+                Some(heard)
+            }
             _ => logged.or(heard),
         }
     }
@@ -222,7 +257,10 @@ impl PeerStatuses {
             applied: (applied.term > 0).then_some(applied.index),
             release: RELEASE.to_owned(),
             caller_removed: self.state_machine.is_removed(caller),
-            state_hashes: hashes.into_iter().map(|(index, hash)| pb::StateHash { index, hash }).collect(),
+            state_hashes: hashes
+                .into_iter()
+                .map(|(index, hash)| pb::StateHash { index, hash })
+                .collect(),
             known_version: ClusterVersion::known(),
             round_trip_ms: millis(round_trip),
             format: FORMAT,
@@ -241,8 +279,11 @@ impl PeerStatuses {
 
     /// Refuses the voters whose state is not that of the majority.
     fn compare_states(&self, voters: &BTreeSet<NodeId>) {
-        let mut hashes: BTreeMap<NodeId, BTreeMap<u64, String>> =
-            self.heard().iter().map(|(id, status)| (*id, status.hashes.clone())).collect();
+        let mut hashes: BTreeMap<NodeId, BTreeMap<u64, String>> = self
+            .heard()
+            .iter()
+            .map(|(id, status)| (*id, status.hashes.clone()))
+            .collect();
         hashes.insert(self.node, self.state_machine.compared_hashes());
         hashes.retain(|id, _| voters.contains(id));
         for id in differing_nodes(&hashes, voters.len()) {
@@ -253,7 +294,10 @@ impl PeerStatuses {
     /// The marks in an answer to a peer.
     pub(super) fn marks_for(&self, caller: NodeId) -> pb::StoreMarks {
         let [own, caller] = [Some(self.own_writes.mark()), self.known_mark(caller)];
-        pb::StoreMarks { own: own.map(wire::store_mark_to_proto), caller: caller.map(wire::store_mark_to_proto) }
+        pb::StoreMarks {
+            own: own.map(wire::store_mark_to_proto),
+            caller: caller.map(wire::store_mark_to_proto),
+        }
     }
 
     /// Checks the marks in a peer's answer, and returns which of the two stores lacks something. `known` is the mark that this node
@@ -264,8 +308,11 @@ impl PeerStatuses {
         known: Option<StoreMark>,
         marks: Option<&pb::StoreMarks>,
     ) -> Result<(), (NodeId, RefusalReason)> {
-        let (own, caller) = marks.map_or((None, None), |marks| (marks.own.as_ref(), marks.caller.as_ref()));
-        let [peer_mark, own_known] = [own, caller].map(|mark| mark.map(wire::store_mark_from_proto));
+        let (own, caller) = marks.map_or((None, None), |marks| {
+            (marks.own.as_ref(), marks.caller.as_ref())
+        });
+        let [peer_mark, own_known] =
+            [own, caller].map(|mark| mark.map(wire::store_mark_from_proto));
         if let Some(reason) = peer_mark.and_then(|mark| compare(known, mark)) {
             self.refuse(id, reason);
             return Err((id, reason));
@@ -287,10 +334,15 @@ fn compare(known: Option<StoreMark>, mark: StoreMark) -> Option<RefusalReason> {
 }
 
 /// The nodes whose hash at some index is not that of the majority of the voters.
-fn differing_nodes(hashes: &BTreeMap<NodeId, BTreeMap<u64, String>>, voters: usize) -> BTreeSet<NodeId> {
+fn differing_nodes(
+    hashes: &BTreeMap<NodeId, BTreeMap<u64, String>>,
+    voters: usize,
+) -> BTreeSet<NodeId> {
     let mut differing = BTreeSet::new();
     for (index, hash) in hashes.values().flatten() {
-        let known = hashes.iter().filter_map(|(id, of_node)| Some((*id, of_node.get(index)? == hash)));
+        let known = hashes
+            .iter()
+            .filter_map(|(id, of_node)| Some((*id, of_node.get(index)? == hash)));
         let (same, others): (Vec<_>, Vec<_>) = known.partition(|(_, is_same)| *is_same);
         if same.len() * 2 > voters {
             differing.extend(others.into_iter().map(|(id, _)| id));
@@ -305,7 +357,14 @@ impl Peers {
         let until = Instant::now() + ANSWER_TIMEOUT * 2;
         loop {
             let mut client = self.client(id, member)?;
-            match self.answer(id, ANSWER_TIMEOUT, client.get_status(pb::GetStatusRequest {})).await {
+            match self
+                .answer(
+                    id,
+                    ANSWER_TIMEOUT,
+                    client.get_status(pb::GetStatusRequest {}),
+                )
+                .await
+            {
                 Ok(answer) if answer.applied.unwrap_or_default() > 0 => {
                     let why = "it is in another cluster already: `quorated init` creates the store of a new node";
                     return Err(Status::failed_precondition(why));
@@ -325,22 +384,56 @@ impl Raft {
         let known = statuses.known_mark(id);
         let call = async {
             let mut client = self.peers().client(id, member)?;
-            self.peers().answer(id, deadline, client.get_status(pb::GetStatusRequest {})).await
+            self.peers()
+                .answer(id, deadline, client.get_status(pb::GetStatusRequest {}))
+                .await
         };
         let Ok(answer) = call.await else {
-            statuses.heard().entry(id).or_insert_with(HeardStatus::nothing);
+            statuses
+                .heard()
+                .entry(id)
+                .or_insert_with(HeardStatus::nothing);
             return false;
         };
-        let refusal = statuses.check_answer(id, known, answer.stores.as_ref()).err();
-        let newest = answer.stores.as_ref().and_then(|marks| marks.own.as_ref()).filter(|_| refusal.is_none());
+        let refusal = statuses
+            .check_answer(id, known, answer.stores.as_ref())
+            .err();
+        let newest = answer
+            .stores
+            .as_ref()
+            .and_then(|marks| marks.own.as_ref())
+            .filter(|_| refusal.is_none());
         let store = newest.map(wire::store_mark_from_proto).or(known);
-        let hashes = answer.state_hashes.into_iter().map(|state| (state.index, state.hash)).collect();
-        let program = Program { release: answer.release, known_version: answer.known_version, format: answer.format };
-        let lacks = refusal.filter(|(refused, _)| *refused != id).map(|(_, reason)| reason);
-        let refuses_us = if answer.caller_removed { Some(RefusalReason::Removed) } else { lacks };
+        let hashes = answer
+            .state_hashes
+            .into_iter()
+            .map(|state| (state.index, state.hash))
+            .collect();
+        let program = Program {
+            release: answer.release,
+            known_version: answer.known_version,
+            format: answer.format,
+        };
+        let lacks = refusal
+            .filter(|(refused, _)| *refused != id)
+            .map(|(_, reason)| reason);
+        let refuses_us = if answer.caller_removed {
+            Some(RefusalReason::Removed)
+        } else {
+            lacks
+        };
         let (at, applied, round_trip_ms) = (Instant::now(), answer.applied, answer.round_trip_ms);
         let slow_answers = self.check_timing(id, began.elapsed(), round_trip_ms);
-        let heard = HeardStatus { at, applied, store, program, hashes, refuses_us, slow_answers, round_trip_ms };
+        let heard = HeardStatus {
+            at,
+            applied,
+            store,
+            program,
+            hashes,
+            refuses_us,
+            slow_answers,
+            round_trip_ms,
+        };
         statuses.heard().insert(id, heard);
         true
     }
@@ -348,7 +441,12 @@ impl Raft {
     /// Warns if `round_trip` is too short for a peer, or differs from the peer's. Returns how many of its answers in a row were slow.
     fn check_timing(&self, id: NodeId, took: Duration, peer_ms: u64) -> u32 {
         let (took, own_ms) = (millis(took), millis(self.0.round_trip));
-        let last = self.peers().statuses().heard().get(&id).map(|last| (last.slow_answers, last.round_trip_ms));
+        let last = self
+            .peers()
+            .statuses()
+            .heard()
+            .get(&id)
+            .map(|last| (last.slow_answers, last.round_trip_ms));
         let (slow_before, peer_ms_before) = last.unwrap_or_default();
         if ![0, own_ms, peer_ms_before].contains(&peer_ms) {
             warn!(
@@ -359,7 +457,9 @@ impl Raft {
             return 0;
         }
         let slow = slow_before.saturating_add(1);
-        if slow == SLOW_ANSWERS || slow.is_multiple_of(SLOW_ANSWERS_WITHOUT_LEADER) && self.live_leader().is_none() {
+        if slow == SLOW_ANSWERS
+            || slow.is_multiple_of(SLOW_ANSWERS_WITHOUT_LEADER) && self.live_leader().is_none()
+        {
             warn!(
                 "node {id} needs {took} ms to answer, and elections may fail: set `round_trip` of [timing] to that on all nodes"
             );
@@ -374,12 +474,21 @@ impl Raft {
 
     /// Asks all other members for their status. Returns which of them answered before the deadline.
     pub async fn ask_peers(&self, deadline: Duration) -> BTreeMap<NodeId, bool> {
-        let membership = self.0.openraft.metrics().borrow_watched().membership_config.clone();
+        let membership = self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
         let peers = membership.nodes().filter(|(id, _)| **id != self.id());
-        let asked = peers.map(async |(id, member)| (*id, self.ask_status(*id, member, deadline).await));
+        let asked =
+            peers.map(async |(id, member)| (*id, self.ask_status(*id, member, deadline).await));
         let answered = join_all(asked).await.into_iter().collect();
         self.peers().statuses().check_own_refusal(&answered);
-        self.peers().statuses().compare_states(&membership.voter_ids().collect());
+        self.peers()
+            .statuses()
+            .compare_states(&membership.voter_ids().collect());
         answered
     }
 }
@@ -390,13 +499,22 @@ mod tests {
 
     #[test]
     fn a_majority_decides_which_state_is_right() {
-        let hashes = |hashes: &[(u64, &str)]| hashes.iter().map(|(index, hash)| (*index, (*hash).to_owned())).collect();
+        let hashes = |hashes: &[(u64, &str)]| {
+            hashes
+                .iter()
+                .map(|(index, hash)| (*index, (*hash).to_owned()))
+                .collect()
+        };
         let all = [
             (1, hashes(&[(100, "a"), (200, "b")])),
             (2, hashes(&[(100, "a"), (200, "b")])),
             (3, hashes(&[(100, "a"), (200, "x")])),
         ];
         assert_eq!(differing_nodes(&all.clone().into(), 3), [3].into());
-        assert_eq!(differing_nodes(&[all[0].clone(), all[2].clone()].into(), 5), [].into(), "no majority");
+        assert_eq!(
+            differing_nodes(&[all[0].clone(), all[2].clone()].into(), 5),
+            [].into(),
+            "no majority"
+        );
     }
 }

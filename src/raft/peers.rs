@@ -17,7 +17,10 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use super::proof::Acknowledgements;
-use super::{ANSWER_TIMEOUT, guard::HeardLeader, peer_status::PeerStatuses, store::StoreKey, types::Member, wire};
+use super::{
+    ANSWER_TIMEOUT, guard::HeardLeader, peer_status::PeerStatuses, store::StoreKey, types::Member,
+    wire,
+};
 use crate::core::{NodeId, Position, Report};
 use crate::proto::raft as pb;
 use crate::proto::raft::peer_service_client::PeerServiceClient;
@@ -78,7 +81,11 @@ struct Connection {
 }
 
 impl Peers {
-    pub(super) fn new(tls: watch::Receiver<PeerTls>, routes: BTreeMap<NodeId, String>, statuses: PeerStatuses) -> Self {
+    pub(super) fn new(
+        tls: watch::Receiver<PeerTls>,
+        routes: BTreeMap<NodeId, String>,
+        statuses: PeerStatuses,
+    ) -> Self {
         Self(Arc::new(Inner {
             tls,
             routes,
@@ -110,16 +117,37 @@ impl Peers {
         deadline: Duration,
     ) -> Result<ReportAnswer, Status> {
         let mut client = self.client(to, member)?;
-        let request = pb::ReportRequest { report: wire::to_cbor(report).into() };
-        let answer = self.answer(to, deadline, client.report(Request::new(request))).await?;
-        Ok(ReportAnswer { needs_full: answer.needs_full, last_seq: answer.last_seq })
+        let request = pb::ReportRequest {
+            report: wire::to_cbor(report).into(),
+        };
+        let answer = self
+            .answer(to, deadline, client.report(Request::new(request)))
+            .await?;
+        Ok(ReportAnswer {
+            needs_full: answer.needs_full,
+            last_seq: answer.last_seq,
+        })
     }
 
     /// Asks the leader for the read index, which this node must have applied before it answers a linearizable read.
-    pub async fn read_index(&self, to: NodeId, member: &Member, deadline: Duration) -> Result<Position, Status> {
+    pub async fn read_index(
+        &self,
+        to: NodeId,
+        member: &Member,
+        deadline: Duration,
+    ) -> Result<Position, Status> {
         let mut client = self.client(to, member)?;
-        let answer = self.answer(to, deadline, client.read_index(Request::new(pb::ReadIndexRequest {}))).await?;
-        Ok(Position { term: answer.term, index: answer.index })
+        let answer = self
+            .answer(
+                to,
+                deadline,
+                client.read_index(Request::new(pb::ReadIndexRequest {})),
+            )
+            .await?;
+        Ok(Position {
+            term: answer.term,
+            index: answer.index,
+        })
     }
 
     /// Asks a node to run an inspection. Request and result are CBOR.
@@ -132,11 +160,18 @@ impl Peers {
     ) -> Result<Bytes, Status> {
         let mut client = self.client(to, member)?;
         let request = pb::InspectRequest { inspection };
-        Ok(self.answer(to, deadline, client.inspect(Request::new(request))).await?.inspected)
+        Ok(self
+            .answer(to, deadline, client.inspect(Request::new(request)))
+            .await?
+            .inspected)
     }
 
     /// Asks a node for its last checks.
-    pub async fn recent_checks(&self, to: NodeId, member: &Member) -> Result<Vec<pb::EndpointChecks>, Status> {
+    pub async fn recent_checks(
+        &self,
+        to: NodeId,
+        member: &Member,
+    ) -> Result<Vec<pb::EndpointChecks>, Status> {
         let mut client = self.client(to, member)?;
         let call = client.get_recent_checks(Request::new(pb::GetRecentChecksRequest {}));
         Ok(self.answer(to, ANSWER_TIMEOUT, call).await?.endpoints)
@@ -146,24 +181,46 @@ impl Peers {
     pub(crate) fn client(&self, id: NodeId, member: &Member) -> Result<PeerStub, Status> {
         let address = self.0.routes.get(&id).unwrap_or(&member.address);
         let tls = self.0.tls.borrow().clone();
-        let mut connections = self.0.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self
+            .0
+            .connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let channel = match connections.get(&id) {
-            Some(kept) if kept.address == *address && kept.tls.is_same(&tls) => kept.channel.clone(),
+            Some(kept) if kept.address == *address && kept.tls.is_same(&tls) => {
+                kept.channel.clone()
+            }
             _ => {
                 let channel = Self::connect(id, address, &tls).map_err(|e| {
-                    Status::invalid_argument(format!("node {id} cannot be reached at `{address}`: {e}"))
+                    Status::invalid_argument(format!(
+                        "node {id} cannot be reached at `{address}`: {e}"
+                    ))
                 })?;
                 let (address, opened) = (address.clone(), Instant::now());
-                connections.insert(id, Connection { address, tls, opened, channel: channel.clone() });
+                connections.insert(
+                    id,
+                    Connection {
+                        address,
+                        tls,
+                        opened,
+                        channel: channel.clone(),
+                    },
+                );
                 channel
             }
         };
-        Ok(PeerServiceClient::with_interceptor(channel, StoreProof(self.statuses().own_key()))
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE))
+        Ok(
+            PeerServiceClient::with_interceptor(channel, StoreProof(self.statuses().own_key()))
+                .max_decoding_message_size(MAX_MESSAGE)
+                .max_encoding_message_size(MAX_MESSAGE),
+        )
     }
 
-    fn connect(id: NodeId, address: &str, tls: &PeerTls) -> Result<Channel, tonic::transport::Error> {
+    fn connect(
+        id: NodeId,
+        address: &str,
+        tls: &PeerTls,
+    ) -> Result<Channel, tonic::transport::Error> {
         let endpoint = Endpoint::from_shared(format!("https://{address}"))?
             .tls_config(tls.client(&node_name(id)))?
             .connect_timeout(ANSWER_TIMEOUT)
@@ -188,8 +245,15 @@ impl Peers {
 
     /// The next call opens a new connection, unless one was opened since the unanswered call.
     pub(super) fn no_answer(&self, from: NodeId, within: Duration) -> Status {
-        let mut connections = self.0.connections.lock().unwrap_or_else(PoisonError::into_inner);
-        if connections.get(&from).is_some_and(|connection| connection.opened.elapsed() >= within) {
+        let mut connections = self
+            .0
+            .connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if connections
+            .get(&from)
+            .is_some_and(|connection| connection.opened.elapsed() >= within)
+        {
             connections.remove(&from);
         }
         Status::deadline_exceeded(format!("no answer within {} ms", within.as_millis()))

@@ -47,43 +47,76 @@ impl Raft {
     /// Asks a quorum whether this node is the leader, and waits until all committed entries are applied here.
     pub async fn confirm(&self) -> Result<LeadershipProof, NotLeader> {
         let began = Instant::now();
-        let option = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(ANSWER_TIMEOUT);
+        let option =
+            LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(ANSWER_TIMEOUT);
         let at = match timeout(OUTCOME_TIMEOUT, self.0.openraft.get_read_linearizer(option)).await {
             Ok(Ok(linearizer)) => position(*linearizer.read_log_id().log_id()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to)))) => {
-                return Err(NotLeader { leader: known_leader(to) });
+                return Err(NotLeader {
+                    leader: known_leader(to),
+                });
             }
             // Without an answer of a quorum the leader is unknown.
             Ok(Err(_)) | Err(_) => return Err(NotLeader { leader: None }),
         };
         let mut answers = self.peers().acknowledgements().0.subscribe();
         let asked = loop {
-            if let Some(asked) = self.quorum_asked_at(at.term, &answers.borrow_and_update()).filter(|at| *at >= began) {
+            if let Some(asked) = self
+                .quorum_asked_at(at.term, &answers.borrow_and_update())
+                .filter(|at| *at >= began)
+            {
                 break asked;
             }
             let answer = tokio::time::timeout_at(began + ANSWER_TIMEOUT, answers.changed()).await;
-            answer.ok().and_then(Result::ok).ok_or(NotLeader { leader: None })?;
+            answer
+                .ok()
+                .and_then(Result::ok)
+                .ok_or(NotLeader { leader: None })?;
         };
-        self.wait_applied(at.index, OUTCOME_TIMEOUT).await.map_err(|_| NotLeader { leader: None })?;
+        self.wait_applied(at.index, OUTCOME_TIMEOUT)
+            .await
+            .map_err(|_| NotLeader { leader: None })?;
         // A tenth less, because clocks may run at different speeds.
         let lease = lease(self.0.round_trip);
-        Ok(LeadershipProof { term: at.term, index: at.index, lease_until: asked + lease * 9 / 10 })
+        Ok(LeadershipProof {
+            term: at.term,
+            index: at.index,
+            lease_until: asked + lease * 9 / 10,
+        })
     }
 
     /// The latest time since which a quorum has accepted a request of this term.
-    fn quorum_asked_at(&self, term: u64, answers: &BTreeMap<NodeId, (u64, Instant)>) -> Option<Instant> {
-        let of_term = answers.iter().filter(|(_, (answered, _))| *answered == term);
+    fn quorum_asked_at(
+        &self,
+        term: u64,
+        answers: &BTreeMap<NodeId, (u64, Instant)>,
+    ) -> Option<Instant> {
+        let of_term = answers
+            .iter()
+            .filter(|(_, (answered, _))| *answered == term);
         let mut asked: BTreeMap<_, _> = of_term.map(|(peer, (_, sent))| (*peer, *sent)).collect();
         asked.insert(self.id(), Instant::now());
-        let membership = self.0.openraft.metrics().borrow_watched().membership_config.clone();
+        let membership = self
+            .0
+            .openraft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
         quorum_time(membership.get_joint_config(), &asked)
     }
 }
 
 /// The latest time that a majority of each set of voters has reached. There are two sets while the membership changes.
-fn quorum_time(voter_sets: &[BTreeSet<NodeId>], times: &BTreeMap<NodeId, Instant>) -> Option<Instant> {
+fn quorum_time(
+    voter_sets: &[BTreeSet<NodeId>],
+    times: &BTreeMap<NodeId, Instant>,
+) -> Option<Instant> {
     let of_majority = |voters: &BTreeSet<NodeId>| {
-        let mut times: Vec<_> = voters.iter().filter_map(|voter| times.get(voter).copied()).collect();
+        let mut times: Vec<_> = voters
+            .iter()
+            .filter_map(|voter| times.get(voter).copied())
+            .collect();
         times.sort_unstable();
         times.into_iter().nth_back(voters.len() / 2)
     };
@@ -98,7 +131,9 @@ mod tests {
     fn each_set_of_voters_needs_its_majority() {
         let start = Instant::now();
         // Node n answered a request of second n. Nodes from 6 on never answered.
-        let times = (1..=5).map(|node| (node, start + Duration::from_secs(node))).collect();
+        let times = (1..=5)
+            .map(|node| (node, start + Duration::from_secs(node)))
+            .collect();
         let cases: [(&[&[NodeId]], _); 8] = [
             (&[], None),
             (&[&[4]], Some(4)),
@@ -110,8 +145,15 @@ mod tests {
             (&[&[3, 4, 5], &[5, 6, 7]], None),
         ];
         for (sets, expected) in cases {
-            let voters: Vec<BTreeSet<_>> = sets.iter().map(|set| set.iter().copied().collect()).collect();
-            assert_eq!(quorum_time(&voters, &times).map(|time| (time - start).as_secs()), expected, "{sets:?}");
+            let voters: Vec<BTreeSet<_>> = sets
+                .iter()
+                .map(|set| set.iter().copied().collect())
+                .collect();
+            assert_eq!(
+                quorum_time(&voters, &times).map(|time| (time - start).as_secs()),
+                expected,
+                "{sets:?}"
+            );
         }
     }
 }

@@ -37,7 +37,9 @@ pub trait PeerHandler: Send + Sync + 'static {
     async fn read_index(&self, from: NodeId) -> Result<Position, Status>;
     /// Runs an inspection, which changes nothing. Request and result are CBOR.
     async fn inspect(&self, _: NodeId, _: Bytes) -> Result<Bytes, Status> {
-        Err(Status::unimplemented("this node does not support inspections"))
+        Err(Status::unimplemented(
+            "this node does not support inspections",
+        ))
     }
     /// Returns this node's last checks.
     fn recent_checks(&self) -> Vec<pb::EndpointChecks> {
@@ -54,15 +56,22 @@ pub(crate) struct PeerServer<H> {
 
 impl<H: PeerHandler> PeerServer<H> {
     pub(crate) fn service(raft: Raft, handler: Arc<H>) -> PeerServiceServer<Self> {
-        PeerServiceServer::new(Self { raft, handler, installer: Installer::default() })
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE)
+        PeerServiceServer::new(Self {
+            raft,
+            handler,
+            installer: Installer::default(),
+        })
+        .max_decoding_message_size(MAX_MESSAGE)
+        .max_encoding_message_size(MAX_MESSAGE)
     }
 
     /// The calling node, which proved to have its certificate and its store. Its vote and membership are checked later.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let id = self.certified(request)?;
-        self.raft.peers().statuses().check_proof(id, request.metadata())?;
+        self.raft
+            .peers()
+            .statuses()
+            .check_proof(id, request.metadata())?;
         Ok(id)
     }
 
@@ -70,13 +79,18 @@ impl<H: PeerHandler> PeerServer<H> {
     fn certified<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         match caller_identity(request)? {
             Identity::Node { cluster, id } if cluster == *self.raft.cluster() => Ok(id),
-            other => Err(Status::permission_denied(format!("{other} is not a node of this cluster"))),
+            other => Err(Status::permission_denied(format!(
+                "{other} is not a node of this cluster"
+            ))),
         }
     }
 
     fn vote_response(&self, caller: NodeId, answer: &VoteResponse<TypeConfig>) -> pb::VoteResponse {
         let stores = Some(self.raft.peers().statuses().marks_for(caller));
-        pb::VoteResponse { stores, ..wire::vote_response_to_proto(answer) }
+        pb::VoteResponse {
+            stores,
+            ..wire::vote_response_to_proto(answer)
+        }
     }
 
     /// The calling node, which must be a member. Only for calls to the leader, whose membership is current.
@@ -86,7 +100,9 @@ impl<H: PeerHandler> PeerServer<H> {
         if self.raft.member(id).is_some() {
             Ok(id)
         } else {
-            Err(Status::permission_denied(format!("node {id} is not a member of this cluster")))
+            Err(Status::permission_denied(format!(
+                "node {id} is not a member of this cluster"
+            )))
         }
     }
 }
@@ -118,7 +134,9 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
                 async move {
                     let (mut messages, refused) = open?;
                     let decoded = match messages.message().await {
-                        Ok(Some(message)) => wire::append_request_from_proto(message).map_err(invalid),
+                        Ok(Some(message)) => {
+                            wire::append_request_from_proto(message).map_err(invalid)
+                        }
                         Ok(None) => return None,
                         Err(status) => Err(status),
                     };
@@ -135,10 +153,14 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
                 }
             },
         );
-        let answers = self.raft.openraft().stream_append(requests).map(|answer| match answer {
-            Ok(result) => Ok(wire::append_result_to_proto(&result)),
-            Err(fatal) => Err(stopped(fatal)),
-        });
+        let answers = self
+            .raft
+            .openraft()
+            .stream_append(requests)
+            .map(|answer| match answer {
+                Ok(result) => Ok(wire::append_result_to_proto(&result)),
+                Err(fatal) => Err(stopped(fatal)),
+            });
         let refusal = futures::stream::once(refusal).filter_map(|r| async move { r.ok().map(Err) });
         Ok(Response::new(Box::pin(answers.chain(refusal))))
     }
@@ -166,68 +188,135 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
         Ok(Response::new(self.vote_response(caller, &answer)))
     }
 
-    async fn install_snapshot(&self, request: Request<Streaming<pb::SnapshotChunk>>) -> Reply<pb::SnapshotResponse> {
+    async fn install_snapshot(
+        &self,
+        request: Request<Streaming<pb::SnapshotChunk>>,
+    ) -> Reply<pb::SnapshotResponse> {
         let caller = self.caller(&request)?;
-        let (vote, bytes) =
-            receive_snapshot(request.into_inner(), |vote| self.raft.check_snapshot_sender(caller, vote)).await?;
-        let meta =
-            state_machine::check_snapshot(&bytes).map_err(|e| Status::data_loss(format!("the snapshot: {e}")))?;
-        let last = meta.last_log_id.ok_or_else(|| Status::invalid_argument("the snapshot contains no entry"))?;
+        let (vote, bytes) = receive_snapshot(request.into_inner(), |vote| {
+            self.raft.check_snapshot_sender(caller, vote)
+        })
+        .await?;
+        let meta = state_machine::check_snapshot(&bytes)
+            .map_err(|e| Status::data_loss(format!("the snapshot: {e}")))?;
+        let last = meta
+            .last_log_id
+            .ok_or_else(|| Status::invalid_argument("the snapshot contains no entry"))?;
         // openraft does not check this, and would panic.
         let committed = self.raft.committed();
-        let contradicts_log = Some(last) > committed && Some(last.index()) <= committed.map(|id| id.index());
+        let contradicts_log =
+            Some(last) > committed && Some(last.index()) <= committed.map(|id| id.index());
         if last.committed_leader_id().term > vote.leader_id.term || contradicts_log {
-            return Err(Status::failed_precondition("the snapshot does not match this log"));
+            return Err(Status::failed_precondition(
+                "the snapshot does not match this log",
+            ));
         }
-        let snapshot = Snapshot { meta, snapshot: bytes };
-        let answer = self.installer.install(self.raft.openraft(), vote, snapshot).await.map_err(stopped)?;
-        Ok(Response::new(pb::SnapshotResponse { vote: Some(wire::vote_to_proto(&answer)) }))
+        let snapshot = Snapshot {
+            meta,
+            snapshot: bytes,
+        };
+        let answer = self
+            .installer
+            .install(self.raft.openraft(), vote, snapshot)
+            .await
+            .map_err(stopped)?;
+        Ok(Response::new(pb::SnapshotResponse {
+            vote: Some(wire::vote_to_proto(&answer)),
+        }))
     }
 
-    async fn transfer_leader(&self, request: Request<pb::TransferLeaderRequest>) -> Reply<pb::TransferLeaderResponse> {
+    async fn transfer_leader(
+        &self,
+        request: Request<pb::TransferLeaderRequest>,
+    ) -> Reply<pb::TransferLeaderResponse> {
         let caller = self.caller(&request)?;
         let rpc = wire::transfer_request_from_proto(request.into_inner()).map_err(invalid)?;
         let leader = self.raft.leadership().borrow().leader.clone();
-        if leader.is_none_or(|(leader, _)| leader != caller) || rpc.from_leader().leader_id.voted_for != caller {
-            return Err(Status::permission_denied(format!("node {caller} does not lead, so it cannot hand over")));
+        if leader.is_none_or(|(leader, _)| leader != caller)
+            || rpc.from_leader().leader_id.voted_for != caller
+        {
+            return Err(Status::permission_denied(format!(
+                "node {caller} does not lead, so it cannot hand over"
+            )));
         }
-        self.raft.peers().heard_leader().hands_over(rpc.from_leader().leader_id.term, *rpc.to_node_id());
-        let answer = self.raft.openraft().handle_transfer_leader(rpc).await.map_err(stopped)?;
+        self.raft
+            .peers()
+            .heard_leader()
+            .hands_over(rpc.from_leader().leader_id.term, *rpc.to_node_id());
+        let answer = self
+            .raft
+            .openraft()
+            .handle_transfer_leader(rpc)
+            .await
+            .map_err(stopped)?;
         Ok(Response::new(wire::transfer_result_to_proto(&answer)))
     }
 
-    async fn get_status(&self, request: Request<pb::GetStatusRequest>) -> Reply<pb::GetStatusResponse> {
+    async fn get_status(
+        &self,
+        request: Request<pb::GetStatusRequest>,
+    ) -> Reply<pb::GetStatusResponse> {
         // A refused node may ask, so that it can say why it is refused.
         let caller = self.certified(&request)?;
-        Ok(Response::new(self.raft.peers().statuses().answer(caller, self.raft.0.round_trip)))
+        Ok(Response::new(
+            self.raft
+                .peers()
+                .statuses()
+                .answer(caller, self.raft.0.round_trip),
+        ))
     }
 
     async fn report(&self, request: Request<pb::ReportRequest>) -> Reply<pb::ReportResponse> {
         let caller = self.member(&request)?;
-        let report: Report = wire::from_cbor("report", &request.into_inner().report).map_err(invalid)?;
+        let report: Report =
+            wire::from_cbor("report", &request.into_inner().report).map_err(invalid)?;
         if report.node != caller {
             let subject = report.node;
-            return Err(Status::permission_denied(format!("node {caller} may not report for node {subject}")));
+            return Err(Status::permission_denied(format!(
+                "node {caller} may not report for node {subject}"
+            )));
         }
-        let report = report.bounded().ok_or_else(|| Status::invalid_argument("the report names too many endpoints"))?;
+        let report = report
+            .bounded()
+            .ok_or_else(|| Status::invalid_argument("the report names too many endpoints"))?;
         // After the highest number, the node could never report again.
-        let last = self.raft.with_state(|state| state.observations.get(&caller).map_or(0, |known| known.seq));
+        let last = self
+            .raft
+            .with_state(|state| state.observations.get(&caller).map_or(0, |known| known.seq));
         if report.seq > last.saturating_add(REPORT_STEP) {
-            return Err(Status::invalid_argument(format!("report {} does not follow report {last}", report.seq)));
+            return Err(Status::invalid_argument(format!(
+                "report {} does not follow report {last}",
+                report.seq
+            )));
         }
-        let ReportAnswer { needs_full, last_seq } = self.handler.report(caller, report).await?;
-        Ok(Response::new(pb::ReportResponse { needs_full, last_seq }))
+        let ReportAnswer {
+            needs_full,
+            last_seq,
+        } = self.handler.report(caller, report).await?;
+        Ok(Response::new(pb::ReportResponse {
+            needs_full,
+            last_seq,
+        }))
     }
 
-    async fn read_index(&self, request: Request<pb::ReadIndexRequest>) -> Reply<pb::ReadIndexResponse> {
+    async fn read_index(
+        &self,
+        request: Request<pb::ReadIndexRequest>,
+    ) -> Reply<pb::ReadIndexResponse> {
         let caller = self.member(&request)?;
         let at = self.handler.read_index(caller).await?;
-        Ok(Response::new(pb::ReadIndexResponse { index: at.index, term: at.term }))
+        Ok(Response::new(pb::ReadIndexResponse {
+            index: at.index,
+            term: at.term,
+        }))
     }
 
     async fn inspect(&self, request: Request<pb::InspectRequest>) -> Reply<pb::InspectResponse> {
         let caller = self.member(&request)?;
-        let inspected = self.handler.inspect(caller, request.into_inner().inspection).await?;
+        let inspected = self
+            .handler
+            .inspect(caller, request.into_inner().inspection)
+            .await?;
         Ok(Response::new(pb::InspectResponse { inspected }))
     }
 
@@ -236,7 +325,9 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
         request: Request<pb::GetRecentChecksRequest>,
     ) -> Reply<pb::GetRecentChecksResponse> {
         self.member(&request)?;
-        Ok(Response::new(pb::GetRecentChecksResponse { endpoints: self.handler.recent_checks() }))
+        Ok(Response::new(pb::GetRecentChecksResponse {
+            endpoints: self.handler.recent_checks(),
+        }))
     }
 }
 
@@ -249,17 +340,28 @@ async fn receive_snapshot(
     let mut bytes = BytesMut::new();
     loop {
         let next = tokio::time::timeout(CHUNK_PATIENCE, chunks.message()).await;
-        let Some(chunk) = next.map_err(|_| Status::deadline_exceeded("the snapshot stalled"))?? else { break };
+        let Some(chunk) = next.map_err(|_| Status::deadline_exceeded("the snapshot stalled"))??
+        else {
+            break;
+        };
         if let Some(h) = chunk.header {
-            let vote = h.vote.map(wire::vote_from_proto).ok_or_else(|| invalid(WireError::Missing("vote")))?;
+            let vote = h
+                .vote
+                .map(wire::vote_from_proto)
+                .ok_or_else(|| invalid(WireError::Missing("vote")))?;
             check(&vote)?;
-            let length = usize::try_from(h.length).ok().filter(|n| *n as u64 <= state_machine::MAX_SNAPSHOT);
-            let length = length.ok_or_else(|| Status::resource_exhausted("the snapshot is too long"))?;
+            let length = usize::try_from(h.length)
+                .ok()
+                .filter(|n| *n as u64 <= state_machine::MAX_SNAPSHOT);
+            let length =
+                length.ok_or_else(|| Status::resource_exhausted("the snapshot is too long"))?;
             header = Some((vote, length));
         }
         let (_, length) = header.ok_or_else(|| invalid(WireError::Missing("header")))?;
         if bytes.len() + chunk.data.len() > length {
-            return Err(Status::invalid_argument("the snapshot is longer than its header says"));
+            return Err(Status::invalid_argument(
+                "the snapshot is longer than its header says",
+            ));
         }
         bytes.extend_from_slice(&chunk.data);
     }
@@ -267,7 +369,9 @@ async fn receive_snapshot(
     if bytes.len() == length {
         Ok((vote, bytes.freeze()))
     } else {
-        Err(Status::invalid_argument("the snapshot is shorter than its header says"))
+        Err(Status::invalid_argument(
+            "the snapshot is shorter than its header says",
+        ))
     }
 }
 

@@ -54,35 +54,54 @@ impl StateMachine {
         let path = dir.join(FILE);
         let applied = match fs::read(&path) {
             Ok(bytes) => {
-                let applied = AppliedState::decode(&bytes).map_err(|why| store::unreadable(&path, None, why))?;
+                let applied = AppliedState::decode(&bytes)
+                    .map_err(|why| store::unreadable(&path, None, why))?;
                 applied.state.version.check()?;
                 applied
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => AppliedState::default(),
-            Err(source) => return Err(OpenError::Io { dir: dir.to_owned(), source }),
+            Err(source) => {
+                return Err(OpenError::Io {
+                    dir: dir.to_owned(),
+                    source,
+                });
+            }
         };
         if applied.last < purged {
             let why = match applied.last {
                 None => "it is missing, and the log no longer contains its entries".to_owned(),
-                Some(last) => format!("it ends at entry {}, and the log begins later", last.index()),
+                Some(last) => format!(
+                    "it ends at entry {}, and the log begins later",
+                    last.index()
+                ),
             };
             return Err(store::corrupt(&path, purged.map(|id| id.index()), why));
         }
-        Ok(Self::new(applied, SnapshotStorage::File { path, writing: Arc::default() }))
+        Ok(Self::new(
+            applied,
+            SnapshotStorage::File {
+                path,
+                writing: Arc::default(),
+            },
+        ))
     }
 
     /// Starts from the snapshot on a simulated disk.
     #[cfg(feature = "testing")]
     pub(super) fn simulated(snapshot: super::simulated::SimulatedSnapshot) -> Self {
         let applied = match snapshot.read() {
-            Some(bytes) => AppliedState::decode(&bytes).expect("a simulated disk does not damage files"),
+            Some(bytes) => {
+                AppliedState::decode(&bytes).expect("a simulated disk does not damage files")
+            }
             None => AppliedState::default(),
         };
         Self::new(applied, SnapshotStorage::Simulated(snapshot))
     }
 
     fn new(applied: AppliedState, snapshots: SnapshotStorage) -> Self {
-        let at = applied.last.map_or(Position { term: 0, index: 0 }, position);
+        let at = applied
+            .last
+            .map_or(Position { term: 0, index: 0 }, position);
         Self(Arc::new(Shared {
             applied: RwLock::new(applied),
             position: watch::Sender::new(at),
@@ -159,12 +178,20 @@ impl StateMachine {
 
     /// The last hashes that peers compare, by index.
     pub(super) fn compared_hashes(&self) -> BTreeMap<u64, String> {
-        self.0.compared_hashes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .compared_hashes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn remember_hash(&self) {
         let (last, hash) = self.hash();
-        let mut hashes = self.0.compared_hashes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hashes = self
+            .0
+            .compared_hashes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         hashes.extend(last.map(|last| (last.index(), hash)));
         if hashes.len() > HASHES {
             hashes.pop_first();
@@ -173,11 +200,17 @@ impl StateMachine {
 
     fn read(&self) -> RwLockReadGuard<'_, AppliedState> {
         // `State::apply` never panics. If it did, openraft would stop this node before anything reads the state again.
-        self.0.applied.read().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .applied
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, AppliedState> {
-        self.0.applied.write().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .applied
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn publish_position(&self) {
@@ -209,14 +242,18 @@ impl SnapshotStorage {
         };
         let write = move || {
             let _writing = writing.lock().unwrap_or_else(PoisonError::into_inner);
-            let stored = fs::read(&path).ok().and_then(|bytes| AppliedState::decode(&bytes).ok()?.last);
+            let stored = fs::read(&path)
+                .ok()
+                .and_then(|bytes| AppliedState::decode(&bytes).ok()?.last);
             let last = AppliedState::decode(&bytes).map_err(invalid_data)?.last;
             if stored > last {
                 return Ok(());
             }
             files::replace(&path, &bytes)
         };
-        tokio::task::spawn_blocking(write).await.map_err(io::Error::other)?
+        tokio::task::spawn_blocking(write)
+            .await
+            .map_err(io::Error::other)?
     }
 
     async fn read(&self) -> io::Result<Option<Bytes>> {
@@ -225,7 +262,10 @@ impl SnapshotStorage {
             #[cfg(feature = "testing")]
             Self::Simulated(snapshot) => return Ok(snapshot.read()),
         };
-        match tokio::task::spawn_blocking(move || fs::read(path)).await.map_err(io::Error::other)? {
+        match tokio::task::spawn_blocking(move || fs::read(path))
+            .await
+            .map_err(io::Error::other)?
+        {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(e),
@@ -249,15 +289,18 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
         let applied = self.applied();
         let meta = applied.meta();
         let bytes = match &self.0.snapshots {
-            SnapshotStorage::File { .. } => {
-                tokio::task::spawn_blocking(move || applied.encode()).await.map_err(io::Error::other)?
-            }
+            SnapshotStorage::File { .. } => tokio::task::spawn_blocking(move || applied.encode())
+                .await
+                .map_err(io::Error::other)?,
             // A thread would make the simulation depend on the speed of the machine.
             #[cfg(feature = "testing")]
             SnapshotStorage::Simulated(_) => applied.encode(),
         };
         self.0.snapshots.write(bytes.clone()).await?;
-        Ok(Snapshot { meta, snapshot: bytes })
+        Ok(Snapshot {
+            meta,
+            snapshot: bytes,
+        })
     }
 }
 
@@ -277,13 +320,23 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some((entry, responder)) = entries.try_next().await? {
             let index = entry.log_id.index();
             let was_earlier = self.read().is_earlier();
-            let response = self.write().apply(entry, self.0.recorder.get().map(Arc::as_ref)).map_err(invalid_data)?;
+            let response = self
+                .write()
+                .apply(entry, self.0.recorder.get().map(Arc::as_ref))
+                .map_err(invalid_data)?;
             if was_earlier && self.is_current() {
-                info!(index, "the cluster's state is converted to format {FORMAT}: the rules of this release apply");
+                info!(
+                    index,
+                    "the cluster's state is converted to format {FORMAT}: the rules of this release apply"
+                );
                 self.0.conversion.notify_one();
             }
             // This node must stop before it applies entries by rules that it does not know.
-            self.read().state.version.check().map_err(io::Error::other)?;
+            self.read()
+                .state
+                .version
+                .check()
+                .map_err(io::Error::other)?;
             if index.is_multiple_of(HASH_INTERVAL) {
                 self.remember_hash();
             }
@@ -299,10 +352,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> Result<(), io::Error> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Bytes,
+    ) -> Result<(), io::Error> {
         let applied = AppliedState::decode(&snapshot).map_err(invalid_data)?;
         if applied.meta() != *meta {
-            return Err(invalid_data("the content of the snapshot does not match its metadata"));
+            return Err(invalid_data(
+                "the content of the snapshot does not match its metadata",
+            ));
         }
         applied.state.version.check().map_err(io::Error::other)?;
         self.0.snapshots.write(snapshot).await?;
@@ -315,8 +374,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let Some(bytes) = self.0.snapshots.read().await? else { return Ok(None) };
+        let Some(bytes) = self.0.snapshots.read().await? else {
+            return Ok(None);
+        };
         let meta = check_snapshot(&bytes).map_err(invalid_data)?;
-        Ok(Some(Snapshot { meta, snapshot: bytes }))
+        Ok(Some(Snapshot {
+            meta,
+            snapshot: bytes,
+        }))
     }
 }

@@ -55,17 +55,26 @@ impl Raft {
         let voters: BTreeSet<NodeId> = metrics.membership_config.voter_ids().collect();
         let members = metrics.membership_config.nodes().map(|(id, member)| {
             let statuses = self.peers().statuses();
-            let (silent, applied) =
-                if *id == self.id() { (Duration::ZERO, Some(applied.index)) } else { statuses.last(*id) };
+            let (silent, applied) = if *id == self.id() {
+                (Duration::ZERO, Some(applied.index))
+            } else {
+                statuses.last(*id)
+            };
             MemberStatus {
                 id: *id,
                 member: member.clone(),
                 voter: voters.contains(id),
                 applied,
-                matched: metrics.replication.as_ref().and_then(|peers| *peers.get(id)?).map(|entry| entry.index()),
+                matched: metrics
+                    .replication
+                    .as_ref()
+                    .and_then(|peers| *peers.get(id)?)
+                    .map(|entry| entry.index()),
                 silent,
                 program: statuses.program(*id),
-                refused: statuses.refusal(*id).map(|reason| peer_status::explain(*id, reason)),
+                refused: statuses
+                    .refusal(*id)
+                    .map(|reason| peer_status::explain(*id, reason)),
                 needs_upgrade: statuses.needs_upgrade(*id),
             }
         });

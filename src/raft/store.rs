@@ -77,27 +77,45 @@ impl LogStore {
     }
 
     /// Like `open`, with a hook that lets a test disable the syncs.
-    fn open_with(dir: StoreDir, configure: impl FnOnce(&mut Engine, &mut MetaFile)) -> Result<Self, OpenError> {
-        let io = |source| OpenError::Io { dir: dir.path.clone(), source };
+    fn open_with(
+        dir: StoreDir,
+        configure: impl FnOnce(&mut Engine, &mut MetaFile),
+    ) -> Result<Self, OpenError> {
+        let io = |source| OpenError::Io {
+            dir: dir.path.clone(),
+            source,
+        };
         let meta_path = dir.path.join(META);
         let (mut file, meta) = MetaFile::open(&meta_path).map_err(|e| match e {
-            MetaError::Io(e) if e.kind() == io::ErrorKind::NotFound => corrupt(&meta_path, None, "it is missing"),
+            MetaError::Io(e) if e.kind() == io::ErrorKind::NotFound => {
+                corrupt(&meta_path, None, "it is missing")
+            }
             MetaError::Io(e) => io(e),
             MetaError::Newer(newer) => unreadable(&meta_path, None, Unreadable::Newer(newer)),
             bad @ MetaError::BothBad(..) => corrupt(&meta_path, None, bad),
         })?;
         let log_path = dir.path.join(LOG);
         let mut engine = Engine::open(&log_path).map_err(|e| match e.kind() {
-            io::ErrorKind::NotFound | io::ErrorKind::InvalidData | io::ErrorKind::Other => corrupt(&log_path, None, e),
+            io::ErrorKind::NotFound | io::ErrorKind::InvalidData | io::ErrorKind::Other => {
+                corrupt(&log_path, None, e)
+            }
             _ => io(e),
         })?;
         verify(&engine, &meta, &log_path)?;
         configure(&mut engine, &mut file);
         let engine = Arc::new(engine);
         let durable = DurableWrites::new(dir.key, meta.seq);
-        let writer = Writer::start(engine.clone(), file, meta.clone(), durable.clone()).map_err(io)?;
+        let writer =
+            Writer::start(engine.clone(), file, meta.clone(), durable.clone()).map_err(io)?;
         let released = CancellationToken::new().drop_guard();
-        Ok(Self(Arc::new(Shared { engine, writer, durable, tail: Mutex::new(meta), _lock: dir.lock, released })))
+        Ok(Self(Arc::new(Shared {
+            engine,
+            writer,
+            durable,
+            tail: Mutex::new(meta),
+            _lock: dir.lock,
+            released,
+        })))
     }
 
     /// Cancelled when the last clone is dropped and another process may open the store.
@@ -121,7 +139,9 @@ impl LogStore {
     }
 
     fn decode(index: u64, record: &[u8]) -> io::Result<(Entry, Hash)> {
-        parse(index, record).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {why}")))
+        parse(index, record).map_err(|why| {
+            io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {why}"))
+        })
     }
 
     /// The entries from `from` up to, but not including, `until`: at most `bytes`, unless the first entry alone is longer.
@@ -147,7 +167,12 @@ impl LogStore {
     /// The id and hash of the entry at `index`.
     fn at(&self, index: u64) -> io::Result<(LogId, Hash)> {
         let record = self.0.engine.get(index)?;
-        let missing = || io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} is missing"));
+        let missing = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("entry {index} is missing"),
+            )
+        };
         let (entry, hash) = Self::decode(index, &record.ok_or_else(missing)?)?;
         Ok((entry.log_id, hash))
     }
@@ -158,7 +183,9 @@ impl LogStore {
 /// openraft does not purge entries that a stream to a peer may need. But a failed stream lives a little longer than that,
 /// and would continue after the purged entries. Without entries it waits until it is dropped.
 pub(super) fn without_gap(start: u64, entries: Vec<Entry>) -> Vec<Entry> {
-    let has_gap = entries.first().is_some_and(|first| first.log_id.index() != start);
+    let has_gap = entries
+        .first()
+        .is_some_and(|first| first.log_id.index() != start);
     if has_gap { Vec::new() } else { entries }
 }
 
@@ -180,7 +207,11 @@ fn verify(engine: &Engine, meta: &Meta, log: &Path) -> Result<(), OpenError> {
         };
         match checked {
             Ok((id, _)) if Some(id) < last => {
-                failed = Some(corrupt(log, Some(index), "its term is lower than that of the entry before it"));
+                failed = Some(corrupt(
+                    log,
+                    Some(index),
+                    "its term is lower than that of the entry before it",
+                ));
             }
             Ok((id, chained)) => (expected, hash, last) = (index + 1, chained, Some(id)),
             Err(e) => failed = Some(e),
@@ -192,19 +223,35 @@ fn verify(engine: &Engine, meta: &Meta, log: &Path) -> Result<(), OpenError> {
         return Err(e);
     }
     if expected != next {
-        return Err(corrupt(log, Some(expected), "it is missing, although it was reported durable"));
+        return Err(corrupt(
+            log,
+            Some(expected),
+            "it is missing, although it was reported durable",
+        ));
     }
     if last != end || hash != end_hash {
-        return Err(corrupt(log, end.map(|id| id.index()), "another entry was reported durable"));
+        return Err(corrupt(
+            log,
+            end.map(|id| id.index()),
+            "another entry was reported durable",
+        ));
     }
-    let removed = engine.remove(0, Some(first)).and_then(|()| engine.remove(next, None)).and_then(|()| engine.sync());
-    removed.map_err(|source| OpenError::Io { dir: log.to_owned(), source })
+    let removed = engine
+        .remove(0, Some(first))
+        .and_then(|()| engine.remove(next, None))
+        .and_then(|()| engine.sync());
+    removed.map_err(|source| OpenError::Io {
+        dir: log.to_owned(),
+        source,
+    })
 }
 
 fn check(index: u64, record: &[u8], before: &Hash) -> Result<(LogId, Hash), Unreadable> {
     let (previous, _) = format::read_record(index, record)?;
     if previous != *before {
-        return Err(Unreadable::damaged("it does not follow the entry before it"));
+        return Err(Unreadable::damaged(
+            "it does not follow the entry before it",
+        ));
     }
     parse(index, record).map(|(entry, hash)| (entry.log_id, hash))
 }
@@ -241,7 +288,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(self.tail().vote)
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, io::Error> {
         Ok(without_gap(start, self.read(start, Some(end), READ_BYTES)?))
     }
 }
@@ -251,7 +302,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let tail = self.tail();
-        Ok(LogState { last_purged_log_id: tail.purged, last_log_id: tail.end().0 })
+        Ok(LogState {
+            last_purged_log_id: tail.purged,
+            last_log_id: tail.end().0,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -273,7 +327,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(self.tail().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -283,7 +341,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         for entry in entries {
             let index = entry.log_id.index();
             if last.is_some_and(|last: LogId| last.index() + 1 != index) {
-                return Err(io::Error::other(format!("entry {index} does not follow {last:?}")));
+                return Err(io::Error::other(format!(
+                    "entry {index} does not follow {last:?}"
+                )));
             }
             let body = wire::entry_to_proto(&entry).encode_to_vec();
             records.push((index, format::write_record(index, &hash, &body)));
@@ -298,7 +358,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let mut tail = self.tail();
             (tail.last, tail.last_hash) = (last, hash);
         }
-        self.0.writer.send(Job::Append { last: end, hash, done: callback })
+        self.0.writer.send(Job::Append {
+            last: end,
+            hash,
+            done: callback,
+        })
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
@@ -317,18 +381,27 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             _ => (purged, if purged.is_some() { base } else { NO_HASH }),
         };
         // The new end is durable first. If the removal below fails, the next opening of the store removes the entries.
-        self.0.writer.change(Change::Truncated { last, hash }).await?;
+        self.0
+            .writer
+            .change(Change::Truncated { last, hash })
+            .await?;
         {
             let mut tail = self.tail();
             (tail.last, tail.last_hash) = (last, hash);
         }
-        self.0.engine.remove(last.map_or(0, |id| id.index() + 1), None)
+        self.0
+            .engine
+            .remove(last.map_or(0, |id| id.index() + 1), None)
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let (first, end, base) = {
             let tail = self.tail();
-            (tail.purged.map_or(0, |id| id.index() + 1), tail.end().0, tail.base_hash)
+            (
+                tail.purged.map_or(0, |id| id.index() + 1),
+                tail.end().0,
+                tail.base_hash,
+            )
         };
         if log_id.index() < first {
             return Ok(());
@@ -343,7 +416,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // The snapshot is newer than the log. A new chain of hashes begins at its last entry.
             format::chain(&NO_HASH, &wire::log_id_to_proto(log_id).encode_to_vec())
         };
-        self.0.writer.change(Change::Purged { purged: log_id, base }).await?;
+        self.0
+            .writer
+            .change(Change::Purged {
+                purged: log_id,
+                base,
+            })
+            .await?;
         {
             let mut tail = self.tail();
             (tail.purged, tail.base_hash) = (Some(log_id), base);

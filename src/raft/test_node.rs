@@ -15,7 +15,16 @@ pub(super) async fn start(id: NodeId) -> (Raft, Disk) {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster: ClusterId = "test".parse().expect("a name");
     let ca = pki::init(dir.path(), &cluster, 1).expect("a CA");
-    let own = pki::issue(dir.path(), &Identity::Node { cluster: cluster.clone(), id }, &[], 1).expect("a certificate");
+    let own = pki::issue(
+        dir.path(),
+        &Identity::Node {
+            cluster: cluster.clone(),
+            id,
+        },
+        &[],
+        1,
+    )
+    .expect("a certificate");
     let tls = PeerTls::load(&ca.certificate, &own.certificate, &own.key).expect("valid files");
     let disk = Disk::create(dir.path(), cluster, id, Duration::from_millis(1));
     let options = Options {

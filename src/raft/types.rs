@@ -59,7 +59,10 @@ pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, 
 
 /// The position of an entry, as the core's type.
 pub(crate) fn position(id: LogId) -> Position {
-    Position { term: id.committed_leader_id().term, index: id.index() }
+    Position {
+        term: id.committed_leader_id().term,
+        index: id.index(),
+    }
 }
 
 /// openraft's id of an entry.

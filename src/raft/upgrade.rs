@@ -52,7 +52,8 @@ struct Voters {
 
 impl Voters {
     fn next_step(&self, has_just_handed_over: bool) -> Step {
-        let has_majority = |set: &BTreeSet<NodeId>| set.intersection(&self.upgraded).count() * 2 > set.len();
+        let has_majority =
+            |set: &BTreeSet<NodeId>| set.intersection(&self.upgraded).count() * 2 > set.len();
         let can_convert = self.sets.iter().all(has_majority);
         // A conversion leaves the other voters out until they are upgraded. So it waits while one of them can lead.
         let successor = self.earlier.intersection(&self.caught_up).next();
@@ -60,7 +61,11 @@ impl Voters {
             Some(successor) if !can_convert || !has_just_handed_over => Step::HandOver(*successor),
             _ if can_convert => Step::Convert,
             // Nodes of format 1a answer no question about their status.
-            _ => self.caught_up.difference(&self.upgraded).next().map_or(Step::Wait, |id| Step::HandOver(*id)),
+            _ => self
+                .caught_up
+                .difference(&self.upgraded)
+                .next()
+                .map_or(Step::Wait, |id| Step::HandOver(*id)),
         }
     }
 }
@@ -80,11 +85,15 @@ impl Upgrade {
             return;
         }
         let voters = raft.ask_voters().await;
-        let has_just_handed_over = self.handed_over_at.is_some_and(|at| at.elapsed() < HANDOVER_TRIAL);
+        let has_just_handed_over = self
+            .handed_over_at
+            .is_some_and(|at| at.elapsed() < HANDOVER_TRIAL);
         match voters.next_step(has_just_handed_over) {
             Step::Wait => {}
             Step::HandOver(to) => {
-                info!("the upgrade is not complete: this node hands over to node {to}, which runs the earlier release");
+                info!(
+                    "the upgrade is not complete: this node hands over to node {to}, which runs the earlier release"
+                );
                 self.handed_over_at = Some(Instant::now());
                 if let Err(why) = raft.transfer_leader(to).await {
                     warn!("the handover to node {to} failed: {why}");
@@ -92,7 +101,17 @@ impl Upgrade {
             }
             Step::Convert => {
                 let at = raft.with_state(|state| state.log_time);
-                if let Err(why) = raft.append(term, Command { at, wall, action: Action::Tick }).await {
+                if let Err(why) = raft
+                    .append(
+                        term,
+                        Command {
+                            at,
+                            wall,
+                            action: Action::Tick,
+                        },
+                    )
+                    .await
+                {
                     warn!("the conversion to format {FORMAT} is not committed yet: {why}");
                 }
             }
@@ -104,7 +123,10 @@ impl Raft {
     async fn ask_voters(&self) -> Voters {
         let answered = self.ask_peers(STATUS_DEADLINE).await;
         let metrics = self.0.openraft.metrics().borrow_watched().clone();
-        let mut voters = Voters { sets: metrics.membership_config.get_joint_config().clone(), ..Voters::default() };
+        let mut voters = Voters {
+            sets: metrics.membership_config.get_joint_config().clone(),
+            ..Voters::default()
+        };
         for id in metrics.membership_config.voter_ids() {
             if self.peers().statuses().refusal(id).is_some() {
                 continue;
@@ -116,7 +138,10 @@ impl Raft {
                     voters.upgraded.insert(id);
                 }
             }
-            let matched = metrics.replication.as_ref().and_then(|peers| *peers.get(&id)?);
+            let matched = metrics
+                .replication
+                .as_ref()
+                .and_then(|peers| *peers.get(&id)?);
             if matched.map(|id| position(id).index) == metrics.last_log_index {
                 voters.caught_up.insert(id);
             }
@@ -140,19 +165,41 @@ impl Raft {
 mod tests {
     use super::*;
 
-    fn step(upgraded: &[NodeId], earlier: &[NodeId], caught_up: &[NodeId], has_just_handed_over: bool) -> Step {
+    fn step(
+        upgraded: &[NodeId],
+        earlier: &[NodeId],
+        caught_up: &[NodeId],
+        has_just_handed_over: bool,
+    ) -> Step {
         let set = |ids: &[NodeId]| ids.iter().copied().collect();
         let sets = vec![set(&[1, 2, 3])];
-        Voters { sets, upgraded: set(upgraded), earlier: set(earlier), caught_up: set(caught_up) }
-            .next_step(has_just_handed_over)
+        Voters {
+            sets,
+            upgraded: set(upgraded),
+            earlier: set(earlier),
+            caught_up: set(caught_up),
+        }
+        .next_step(has_just_handed_over)
     }
 
     #[test]
     fn the_earlier_release_leads_as_long_as_it_can() {
         assert_eq!(step(&[1], &[2, 3], &[1, 3], false), Step::HandOver(3));
-        assert_eq!(step(&[1], &[2, 3], &[1, 3], true), Step::HandOver(3), "a minority never converts");
-        assert_eq!(step(&[1], &[2], &[1, 2, 3], true), Step::HandOver(2), "node 3 does not answer");
-        assert_eq!(step(&[1], &[], &[1, 3], false), Step::HandOver(3), "format 1a");
+        assert_eq!(
+            step(&[1], &[2, 3], &[1, 3], true),
+            Step::HandOver(3),
+            "a minority never converts"
+        );
+        assert_eq!(
+            step(&[1], &[2], &[1, 2, 3], true),
+            Step::HandOver(2),
+            "node 3 does not answer"
+        );
+        assert_eq!(
+            step(&[1], &[], &[1, 3], false),
+            Step::HandOver(3),
+            "format 1a"
+        );
         assert_eq!(step(&[1], &[2, 3], &[1], false), Step::Wait);
         assert_eq!(step(&[1, 2], &[3], &[1, 2, 3], false), Step::HandOver(3));
     }
@@ -160,10 +207,26 @@ mod tests {
     #[test]
     fn a_majority_converts_when_no_other_node_can_lead() {
         assert_eq!(step(&[1, 2, 3], &[], &[1, 2, 3], false), Step::Convert);
-        assert_eq!(step(&[1, 2], &[], &[1, 2, 3], false), Step::Convert, "node 3 has stopped");
-        assert_eq!(step(&[1, 2], &[3], &[1, 2, 3], true), Step::Convert, "node 3 gave the leadership back");
+        assert_eq!(
+            step(&[1, 2], &[], &[1, 2, 3], false),
+            Step::Convert,
+            "node 3 has stopped"
+        );
+        assert_eq!(
+            step(&[1, 2], &[3], &[1, 2, 3], true),
+            Step::Convert,
+            "node 3 gave the leadership back"
+        );
         let sets = vec![[1, 2, 3].into(), [2, 3, 4].into()];
-        let joint = Voters { sets, upgraded: [1, 2].into(), ..Voters::default() };
-        assert_eq!(joint.next_step(false), Step::Wait, "each set of voters needs its majority");
+        let joint = Voters {
+            sets,
+            upgraded: [1, 2].into(),
+            ..Voters::default()
+        };
+        assert_eq!(
+            joint.next_step(false),
+            Step::Wait,
+            "each set of voters needs its majority"
+        );
     }
 }

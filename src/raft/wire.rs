@@ -5,12 +5,15 @@ use std::io;
 
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
-use super::types::{Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig, Vote, log_id};
+use super::types::{
+    Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig, Vote, log_id,
+};
 use crate::core::{Command, StoreMark};
 use crate::proto::raft as pb;
 use crate::upgrade::{NewerFormat, is_earlier_command};
@@ -32,7 +35,10 @@ pub enum WireError {
 }
 
 fn invalid(field: &'static str, why: impl std::fmt::Display) -> WireError {
-    WireError::Invalid { field, why: why.to_string() }
+    WireError::Invalid {
+        field,
+        why: why.to_string(),
+    }
 }
 
 /// Encodes a value as CBOR (RFC 8949), with field names, so that newer versions may add fields.
@@ -77,12 +83,18 @@ fn unknown_entry() -> WireError {
 }
 
 /// Decodes a value from CBOR. An error names `field`.
-pub(crate) fn from_cbor<T: DeserializeOwned>(field: &'static str, bytes: &[u8]) -> Result<T, WireError> {
+pub(crate) fn from_cbor<T: DeserializeOwned>(
+    field: &'static str,
+    bytes: &[u8],
+) -> Result<T, WireError> {
     ciborium::from_reader(bytes).map_err(|e| invalid(field, e))
 }
 
 pub(crate) fn log_id_to_proto(id: LogId) -> pb::LogId {
-    pb::LogId { term: id.committed_leader_id().term, index: id.index() }
+    pb::LogId {
+        term: id.committed_leader_id().term,
+        index: id.index(),
+    }
 }
 
 pub(crate) fn log_id_from_proto(id: pb::LogId) -> LogId {
@@ -90,19 +102,33 @@ pub(crate) fn log_id_from_proto(id: pb::LogId) -> LogId {
 }
 
 pub(crate) fn vote_to_proto(vote: &Vote) -> pb::Vote {
-    pb::Vote { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
+    pb::Vote {
+        term: vote.leader_id.term,
+        node: vote.leader_id.voted_for,
+        committed: vote.committed,
+    }
 }
 
 pub(crate) fn vote_from_proto(vote: pb::Vote) -> Vote {
-    if vote.committed { Vote::new_committed(vote.term, vote.node) } else { Vote::new(vote.term, vote.node) }
+    if vote.committed {
+        Vote::new_committed(vote.term, vote.node)
+    } else {
+        Vote::new(vote.term, vote.node)
+    }
 }
 
 pub(crate) fn store_mark_to_proto(mark: StoreMark) -> pb::StoreMark {
-    pb::StoreMark { id: mark.id.to_vec().into(), writes: mark.writes }
+    pb::StoreMark {
+        id: mark.id.to_vec().into(),
+        writes: mark.writes,
+    }
 }
 
 pub(crate) fn store_mark_from_proto(mark: &pb::StoreMark) -> StoreMark {
-    StoreMark { id: mark.id.as_ref().try_into().unwrap_or_default(), writes: mark.writes }
+    StoreMark {
+        id: mark.id.as_ref().try_into().unwrap_or_default(),
+        writes: mark.writes,
+    }
 }
 
 fn required_vote(vote: Option<pb::Vote>) -> Result<Vote, WireError> {
@@ -114,11 +140,17 @@ pub(crate) fn membership_to_proto(membership: &Membership) -> pb::Membership {
         configs: membership
             .get_joint_config()
             .iter()
-            .map(|set| pb::VoterSet { ids: set.iter().copied().collect() })
+            .map(|set| pb::VoterSet {
+                ids: set.iter().copied().collect(),
+            })
             .collect(),
         members: membership
             .nodes()
-            .map(|(id, m)| pb::Member { id: *id, site: m.site.to_string(), address: m.address.clone() })
+            .map(|(id, m)| pb::Member {
+                id: *id,
+                site: m.site.to_string(),
+                address: m.address.clone(),
+            })
             .collect(),
     }
 }
@@ -127,11 +159,24 @@ pub(crate) fn membership_from_proto(membership: pb::Membership) -> Result<Member
     let mut members = BTreeMap::new();
     for m in membership.members {
         let site = m.site.parse().map_err(|e| invalid("site", e))?;
-        if members.insert(m.id, Member { site, address: m.address }).is_some() {
+        if members
+            .insert(
+                m.id,
+                Member {
+                    site,
+                    address: m.address,
+                },
+            )
+            .is_some()
+        {
             return Err(invalid("members", format!("node {} is listed twice", m.id)));
         }
     }
-    let configs: Vec<BTreeSet<u64>> = membership.configs.into_iter().map(|set| set.ids.into_iter().collect()).collect();
+    let configs: Vec<BTreeSet<u64>> = membership
+        .configs
+        .into_iter()
+        .map(|set| set.ids.into_iter().collect())
+        .collect();
     if configs.is_empty() && members.is_empty() {
         return Ok(Membership::default());
     }
@@ -149,15 +194,25 @@ pub(crate) fn stored_membership_from_proto(
 pub(crate) fn entry_to_proto(entry: &Entry) -> pb::Entry {
     let payload = match &entry.payload {
         EntryPayload::Blank => pb::entry::Payload::Blank(pb::Blank {}),
-        EntryPayload::Normal(LoggedCommand::Current(command)) => pb::entry::Payload::CommandV2(to_cbor(command).into()),
-        EntryPayload::Normal(LoggedCommand::Earlier(bytes)) => pb::entry::Payload::Command(bytes.clone().into()),
+        EntryPayload::Normal(LoggedCommand::Current(command)) => {
+            pb::entry::Payload::CommandV2(to_cbor(command).into())
+        }
+        EntryPayload::Normal(LoggedCommand::Earlier(bytes)) => {
+            pb::entry::Payload::Command(bytes.clone().into())
+        }
         EntryPayload::Membership(m) => pb::entry::Payload::Membership(membership_to_proto(m)),
     };
-    pb::Entry { log_id: Some(log_id_to_proto(entry.log_id)), payload: Some(payload) }
+    pb::Entry {
+        log_id: Some(log_id_to_proto(entry.log_id)),
+        payload: Some(payload),
+    }
 }
 
 pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, WireError> {
-    let log_id = entry.log_id.map(log_id_from_proto).ok_or(WireError::Missing("log_id"))?;
+    let log_id = entry
+        .log_id
+        .map(log_id_from_proto)
+        .ok_or(WireError::Missing("log_id"))?;
     let payload = match entry.payload.ok_or_else(unknown_entry)? {
         pb::entry::Payload::Blank(_) => EntryPayload::Blank,
         pb::entry::Payload::CommandV2(bytes) => {
@@ -172,7 +227,9 @@ pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, WireError> {
     Ok(Entry { log_id, payload })
 }
 
-pub(crate) fn append_request_to_proto(request: &AppendEntriesRequest<TypeConfig>) -> pb::AppendEntriesRequest {
+pub(crate) fn append_request_to_proto(
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> pb::AppendEntriesRequest {
     pb::AppendEntriesRequest {
         vote: Some(vote_to_proto(&request.vote)),
         prev: request.prev_log_id.map(log_id_to_proto),
@@ -193,16 +250,27 @@ pub(crate) fn append_request_from_proto(
         let entry = entry_from_proto(entry)?;
         let next = before.map_or(Some(0), |id| id.index().checked_add(1));
         if next != Some(entry.log_id.index()) || Some(entry.log_id) < before {
-            return Err(invalid("entries", format!("{} does not follow {before:?}", entry.log_id)));
+            return Err(invalid(
+                "entries",
+                format!("{} does not follow {before:?}", entry.log_id),
+            ));
         }
         before = Some(entry.log_id);
         entries.push(entry);
     }
-    if entries.iter().any(|e| e.log_id.committed_leader_id().term > vote.leader_id.term) {
+    if entries
+        .iter()
+        .any(|e| e.log_id.committed_leader_id().term > vote.leader_id.term)
+    {
         return Err(invalid("entries", "an entry's term is above the sender's"));
     }
     let leader_commit = request.committed.map(log_id_from_proto);
-    let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+    let request = AppendEntriesRequest {
+        vote,
+        prev_log_id,
+        entries,
+        leader_commit,
+    };
     if has_commit_of_later_term(&request) {
         return Err(invalid("committed", "its term is above the sender's"));
     }
@@ -211,20 +279,28 @@ pub(crate) fn append_request_from_proto(
 
 /// A leader commits only an entry of its own term. So the committed entry's term says which leader committed it.
 pub(crate) fn has_commit_of_later_term(request: &AppendEntriesRequest<TypeConfig>) -> bool {
-    request.leader_commit.is_some_and(|commit| commit.committed_leader_id().term > request.vote.leader_id.term)
+    request
+        .leader_commit
+        .is_some_and(|commit| commit.committed_leader_id().term > request.vote.leader_id.term)
 }
 
 pub(crate) fn append_result_to_proto(result: &AppendResult) -> pb::AppendEntriesResponse {
     use pb::append_entries_response::Result as R;
     let result = match result {
-        Ok(last) => R::Matched(pb::Matched { last: last.map(log_id_to_proto) }),
+        Ok(last) => R::Matched(pb::Matched {
+            last: last.map(log_id_to_proto),
+        }),
         Err(StreamAppendError::Conflict(id)) => R::Conflict(log_id_to_proto(*id)),
         Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_to_proto(vote)),
     };
-    pb::AppendEntriesResponse { result: Some(result) }
+    pb::AppendEntriesResponse {
+        result: Some(result),
+    }
 }
 
-pub(crate) fn append_result_from_proto(response: pb::AppendEntriesResponse) -> Result<AppendResult, WireError> {
+pub(crate) fn append_result_from_proto(
+    response: pb::AppendEntriesResponse,
+) -> Result<AppendResult, WireError> {
     use pb::append_entries_response::Result as R;
     Ok(match response.result.ok_or(WireError::Missing("result"))? {
         R::Matched(m) => Ok(m.last.map(log_id_from_proto)),
@@ -241,8 +317,13 @@ pub(crate) fn vote_request_to_proto(request: &VoteRequest<TypeConfig>) -> pb::Vo
     }
 }
 
-pub(crate) fn vote_request_from_proto(request: pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, WireError> {
-    let mut decoded = VoteRequest::new(required_vote(request.vote)?, request.last.map(log_id_from_proto));
+pub(crate) fn vote_request_from_proto(
+    request: pb::VoteRequest,
+) -> Result<VoteRequest<TypeConfig>, WireError> {
+    let mut decoded = VoteRequest::new(
+        required_vote(request.vote)?,
+        request.last.map(log_id_from_proto),
+    );
     decoded.leadership_transfer = request.leadership_transfer;
     Ok(decoded)
 }
@@ -256,11 +337,19 @@ pub(crate) fn vote_response_to_proto(response: &VoteResponse<TypeConfig>) -> pb:
     }
 }
 
-pub(crate) fn vote_response_from_proto(response: pb::VoteResponse) -> Result<VoteResponse<TypeConfig>, WireError> {
-    Ok(VoteResponse::new(required_vote(response.vote)?, response.last.map(log_id_from_proto), response.granted))
+pub(crate) fn vote_response_from_proto(
+    response: pb::VoteResponse,
+) -> Result<VoteResponse<TypeConfig>, WireError> {
+    Ok(VoteResponse::new(
+        required_vote(response.vote)?,
+        response.last.map(log_id_from_proto),
+        response.granted,
+    ))
 }
 
-pub(crate) fn transfer_request_to_proto(request: &TransferLeaderRequest<TypeConfig>) -> pb::TransferLeaderRequest {
+pub(crate) fn transfer_request_to_proto(
+    request: &TransferLeaderRequest<TypeConfig>,
+) -> pb::TransferLeaderRequest {
     pb::TransferLeaderRequest {
         from: Some(vote_to_proto(request.from_leader())),
         to: *request.to_node_id(),
@@ -271,27 +360,42 @@ pub(crate) fn transfer_request_to_proto(request: &TransferLeaderRequest<TypeConf
 pub(crate) fn transfer_request_from_proto(
     request: pb::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, WireError> {
-    let from = request.from.map(vote_from_proto).ok_or(WireError::Missing("from"))?;
-    Ok(TransferLeaderRequest::new(from, request.to, request.last.map(log_id_from_proto)))
+    let from = request
+        .from
+        .map(vote_from_proto)
+        .ok_or(WireError::Missing("from"))?;
+    Ok(TransferLeaderRequest::new(
+        from,
+        request.to,
+        request.last.map(log_id_from_proto),
+    ))
 }
 
 pub(crate) fn transfer_result_to_proto(result: &TransferResult) -> pb::TransferLeaderResponse {
     use pb::transfer_leader_response::Result as R;
     let result = match result {
         Ok(()) => R::Accepted(pb::Blank {}),
-        Err(TransferLeaderError::VoteChanged { expected, actual }) => R::VoteChanged(pb::VoteChanged {
-            expected: Some(vote_to_proto(expected)),
-            actual: Some(vote_to_proto(actual)),
-        }),
-        Err(TransferLeaderError::LogNotFlushed { expected, actual }) => R::LogNotFlushed(pb::LogNotFlushed {
-            expected: expected.map(log_id_to_proto),
-            actual: actual.map(log_id_to_proto),
-        }),
+        Err(TransferLeaderError::VoteChanged { expected, actual }) => {
+            R::VoteChanged(pb::VoteChanged {
+                expected: Some(vote_to_proto(expected)),
+                actual: Some(vote_to_proto(actual)),
+            })
+        }
+        Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
+            R::LogNotFlushed(pb::LogNotFlushed {
+                expected: expected.map(log_id_to_proto),
+                actual: actual.map(log_id_to_proto),
+            })
+        }
     };
-    pb::TransferLeaderResponse { result: Some(result) }
+    pb::TransferLeaderResponse {
+        result: Some(result),
+    }
 }
 
-pub(crate) fn transfer_result_from_proto(response: pb::TransferLeaderResponse) -> Result<TransferResult, WireError> {
+pub(crate) fn transfer_result_from_proto(
+    response: pb::TransferLeaderResponse,
+) -> Result<TransferResult, WireError> {
     use pb::transfer_leader_response::Result as R;
     Ok(match response.result.ok_or(WireError::Missing("result"))? {
         R::Accepted(_) => Ok(()),

@@ -28,7 +28,9 @@ pub fn encode(record: &Record) -> Vec<u8> {
     bytes.resize(HEADER, 0);
     // Writing to memory fails only for a type that refuses to be serialised, and these do not.
     ciborium::into_writer(record, &mut bytes).expect("records serialise");
-    let length = u32::try_from(bytes.len() - HEADER).unwrap_or(u32::MAX).to_le_bytes();
+    let length = u32::try_from(bytes.len() - HEADER)
+        .unwrap_or(u32::MAX)
+        .to_le_bytes();
     bytes[2..6].copy_from_slice(&length);
     let crc = checksum(length, &bytes[HEADER..]).to_le_bytes();
     bytes[6..HEADER].copy_from_slice(&crc);
@@ -151,20 +153,32 @@ impl Decoder {
                     match item {
                         Ok(Some(item)) => return Some(item),
                         Ok(None) => continue,
-                        Err(why) => return Some(Item::Damage(Damage { offset: here, length: length as u64, why })),
+                        Err(why) => {
+                            return Some(Item::Damage(Damage {
+                                offset: here,
+                                length: length as u64,
+                                why,
+                            }));
+                        }
                     }
                 }
             };
             self.damaged_since.get_or_insert((here, why));
             // To the next place where a frame could begin.
-            let next = self.buffer[self.done + 1..].iter().position(|byte| *byte == MARK[0]);
+            let next = self.buffer[self.done + 1..]
+                .iter()
+                .position(|byte| *byte == MARK[0]);
             self.done = next.map_or(self.buffer.len(), |next| self.done + 1 + next);
         }
     }
 
     fn end_damage(&mut self, end: u64) -> Option<Item> {
         let (offset, why) = self.damaged_since.take()?;
-        Some(Item::Damage(Damage { offset, length: end - offset, why: why.to_owned() }))
+        Some(Item::Damage(Damage {
+            offset,
+            length: end - offset,
+            why: why.to_owned(),
+        }))
     }
 }
 
@@ -172,7 +186,9 @@ fn parse_frame(bytes: &[u8]) -> Frame<'_> {
     if !MARK.starts_with(&bytes[..bytes.len().min(2)]) {
         return Frame::Invalid("no record begins here");
     }
-    let Some((header, rest)) = bytes.split_at_checked(HEADER) else { return Frame::Incomplete };
+    let Some((header, rest)) = bytes.split_at_checked(HEADER) else {
+        return Frame::Incomplete;
+    };
     let word = |at: usize| [header[at], header[at + 1], header[at + 2], header[at + 3]];
     let length = u32::from_le_bytes(word(2)) as usize;
     if length > MAX_BODY {
@@ -192,7 +208,10 @@ impl SegmentFormat {
             (Some(version), _) => return self.begin(version, body).map(Some),
             (None, Self::Newer) => None,
             (None, Self::Current) => Some(parse_record(body)?),
-            (None, Self::Earlier(segment)) => segment.convert(body).map_err(|why| why.to_string())?.map(Record::from),
+            (None, Self::Earlier(segment)) => segment
+                .convert(body)
+                .map_err(|why| why.to_string())?
+                .map(Record::from),
         };
         Ok(record.map(|record| Item::Record(Box::new(record))))
     }
@@ -208,7 +227,10 @@ impl SegmentFormat {
         }
         // What follows it is converted, and an export writes it so.
         let record = match parse_record(header)? {
-            Record::Header(header) => Record::Header(SegmentHeader { version: FORMAT, ..header }),
+            Record::Header(header) => Record::Header(SegmentHeader {
+                version: FORMAT,
+                ..header
+            }),
             other => other,
         };
         Ok(Item::Record(Box::new(record)))
@@ -229,11 +251,13 @@ fn header_version(body: &[u8]) -> Option<u32> {
 }
 
 fn parse_record(body: &[u8]) -> Result<Record, String> {
-    let record =
-        ciborium::from_reader(body).map_err(|error| format!("the checksum is right, but not the record: {error}"))?;
+    let record = ciborium::from_reader(body)
+        .map_err(|error| format!("the checksum is right, but not the record: {error}"))?;
     // Readers rely on what a node's own state guarantees.
     if let Record::State { state, .. } | Record::Decided { state, .. } = &record {
-        state.check().map_err(|why| format!("the checksum is right, but not the state: {why}"))?;
+        state
+            .check()
+            .map_err(|why| format!("the checksum is right, but not the state: {why}"))?;
     }
     Ok(record)
 }
@@ -242,10 +266,15 @@ fn parse_record(body: &[u8]) -> Result<Record, String> {
 pub(super) fn last_position(bytes: &[u8]) -> Option<Position> {
     let begins = |at: &usize| bytes[*at..].starts_with(&MARK);
     (0..bytes.len()).rev().filter(begins).find_map(|at| {
-        let Frame::Body(body) = parse_frame(&bytes[at..]) else { return None };
+        let Frame::Body(body) = parse_frame(&bytes[at..]) else {
+            return None;
+        };
         match ciborium::from_reader(body).ok()? {
             Outline::Header { .. } => None,
-            Outline::State { s: StateOutline { position } } | Outline::Entry { p: position } => Some(position),
+            Outline::State {
+                s: StateOutline { position },
+            }
+            | Outline::Entry { p: position } => Some(position),
         }
     })
 }
@@ -261,7 +290,11 @@ pub struct Items<R> {
 impl<R: Read> Items<R> {
     /// Reads from where `input` is.
     pub fn new(input: R) -> Self {
-        Self { input, decoder: Decoder::new(), chunk: vec![0; CHUNK] }
+        Self {
+            input,
+            decoder: Decoder::new(),
+            chunk: vec![0; CHUNK],
+        }
     }
 }
 

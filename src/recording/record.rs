@@ -22,7 +22,12 @@ impl SegmentHeader {
     /// A header in the present format.
     #[must_use]
     pub fn new(cluster: ClusterId, node: NodeId, wall: u64) -> Self {
-        Self { version: FORMAT, cluster, node, wall }
+        Self {
+            version: FORMAT,
+            cluster,
+            node,
+            wall,
+        }
     }
 }
 
@@ -85,8 +90,15 @@ pub enum Record {
 impl From<Converted<'_>> for Record {
     fn from(converted: Converted<'_>) -> Self {
         match converted {
-            Converted::State { wall, state } => Self::State { wall, state: Box::new(state.clone()) },
-            Converted::Entry { position, entry, state } => Self::followed(position, entry, state),
+            Converted::State { wall, state } => Self::State {
+                wall,
+                state: Box::new(state.clone()),
+            },
+            Converted::Entry {
+                position,
+                entry,
+                state,
+            } => Self::followed(position, entry, state),
             Converted::Term(position) => Self::Term { position },
             Converted::Voters(position, voters) => Self::Voters { position, voters },
         }
@@ -97,9 +109,16 @@ impl Record {
     /// The record of an earlier release's entry, which led to `state`.
     pub fn followed(position: Position, entry: Followed, state: &State) -> Self {
         if entry.is_decided_otherwise {
-            Self::Decided { position, command: entry.command, state: Box::new(state.clone()) }
+            Self::Decided {
+                position,
+                command: entry.command,
+                state: Box::new(state.clone()),
+            }
         } else {
-            Self::Entry { position, command: entry.command }
+            Self::Entry {
+                position,
+                command: entry.command,
+            }
         }
     }
 

@@ -46,7 +46,10 @@ pub struct Retention {
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { keep: Duration::from_hours(7 * 24), bytes: 256 * 1024 * 1024 }
+        Self {
+            keep: Duration::from_hours(7 * 24),
+            bytes: 256 * 1024 * 1024,
+        }
     }
 }
 
@@ -76,11 +79,18 @@ enum Request {
 
 impl Recorder {
     /// Starts recording; creates the directory if it is missing.
-    pub fn start(dir: &Path, settings: Retention, cluster: ClusterId, node: NodeId) -> io::Result<Self> {
+    pub fn start(
+        dir: &Path,
+        settings: Retention,
+        cluster: ClusterId,
+        node: NodeId,
+    ) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let header = SegmentHeader::new(cluster, node, 0);
         let segments = segments::list(dir)?;
-        let last_index = segments.last().and_then(|last| segments::last_index(&last.path, &header));
+        let last_index = segments
+            .last()
+            .and_then(|last| segments::last_index(&last.path, &header));
         let shared = Arc::new(Shared {
             last_index: AtomicU64::new(last_index.unwrap_or(0)),
             needs_state: AtomicBool::new(true),
@@ -97,8 +107,15 @@ impl Recorder {
             paused_until: None,
         };
         describe_metrics();
-        let thread = thread::Builder::new().name("quorate-history".to_owned()).spawn(move || writer.run(&receiver))?;
-        Ok(Self { dir: dir.to_owned(), queue: Mutex::new(Some(sender)), thread: Mutex::new(Some(thread)), shared })
+        let thread = thread::Builder::new()
+            .name("quorate-history".to_owned())
+            .spawn(move || writer.run(&receiver))?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            queue: Mutex::new(Some(sender)),
+            thread: Mutex::new(Some(thread)),
+            shared,
+        })
     }
 
     /// The directory of the segments.
@@ -117,7 +134,10 @@ impl Recorder {
             return false;
         }
         if self.shared.needs_state.swap(false, Ordering::Relaxed) {
-            self.enqueue(Record::State { wall: millis(runtime::unix_time()), state: Box::new(state.clone()) });
+            self.enqueue(Record::State {
+                wall: millis(runtime::unix_time()),
+                state: Box::new(state.clone()),
+            });
         }
         true
     }
@@ -125,7 +145,9 @@ impl Recorder {
     /// Records what was applied. Never waits: if the queue is full, the record is lost, and the next one brings the state.
     pub fn record(&self, record: Record) {
         if let Some(position) = record.position() {
-            self.shared.last_index.store(position.index, Ordering::Relaxed);
+            self.shared
+                .last_index
+                .store(position.index, Ordering::Relaxed);
         }
         self.enqueue(record);
     }
@@ -146,7 +168,11 @@ impl Recorder {
     /// Waits until everything recorded so far was written, or could not be. Blocks.
     pub fn flush(&self) {
         let (done, flushed) = sync_channel(1);
-        let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let queue = self
+            .queue
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         if let Some(queue) = queue
             && queue.send(Request::Flush(done)).is_ok()
         {
@@ -173,8 +199,18 @@ impl Recorder {
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        drop(self.queue.lock().unwrap_or_else(PoisonError::into_inner).take());
-        if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        drop(
+            self.queue
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .take(),
+        );
+        if let Some(thread) = self
+            .thread
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
             // A panic there was already reported.
             let _ = thread.join();
         }
@@ -182,9 +218,18 @@ impl Drop for Recorder {
 }
 
 fn describe_metrics() {
-    metrics::describe_counter!("quorate_history_bytes_total", "Bytes written to this node's history");
-    metrics::describe_counter!("quorate_history_missed_total", "Entries missing from this node's history");
-    metrics::describe_gauge!("quorate_history_recording", "1 while this node records its history");
+    metrics::describe_counter!(
+        "quorate_history_bytes_total",
+        "Bytes written to this node's history"
+    );
+    metrics::describe_counter!(
+        "quorate_history_missed_total",
+        "Entries missing from this node's history"
+    );
+    metrics::describe_gauge!(
+        "quorate_history_recording",
+        "1 while this node records its history"
+    );
 }
 
 struct Writer {
@@ -234,7 +279,10 @@ impl Writer {
     }
 
     fn write(&mut self, record: &Record) -> io::Result<()> {
-        if self.paused_until.is_some_and(|until| until <= Instant::now()) {
+        if self
+            .paused_until
+            .is_some_and(|until| until <= Instant::now())
+        {
             self.paused_until = None;
             self.shared.needs_state.store(true, Ordering::Relaxed);
         }
@@ -250,11 +298,13 @@ impl Writer {
         };
         segment.buffer.extend_from_slice(&encode(record));
         let bytes = segment.bytes + segment.buffer.len() as u64;
-        if !segment.is_full && (bytes >= segment_bytes || segment.opened.elapsed() >= SEGMENT_SPAN) {
+        if !segment.is_full && (bytes >= segment_bytes || segment.opened.elapsed() >= SEGMENT_SPAN)
+        {
             segment.is_full = true;
             self.shared.needs_state.store(true, Ordering::Relaxed);
         }
-        let must_flush = segment.buffer.len() >= BUFFER || segment.flushed.elapsed() >= FLUSH_INTERVAL;
+        let must_flush =
+            segment.buffer.len() >= BUFFER || segment.flushed.elapsed() >= FLUSH_INTERVAL;
         if must_flush { self.flush() } else { Ok(()) }
     }
 
@@ -264,18 +314,42 @@ impl Writer {
         self.segment = None;
         check_free_space(&self.dir)?;
         let path = segments::path(&self.dir, self.next_number);
-        let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(path)?;
+        let file = OpenOptions::new()
+            .append(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?;
         self.next_number += 1;
-        segments::prune(&self.dir, self.settings.keep, self.settings.bytes - self.segment_bytes())?;
-        let buffer = encode(&Record::Header(SegmentHeader { wall, ..self.header.clone() }));
+        segments::prune(
+            &self.dir,
+            self.settings.keep,
+            self.settings.bytes - self.segment_bytes(),
+        )?;
+        let buffer = encode(&Record::Header(SegmentHeader {
+            wall,
+            ..self.header.clone()
+        }));
         let now = Instant::now();
-        self.segment = Some(OpenSegment { file, opened: now, flushed: now, bytes: 0, is_full: false, buffer });
+        self.segment = Some(OpenSegment {
+            file,
+            opened: now,
+            flushed: now,
+            bytes: 0,
+            is_full: false,
+            buffer,
+        });
         metrics::gauge!("quorate_history_recording").set(1.0);
         Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        let Some(segment) = self.segment.as_mut().filter(|segment| !segment.buffer.is_empty()) else { return Ok(()) };
+        let Some(segment) = self
+            .segment
+            .as_mut()
+            .filter(|segment| !segment.buffer.is_empty())
+        else {
+            return Ok(());
+        };
         check_free_space(&self.dir)?;
         segment.file.write_all(&segment.buffer)?;
         segment.bytes += segment.buffer.len() as u64;
@@ -301,6 +375,10 @@ fn check_free_space(dir: &Path) -> io::Result<()> {
     if free >= RESERVED_BYTES {
         return Ok(());
     }
-    let why = format!("{} MiB are free, and {} MiB are reserved for the log", free >> 20, RESERVED_BYTES >> 20);
+    let why = format!(
+        "{} MiB are free, and {} MiB are reserved for the log",
+        free >> 20,
+        RESERVED_BYTES >> 20
+    );
     Err(io::Error::new(io::ErrorKind::StorageFull, why))
 }

@@ -36,10 +36,18 @@ pub fn list(dir: &Path) -> io::Result<Vec<Segment>> {
     for entry in entries {
         let entry = entry?;
         let name = entry.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix(PREFIX)).and_then(|number| number.parse().ok());
+        let number = name
+            .to_str()
+            .and_then(|name| name.strip_prefix(PREFIX))
+            .and_then(|number| number.parse().ok());
         if let (Some(number), Ok(metadata)) = (number, entry.metadata()) {
             let modified = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
-            segments.push(Segment { number, path: entry.path(), bytes: metadata.len(), modified });
+            segments.push(Segment {
+                number,
+                path: entry.path(),
+                bytes: metadata.len(),
+                modified,
+            });
         }
     }
     segments.sort_by_key(|segment| segment.number);
@@ -74,14 +82,26 @@ pub(super) fn last_index(path: &Path, own: &SegmentHeader) -> Option<u64> {
 /// The segments that may hold something recorded between two wall times (ms since 1970).
 pub fn overlapping(dir: &Path, from: u64, to: u64) -> io::Result<Vec<Segment>> {
     let segments = list(dir)?;
-    let begins: Vec<Option<u64>> = segments.iter().map(|of| read_header(&of.path).map(|header| header.wall)).collect();
+    let begins: Vec<Option<u64>> = segments
+        .iter()
+        .map(|of| read_header(&of.path).map(|header| header.wall))
+        .collect();
     let overlaps = |i: usize| {
         let begins_late = begins[i].is_some_and(|wall| wall > to);
         // A segment ends where the next one begins.
-        let ends_early = begins.get(i + 1).copied().flatten().is_some_and(|next| next <= from);
+        let ends_early = begins
+            .get(i + 1)
+            .copied()
+            .flatten()
+            .is_some_and(|next| next <= from);
         !begins_late && !ends_early
     };
-    Ok(segments.into_iter().enumerate().filter(|(i, _)| overlaps(*i)).map(|(_, segment)| segment).collect())
+    Ok(segments
+        .into_iter()
+        .enumerate()
+        .filter(|(i, _)| overlaps(*i))
+        .map(|(_, segment)| segment)
+        .collect())
 }
 
 /// Removes the oldest segments until the others are no older than `keep` and no longer than `bytes` in all.

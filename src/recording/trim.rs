@@ -21,7 +21,14 @@ impl Trimmer {
     #[must_use]
     pub fn new(from: Option<u64>, to: Option<u64>) -> Self {
         let (from, to) = (from.unwrap_or(0), to.unwrap_or(u64::MAX));
-        Self { from, to, has_begun: false, wall: 0, header: None, state: None }
+        Self {
+            from,
+            to,
+            has_begun: false,
+            wall: 0,
+            header: None,
+            state: None,
+        }
     }
 
     /// Whether the end of the stretch was passed: nothing more need be read.
@@ -47,7 +54,10 @@ impl Trimmer {
 
     /// The first records of the stretch; `None` while there is no state to begin with.
     fn beginning(&self, record: &Record) -> Option<Vec<Record>> {
-        let state = self.state.clone().map(|state| Record::State { wall: self.wall, state });
+        let state = self.state.clone().map(|state| Record::State {
+            wall: self.wall,
+            state,
+        });
         let header = self.header.clone().map(Record::Header);
         match (record, header, state) {
             (Record::Header(_), _, Some(state)) => Some(vec![record.clone(), state]),
@@ -61,10 +71,14 @@ impl Trimmer {
         match (record, &mut self.state) {
             (Record::Header(header), _) => self.header = Some(header),
             (Record::State { state, .. }, _) if self.header.is_some() => self.state = Some(state),
-            (Record::Entry { position, command }, Some(state)) => drop(state.apply(position, &command)),
+            (Record::Entry { position, command }, Some(state)) => {
+                drop(state.apply(position, &command))
+            }
             (Record::Decided { state, .. }, Some(before)) => *before = state,
             (Record::Term { position }, Some(state)) => state.enter_term(position),
-            (Record::Voters { position, voters }, Some(state)) => state.set_voters(position, voters),
+            (Record::Voters { position, voters }, Some(state)) => {
+                state.set_voters(position, voters)
+            }
             _ => {}
         }
     }

@@ -48,8 +48,14 @@ pub fn unix_time() -> Duration {
 
 /// Lets this process open as many files and sockets as the system allows, and returns the number.
 pub fn raise_descriptor_limit() -> u64 {
-    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 1_024 };
-    if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() { hard } else { soft }
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else {
+        return 1_024;
+    };
+    if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+        hard
+    } else {
+        soft
+    }
 }
 
 /// The free space on the disk of this directory, in bytes.
@@ -89,7 +95,9 @@ impl Listener {
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         #[cfg(feature = "testing")]
         if turmoil::in_simulation() {
-            return Ok(Self::Simulated(turmoil::net::TcpListener::bind(address).await?));
+            return Ok(Self::Simulated(
+                turmoil::net::TcpListener::bind(address).await?,
+            ));
         }
         Ok(Self::System(tokio::net::TcpListener::bind(address).await?))
     }
@@ -100,12 +108,18 @@ impl Listener {
                 let (stream, from) = listener.accept().await?;
                 // Without this each answer, and so each commit, would wait some 40 ms for a delayed acknowledgement.
                 stream.set_nodelay(true)?;
-                Ok(AcceptedConnection { from, stream: Box::new(stream) })
+                Ok(AcceptedConnection {
+                    from,
+                    stream: Box::new(stream),
+                })
             }
             #[cfg(feature = "testing")]
             Self::Simulated(listener) => {
                 let (stream, from) = listener.accept().await?;
-                Ok(AcceptedConnection { from, stream: Box::new(stream) })
+                Ok(AcceptedConnection {
+                    from,
+                    stream: Box::new(stream),
+                })
             }
         }
     }
@@ -131,18 +145,29 @@ mod accepted {
         /// Tonic provides the caller's certificate only with this type.
         type ConnectInfo = TcpConnectInfo;
         fn connect_info(&self) -> TcpConnectInfo {
-            TcpConnectInfo { local_addr: None, remote_addr: Some(self.from) }
+            TcpConnectInfo {
+                local_addr: None,
+                remote_addr: Some(self.from),
+            }
         }
     }
 
     impl AsyncRead for AcceptedConnection {
-        fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        fn poll_read(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
             Pin::new(&mut self.stream).poll_read(cx, buf)
         }
     }
 
     impl AsyncWrite for AcceptedConnection {
-        fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        fn poll_write(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &[u8],
+        ) -> Poll<io::Result<usize>> {
             Pin::new(&mut self.stream).poll_write(cx, buf)
         }
 

@@ -22,7 +22,10 @@ pub struct LogSection {
 
 impl Default for LogSection {
     fn default() -> Self {
-        Self { level: Level::INFO, format: LogFormat::Text }
+        Self {
+            level: Level::INFO,
+            format: LogFormat::Text,
+        }
     }
 }
 
@@ -48,9 +51,15 @@ pub fn init(log: &LogSection) -> Result<(), TelemetryError> {
     let lines = match log.format {
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
         // Colours are for terminals. A journal or a file gets plain text.
-        LogFormat::Text => lines.with_ansi(io::IsTerminal::is_terminal(&io::stderr())).boxed(),
+        LogFormat::Text => lines
+            .with_ansi(io::IsTerminal::is_terminal(&io::stderr()))
+            .boxed(),
     };
-    tracing_subscriber::registry().with(filter).with(lines).try_init().map_err(|_| TelemetryError::Twice)?;
+    tracing_subscriber::registry()
+        .with(filter)
+        .with(lines)
+        .try_init()
+        .map_err(|_| TelemetryError::Twice)?;
     panic::set_hook(Box::new(log_panic));
     info!(version = env!("CARGO_PKG_VERSION"), "quorate is starting");
     Ok(())
@@ -61,12 +70,17 @@ pub fn init(log: &LogSection) -> Result<(), TelemetryError> {
 fn filter(environment: Option<&str>, level: Level) -> Result<Targets, ParseError> {
     match environment.filter(|directives| !directives.trim().is_empty()) {
         Some(directives) => directives.parse(),
-        None => format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}").parse(),
+        None => {
+            format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}").parse()
+        }
     }
 }
 
 fn log_panic(panic: &PanicHookInfo<'_>) {
-    let place = panic.location().map(ToString::to_string).unwrap_or_default();
+    let place = panic
+        .location()
+        .map(ToString::to_string)
+        .unwrap_or_default();
     let message = panic.payload_as_str().unwrap_or("no message");
     error!(backtrace = %Backtrace::capture(), "panic at {place}: {message}");
 }
@@ -77,7 +91,8 @@ mod tests {
 
     #[test]
     fn the_environment_wins_and_is_checked() {
-        let directives = |environment, level| filter(environment, level).map(|filter| filter.to_string());
+        let directives =
+            |environment, level| filter(environment, level).map(|filter| filter.to_string());
         assert_eq!(
             directives(None, Level::INFO).unwrap(),
             "openraft::raft::stream_append=off,openraft=error,quorate=info,warn"
@@ -86,7 +101,10 @@ mod tests {
             directives(Some(" "), Level::DEBUG).unwrap(),
             "openraft::raft::stream_append=off,openraft=error,quorate=debug,warn"
         );
-        assert_eq!(directives(Some("quorate=trace"), Level::INFO).unwrap(), "quorate=trace");
+        assert_eq!(
+            directives(Some("quorate=trace"), Level::INFO).unwrap(),
+            "quorate=trace"
+        );
         assert!(directives(Some("quorate=loud"), Level::INFO).is_err());
     }
 }

@@ -59,7 +59,8 @@ impl FromStr for Role {
     type Err = IdentityError;
 
     fn from_str(text: &str) -> Result<Self, IdentityError> {
-        Self::deserialize(text.into_deserializer()).map_err(|_: value::Error| IdentityError::Uri(clip(text, 80)))
+        Self::deserialize(text.into_deserializer())
+            .map_err(|_: value::Error| IdentityError::Uri(clip(text, 80)))
     }
 }
 
@@ -105,7 +106,9 @@ impl Identity {
     pub fn from_certificate(der: &[u8]) -> Result<Self, IdentityError> {
         let bad = |e: &dyn fmt::Display| IdentityError::Certificate(e.to_string());
         let (_, certificate) = X509Certificate::from_der(der).map_err(|e| bad(&e))?;
-        let names = certificate.subject_alternative_name().map_err(|e| bad(&e))?;
+        let names = certificate
+            .subject_alternative_name()
+            .map_err(|e| bad(&e))?;
         let uris: Vec<&str> = names
             .iter()
             .flat_map(|names| &names.value.general_names)
@@ -122,8 +125,8 @@ impl Identity {
 
     /// Reads the identity in the first certificate of a PEM text.
     pub fn from_pem(pem: &str) -> Result<Self, IdentityError> {
-        let (_, pem) =
-            x509_parser::pem::parse_x509_pem(pem.as_bytes()).map_err(|e| IdentityError::Certificate(e.to_string()))?;
+        let (_, pem) = x509_parser::pem::parse_x509_pem(pem.as_bytes())
+            .map_err(|e| IdentityError::Certificate(e.to_string()))?;
         Self::from_certificate(&pem.contents)
     }
 }
@@ -132,7 +135,11 @@ impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node { cluster, id } => write!(f, "quorate://{cluster}/node/{id}"),
-            Self::Person { cluster, role, name } => write!(f, "quorate://{cluster}/{role}/{name}"),
+            Self::Person {
+                cluster,
+                role,
+                name,
+            } => write!(f, "quorate://{cluster}/{role}/{name}"),
         }
     }
 }
@@ -143,7 +150,8 @@ impl FromStr for Identity {
     fn from_str(uri: &str) -> Result<Self, IdentityError> {
         let bad = || IdentityError::Uri(clip(uri, 200));
         let mut parts = uri.strip_prefix("quorate://").ok_or_else(bad)?.split('/');
-        let (Some(cluster), Some(kind), Some(name), None) = (parts.next(), parts.next(), parts.next(), parts.next())
+        let (Some(cluster), Some(kind), Some(name), None) =
+            (parts.next(), parts.next(), parts.next(), parts.next())
         else {
             return Err(bad());
         };
@@ -151,13 +159,21 @@ impl FromStr for Identity {
         if kind == "node" {
             let id: NodeId = name.parse().map_err(|_| bad())?;
             // Each identity has one spelling, so `+1` and `01` are invalid.
-            return if id.to_string() == name { Ok(Self::Node { cluster, id }) } else { Err(bad()) };
+            return if id.to_string() == name {
+                Ok(Self::Node { cluster, id })
+            } else {
+                Err(bad())
+            };
         }
         let role = kind.parse().map_err(|_| bad())?;
         if !is_person(name) {
             return Err(bad());
         }
-        Ok(Self::Person { cluster, role, name: name.to_owned() })
+        Ok(Self::Person {
+            cluster,
+            role,
+            name: name.to_owned(),
+        })
     }
 }
 
@@ -170,14 +186,19 @@ pub fn is_person(name: &str) -> bool {
 /// The identity of a caller. Fails with `UNAUTHENTICATED` if its certificate is missing or has no valid identity.
 pub fn caller_identity<T>(request: &Request<T>) -> Result<Identity, Status> {
     let certificates = request.peer_certs().unwrap_or_default();
-    let leaf = certificates.first().ok_or_else(|| Status::unauthenticated("a client certificate is needed"))?;
+    let leaf = certificates
+        .first()
+        .ok_or_else(|| Status::unauthenticated("a client certificate is needed"))?;
     Identity::from_certificate(leaf).map_err(|e| Status::unauthenticated(e.to_string()))
 }
 
 /// Whether the caller's certificate has expired since the connection was made.
 pub fn is_expired<T>(request: &Request<T>) -> bool {
     let certificates = request.peer_certs().unwrap_or_default();
-    certificates.first().and_then(|leaf| expiry(leaf).ok()).is_some_and(|expires| expires < SystemTime::now())
+    certificates
+        .first()
+        .and_then(|leaf| expiry(leaf).ok())
+        .is_some_and(|expires| expires < SystemTime::now())
 }
 
 /// A certificate, its private key and the trusted CAs. Clones share them.
@@ -196,7 +217,10 @@ struct Material {
 
 impl fmt::Debug for PeerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerTls").field("identity", &self.0.identity).field("key", &"<redacted>").finish()
+        f.debug_struct("PeerTls")
+            .field("identity", &self.0.identity)
+            .field("key", &"<redacted>")
+            .finish()
     }
 }
 
@@ -235,17 +259,29 @@ impl PeerTls {
             roots.add(root).map_err(|error| invalid("the CA", error))?;
         }
         let provider = Arc::new(ring::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let verifier = verifier.build().map_err(|error| invalid("the CA", error))?;
         let private = private_key(&key)?;
-        let server = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let server =
+            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut server = server
             .map_err(|error| invalid("TLS", error))?
             .with_client_cert_verifier(verifier.clone())
             .with_single_cert(chain, private)
-            .map_err(|error| invalid("the private key does not belong to the certificate", error))?;
+            .map_err(|error| {
+                invalid("the private key does not belong to the certificate", error)
+            })?;
         server.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self(Arc::new(Material { ca, certificate, key, identity, expires, server: Arc::new(server), verifier })))
+        Ok(Self(Arc::new(Material {
+            ca,
+            certificate,
+            key,
+            identity,
+            expires,
+            server: Arc::new(server),
+            verifier,
+        })))
     }
 
     /// Reads PEM files.
@@ -269,14 +305,21 @@ impl PeerTls {
 
     /// Checks what peers will check: the certificate is valid now, and a trusted CA issued it.
     pub fn verify(&self) -> Result<(), TlsError> {
-        self.trusts(&certificates("the certificate", &self.0.certificate)?, UnixTime::now())
+        self.trusts(
+            &certificates("the certificate", &self.0.certificate)?,
+            UnixTime::now(),
+        )
     }
 
     /// Whether a trusted CA issued this certificate, which comes first in its chain, and it was valid at that time.
     pub fn trusts(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), TlsError> {
-        let (leaf, rest) = chain.split_first().ok_or_else(|| invalid("the certificate", "it is missing"))?;
+        let (leaf, rest) = chain
+            .split_first()
+            .ok_or_else(|| invalid("the certificate", "it is missing"))?;
         let verified = self.0.verifier.verify_client_cert(leaf, rest, at);
-        verified.map(drop).map_err(|error| invalid("the certificate", error))
+        verified
+            .map(drop)
+            .map_err(|error| invalid("the certificate", error))
     }
 
     /// The settings of a listener, which requires client certificates of a trusted CA.
@@ -308,25 +351,33 @@ pub fn https_server(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>,
 }
 
 fn read(path: &Path) -> Result<String, TlsError> {
-    fs::read_to_string(path).map_err(|error| TlsError::File { path: path.to_owned(), error })
+    fs::read_to_string(path).map_err(|error| TlsError::File {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 fn private_key(pem: &str) -> Result<PrivateKeyDer<'static>, TlsError> {
     // The parser's message could quote the key.
-    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| invalid("the private key", "no private key in it (PEM)"))
+    PrivateKeyDer::from_pem_slice(pem.as_bytes())
+        .map_err(|_| invalid("the private key", "no private key in it (PEM)"))
 }
 
 fn certificates(what: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
         .map_err(|error| invalid(what, error))?;
-    if found.is_empty() { Err(invalid(what, "no certificate in it (PEM)")) } else { Ok(found) }
+    if found.is_empty() {
+        Err(invalid(what, "no certificate in it (PEM)"))
+    } else {
+        Ok(found)
+    }
 }
 
 /// When a DER certificate expires.
 pub fn expiry(der: &[u8]) -> Result<SystemTime, IdentityError> {
-    let (_, certificate) =
-        X509Certificate::from_der(der).map_err(|error| IdentityError::Certificate(error.to_string()))?;
+    let (_, certificate) = X509Certificate::from_der(der)
+        .map_err(|error| IdentityError::Certificate(error.to_string()))?;
     Ok(certificate.validity().not_after.to_datetime().into())
 }
 
@@ -336,9 +387,12 @@ mod tests {
 
     #[test]
     fn identities_have_one_spelling() {
-        for good in
-            ["quorate://c/node/1", "quorate://c/admin/a.b@c", "quorate://c-1/viewer/x", "quorate://c/operator/_"]
-        {
+        for good in [
+            "quorate://c/node/1",
+            "quorate://c/admin/a.b@c",
+            "quorate://c-1/viewer/x",
+            "quorate://c/operator/_",
+        ] {
             assert_eq!(good.parse::<Identity>().unwrap().to_string(), good);
         }
         for bad in [
@@ -366,16 +420,25 @@ mod tests {
     fn a_key_is_never_printed() {
         let dir = tempfile::tempdir().unwrap();
         let ca = pki::init(dir.path(), &"c".parse().unwrap(), 1).unwrap();
-        let issued = pki::issue(dir.path(), &"quorate://c/node/1".parse().unwrap(), &[], 1).unwrap();
+        let issued =
+            pki::issue(dir.path(), &"quorate://c/node/1".parse().unwrap(), &[], 1).unwrap();
         let tls = PeerTls::load(&ca.certificate, &issued.certificate, &issued.key).unwrap();
         tls.verify().unwrap();
         let key = fs::read_to_string(&issued.key).unwrap();
         let secret = key.lines().nth(1).unwrap();
         assert!(!format!("{tls:?}").contains(secret));
         // A key of another certificate, and one that cannot be read.
-        for key in [fs::read_to_string(&ca.key).unwrap(), key.replace("BEGIN", "BEGUN")] {
-            let error = PeerTls::new(tls.0.ca.clone(), tls.0.certificate.clone(), key).unwrap_err().to_string();
-            assert!(error.contains("private key") && !error.contains(secret), "{error}");
+        for key in [
+            fs::read_to_string(&ca.key).unwrap(),
+            key.replace("BEGIN", "BEGUN"),
+        ] {
+            let error = PeerTls::new(tls.0.ca.clone(), tls.0.certificate.clone(), key)
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains("private key") && !error.contains(secret),
+                "{error}"
+            );
         }
     }
 }

@@ -10,8 +10,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    PublicKeyData, SanType,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData, SanType,
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use serde::Serialize;
@@ -59,7 +59,10 @@ pub enum PkiError {
 
 /// Creates the CA of a cluster: `ca.crt` and `ca.key` in `dir`.
 pub fn init(dir: &Path, cluster: &ClusterId, days: u32) -> Result<CertificateFiles, PkiError> {
-    fs::create_dir_all(dir).map_err(|source| PkiError::Io { path: dir.to_owned(), source })?;
+    fs::create_dir_all(dir).map_err(|source| PkiError::Io {
+        path: dir.to_owned(),
+        source,
+    })?;
     let (certificate, key) = make_ca(&ca_name(cluster), days)?;
     write_pair(dir, CA, &certificate, &key)
 }
@@ -78,16 +81,31 @@ fn make_ca(name: &str, days: u32) -> Result<(String, String), PkiError> {
 /// Issues a certificate with the CA in `dir`: `node-<id>.crt` or `<role>-<name>.crt`, and its `.key`.
 ///
 /// `extra_sans` are further DNS names or IP addresses of a node.
-pub fn issue(dir: &Path, identity: &Identity, extra_sans: &[String], days: u32) -> Result<CertificateFiles, PkiError> {
+pub fn issue(
+    dir: &Path,
+    identity: &Identity,
+    extra_sans: &[String],
+    days: u32,
+) -> Result<CertificateFiles, PkiError> {
     let text = identity.to_string();
     if text.parse::<Identity>().as_ref() != Ok(identity) {
-        return Err(PkiError::Request(format!("`{text}` is not a valid identity")));
+        return Err(PkiError::Request(format!(
+            "`{text}` is not a valid identity"
+        )));
     }
     let ca = Ca::load(dir)?;
     if ca.name != ca_name(identity.cluster()) {
-        let name = ca.name.strip_prefix("quorate ").and_then(|name| name.strip_suffix(" CA")).unwrap_or(&ca.name);
+        let name = ca
+            .name
+            .strip_prefix("quorate ")
+            .and_then(|name| name.strip_suffix(" CA"))
+            .unwrap_or(&ca.name);
         let (dir, requested) = (dir.to_owned(), identity.cluster().clone());
-        return Err(PkiError::OtherCluster { dir, ca: name.to_owned(), requested });
+        return Err(PkiError::OtherCluster {
+            dir,
+            ca: name.to_owned(),
+            requested,
+        });
     }
     let (stem, certificate, key) = ca.sign(identity, extra_sans, days)?;
     write_pair(dir, &stem, &certificate, &key)
@@ -103,7 +121,9 @@ fn request(error: impl std::fmt::Display) -> PkiError {
 
 fn params(days: u32) -> Result<CertificateParams, PkiError> {
     if days == 0 || days > MAX_DAYS {
-        return Err(PkiError::Request(format!("the validity must be 1 to {MAX_DAYS} days, not {days}")));
+        return Err(PkiError::Request(format!(
+            "the validity must be 1 to {MAX_DAYS} days, not {days}"
+        )));
     }
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -116,9 +136,13 @@ fn alternative(name: &str) -> Result<SanType, PkiError> {
     if let Ok(address) = name.parse() {
         return Ok(SanType::IpAddress(address));
     }
-    let label = |l: &str| !l.is_empty() && l.len() <= 63 && l.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
+    let label = |l: &str| {
+        !l.is_empty() && l.len() <= 63 && l.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-')
+    };
     if name.len() > 253 || !name.split('.').all(label) {
-        return Err(PkiError::Request(format!("`{name}` is neither a DNS name nor an IP address")));
+        return Err(PkiError::Request(format!(
+            "`{name}` is neither a DNS name nor an IP address"
+        )));
     }
     Ok(SanType::DnsName(name.try_into().map_err(request)?))
 }
@@ -139,23 +163,42 @@ impl Ca {
     fn load(dir: &Path) -> Result<Self, PkiError> {
         let path = |suffix: &str| dir.join(format!("{CA}.{suffix}"));
         let (trusted, key) = (read(&path("crt"))?, read(&path("key"))?);
-        let bad = |suffix: &str, e: &dyn std::fmt::Display| PkiError::Ca { path: path(suffix), why: e.to_string() };
+        let bad = |suffix: &str, e: &dyn std::fmt::Display| PkiError::Ca {
+            path: path(suffix),
+            why: e.to_string(),
+        };
         // The parser's message could quote the key.
-        let key = KeyPair::from_pem(&key).map_err(|_| bad("key", &"it is not a PEM private key"))?;
+        let key =
+            KeyPair::from_pem(&key).map_err(|_| bad("key", &"it is not a PEM private key"))?;
         let end = "-----END CERTIFICATE-----";
-        let texts = trusted.split_inclusive(end).filter(|text| text.ends_with(end));
-        let trusted: Vec<String> = texts.map(|text| format!("{}\n", text.trim_start())).collect();
+        let texts = trusted
+            .split_inclusive(end)
+            .filter(|text| text.ends_with(end));
+        let trusted: Vec<String> = texts
+            .map(|text| format!("{}\n", text.trim_start()))
+            .collect();
         for certificate in &trusted {
-            let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| bad("crt", &e))?;
+            let der = CertificateDer::from_pem_slice(certificate.as_bytes())
+                .map_err(|e| bad("crt", &e))?;
             let (_, parsed) = X509Certificate::from_der(&der).map_err(|e| bad("crt", &e))?;
             if parsed.public_key().raw != key.subject_public_key_info() {
                 continue;
             }
-            let name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
+            let name = parsed
+                .subject()
+                .iter_common_name()
+                .next()
+                .and_then(|name| name.as_str().ok());
             let (name, certificate) = (name.unwrap_or_default().to_owned(), certificate.clone());
             let expires = parsed.validity().not_after.to_datetime();
             let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|e| bad("crt", &e))?;
-            return Ok(Self { name, trusted, certificate, expires, issuer });
+            return Ok(Self {
+                name,
+                trusted,
+                certificate,
+                expires,
+                issuer,
+            });
         }
         Err(bad("crt", &"no certificate in it belongs to ca.key"))
     }
@@ -170,27 +213,41 @@ impl Ca {
         let text = identity.to_string();
         let mut params = params(days)?;
         params.not_after = params.not_after.min(self.expires);
-        params.distinguished_name.push(DnType::CommonName, text.clone());
+        params
+            .distinguished_name
+            .push(DnType::CommonName, text.clone());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
-        params.subject_alt_names.push(SanType::URI(text.as_str().try_into().map_err(request)?));
+        params
+            .subject_alt_names
+            .push(SanType::URI(text.as_str().try_into().map_err(request)?));
         let stem = match identity {
             Identity::Node { id, .. } => {
-                params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+                params
+                    .extended_key_usages
+                    .push(ExtendedKeyUsagePurpose::ServerAuth);
                 // Peers identify a node by its name under `quorate.internal`, so nobody can request one.
-                if let Some(name) = extra_sans.iter().find(|n| n.to_ascii_lowercase().ends_with("quorate.internal")) {
+                if let Some(name) = extra_sans
+                    .iter()
+                    .find(|n| n.to_ascii_lowercase().ends_with("quorate.internal"))
+                {
                     return Err(PkiError::Request(format!(
                         "`{name}` is reserved: names under quorate.internal identify nodes"
                     )));
                 }
-                for name in [tls::node_name(*id), tls::ANY_NODE.to_owned()].iter().chain(extra_sans) {
+                for name in [tls::node_name(*id), tls::ANY_NODE.to_owned()]
+                    .iter()
+                    .chain(extra_sans)
+                {
                     params.subject_alt_names.push(alternative(name)?);
                 }
                 format!("node-{id}")
             }
             Identity::Person { .. } if !extra_sans.is_empty() => {
-                return Err(PkiError::Request("only a node can have further names".to_owned()));
+                return Err(PkiError::Request(
+                    "only a node can have further names".to_owned(),
+                ));
             }
             Identity::Person { role, name, .. } => format!("{role}-{name}"),
         };
@@ -201,11 +258,22 @@ impl Ca {
 }
 
 fn read(path: &Path) -> Result<String, PkiError> {
-    fs::read_to_string(path).map_err(|source| PkiError::Io { path: path.to_owned(), source })
+    fs::read_to_string(path).map_err(|source| PkiError::Io {
+        path: path.to_owned(),
+        source,
+    })
 }
 
-fn write_pair(dir: &Path, stem: &str, certificate: &str, key: &str) -> Result<CertificateFiles, PkiError> {
-    let paths = CertificateFiles { certificate: dir.join(format!("{stem}.crt")), key: dir.join(format!("{stem}.key")) };
+fn write_pair(
+    dir: &Path,
+    stem: &str,
+    certificate: &str,
+    key: &str,
+) -> Result<CertificateFiles, PkiError> {
+    let paths = CertificateFiles {
+        certificate: dir.join(format!("{stem}.crt")),
+        key: dir.join(format!("{stem}.key")),
+    };
     if paths.certificate.exists() {
         return Err(PkiError::Exists(paths.certificate));
     }
@@ -220,10 +288,20 @@ fn write_pair(dir: &Path, stem: &str, certificate: &str, key: &str) -> Result<Ce
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), PkiError> {
     let io = |source: io::Error| match source.kind() {
         io::ErrorKind::AlreadyExists => PkiError::Exists(path.to_owned()),
-        _ => PkiError::Io { path: path.to_owned(), source },
+        _ => PkiError::Io {
+            path: path.to_owned(),
+            source,
+        },
     };
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(io)?;
-    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)
+        .map_err(io)?;
+    let written = file
+        .write_all(text.as_bytes())
+        .and_then(|()| file.sync_all());
     written.map_err(|e| {
         let _ = fs::remove_file(path);
         io(e)
@@ -238,7 +316,10 @@ mod tests {
     use crate::tls::Role;
 
     fn node(cluster: &str, id: u64) -> Identity {
-        Identity::Node { cluster: cluster.parse().unwrap(), id }
+        Identity::Node {
+            cluster: cluster.parse().unwrap(),
+            id,
+        }
     }
 
     #[test]
@@ -246,15 +327,28 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cluster: ClusterId = "c1".parse().unwrap();
         let ca = init(dir.path(), &cluster, 10).unwrap();
-        assert!(matches!(init(dir.path(), &cluster, 10), Err(PkiError::Exists(_))));
-        let person = Identity::Person { cluster, role: Role::Admin, name: "ada".to_owned() };
+        assert!(matches!(
+            init(dir.path(), &cluster, 10),
+            Err(PkiError::Exists(_))
+        ));
+        let person = Identity::Person {
+            cluster,
+            role: Role::Admin,
+            name: "ada".to_owned(),
+        };
         for identity in [node("c1", 1), node("c1", 2), person] {
             let paths = issue(dir.path(), &identity, &[], 5).unwrap();
             let pem = fs::read_to_string(&paths.certificate).unwrap();
             assert_eq!(Identity::from_pem(&pem).as_ref(), Ok(&identity));
-            assert!(matches!(issue(dir.path(), &identity, &[], 5), Err(PkiError::Exists(_))));
+            assert!(matches!(
+                issue(dir.path(), &identity, &[], 5),
+                Err(PkiError::Exists(_))
+            ));
             for key in [&paths.key, &ca.key] {
-                assert_eq!(fs::metadata(key).unwrap().permissions().mode() & 0o777, 0o600);
+                assert_eq!(
+                    fs::metadata(key).unwrap().permissions().mode() & 0o777,
+                    0o600
+                );
             }
         }
         let names = ["db.example.com".to_owned(), "::1".to_owned()];
@@ -264,16 +358,40 @@ mod tests {
     #[test]
     fn invalid_requests_are_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(matches!(issue(dir.path(), &node("c1", 1), &[], 5), Err(PkiError::Io { .. })), "no CA");
+        assert!(
+            matches!(
+                issue(dir.path(), &node("c1", 1), &[], 5),
+                Err(PkiError::Io { .. })
+            ),
+            "no CA"
+        );
         init(dir.path(), &"c1".parse().unwrap(), 10).unwrap();
-        assert!(matches!(issue(dir.path(), &node("c2", 1), &[], 5), Err(PkiError::OtherCluster { .. })));
-        assert!(matches!(issue(dir.path(), &node("c1", 1), &[], 0), Err(PkiError::Request(_))));
-        for name in ["a b", "", "node-2.quorate.internal", "NODE-2.Quorate.internal"] {
+        assert!(matches!(
+            issue(dir.path(), &node("c2", 1), &[], 5),
+            Err(PkiError::OtherCluster { .. })
+        ));
+        assert!(matches!(
+            issue(dir.path(), &node("c1", 1), &[], 0),
+            Err(PkiError::Request(_))
+        ));
+        for name in [
+            "a b",
+            "",
+            "node-2.quorate.internal",
+            "NODE-2.Quorate.internal",
+        ] {
             let refused = issue(dir.path(), &node("c1", 1), &[name.to_owned()], 5);
             assert!(matches!(refused, Err(PkiError::Request(_))), "{name}");
         }
-        let person = Identity::Person { cluster: "c1".parse().unwrap(), role: Role::Viewer, name: "../x".into() };
-        assert!(matches!(issue(dir.path(), &person, &[], 5), Err(PkiError::Request(_))));
+        let person = Identity::Person {
+            cluster: "c1".parse().unwrap(),
+            role: Role::Viewer,
+            name: "../x".into(),
+        };
+        assert!(matches!(
+            issue(dir.path(), &person, &[], 5),
+            Err(PkiError::Request(_))
+        ));
         fs::write(dir.path().join("ca.key"), "SECRET").unwrap();
         let error = issue(dir.path(), &node("c1", 1), &[], 5).unwrap_err();
         assert!(matches!(error, PkiError::Ca { .. }) && !error.to_string().contains("SECRET"));

@@ -6,13 +6,20 @@ use super::UpgradeError;
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    ciborium::into_writer(value, &mut bytes).expect("writing to memory never fails, and stored types serialise");
+    ciborium::into_writer(value, &mut bytes)
+        .expect("writing to memory never fails, and stored types serialise");
     bytes
 }
 
 /// `what` names the value in an error.
-pub(super) fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, UpgradeError> {
-    ciborium::from_reader(bytes).map_err(|error| UpgradeError::Unknown { what, why: error.to_string() })
+pub(super) fn decode<T: DeserializeOwned>(
+    what: &'static str,
+    bytes: &[u8],
+) -> Result<T, UpgradeError> {
+    ciborium::from_reader(bytes).map_err(|error| UpgradeError::Unknown {
+        what,
+        why: error.to_string(),
+    })
 }
 
 /// The value, if `bytes` are exactly its encoding: a type that lacks a field, or has one more, does not fit.

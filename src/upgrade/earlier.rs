@@ -84,13 +84,17 @@ impl EarlierState {
         match &self.0 {
             Format::A(state) => {
                 converted = format_2::state(&state.to_next())?;
-                for (service, earlier) in converted.services.values_mut().zip(state.services.values()) {
+                for (service, earlier) in
+                    converted.services.values_mut().zip(state.services.values())
+                {
                     format_2::inherit(service, &earlier.history, earlier.open.as_ref());
                 }
             }
             Format::B(state) | Format::Either(_, state) => {
                 converted = format_2::state(state)?;
-                for (service, earlier) in converted.services.values_mut().zip(state.services.values()) {
+                for (service, earlier) in
+                    converted.services.values_mut().zip(state.services.values())
+                {
                     format_2::inherit(service, &earlier.history, earlier.open.as_ref());
                 }
             }
@@ -109,14 +113,22 @@ impl EarlierState {
     ///
     /// A conversion after each entry would be too slow. So the view applies the entry by today's rules, and is converted again
     /// only if they disagree on whether it is refused.
-    pub fn follow(&mut self, view: &mut State, position: Position, command: &[u8]) -> Result<Followed, UpgradeError> {
+    pub fn follow(
+        &mut self,
+        view: &mut State,
+        position: Position,
+        command: &[u8],
+    ) -> Result<Followed, UpgradeError> {
         let (earlier, was_accepted) = self.apply(position, command)?;
         let mut command = format_2::command(&earlier)?;
         if was_accepted {
             confirm(&mut command.action, view);
         }
         let is_accepted = !matches!(view.apply(position, &command), Response::Refused(_));
-        let is_decisive = !matches!(command.action, Action::Tick | Action::Reports(_) | Action::ReplicationSamples(_));
+        let is_decisive = !matches!(
+            command.action,
+            Action::Tick | Action::Reports(_) | Action::ReplicationSamples(_)
+        );
         let is_decided_otherwise = is_accepted != was_accepted;
         if is_decided_otherwise {
             *view = self.view()?;
@@ -125,11 +137,19 @@ impl EarlierState {
                 command.action = Action::Tick;
             }
         }
-        Ok(Followed { command, is_decided_otherwise, is_decisive })
+        Ok(Followed {
+            command,
+            is_decided_otherwise,
+            is_decisive,
+        })
     }
 
     /// Returns the command in format 1b, and whether it was accepted.
-    fn apply(&mut self, position: Position, bytes: &[u8]) -> Result<(format_1b::Command, bool), UpgradeError> {
+    fn apply(
+        &mut self,
+        position: Position,
+        bytes: &[u8],
+    ) -> Result<(format_1b::Command, bool), UpgradeError> {
         self.learn_format(bytes);
         match &mut self.0 {
             Format::A(state) => {
@@ -153,7 +173,9 @@ impl EarlierState {
 
     /// Settles on a format at the first command that only one of them has. Every command of a person is of that kind.
     fn learn_format(&mut self, command: &[u8]) {
-        let Format::Either(first, second) = &mut self.0 else { return };
+        let Format::Either(first, second) = &mut self.0 else {
+            return;
+        };
         if cbor::decode_exactly::<format_1a::Command>(command).is_none() {
             self.0 = Format::B(std::mem::take(second));
         } else if cbor::decode_exactly::<format_1b::Command>(command).is_none() {
@@ -166,7 +188,9 @@ impl EarlierState {
 fn confirm(action: &mut Action, view: &State) {
     match action {
         Action::Audited { action, .. } => confirm(action, view),
-        Action::ApplyService { service, confirmed, .. } => *confirmed = view.effect(service).digest(),
+        Action::ApplyService {
+            service, confirmed, ..
+        } => *confirmed = view.effect(service).digest(),
         _ => {}
     }
 }

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{UpgradeError, cbor, format_1b};
-use crate::core::{Command, Inherited, LogTime, Rule, RuleOutcome, RuleResult, ServiceState, State, Switch};
+use crate::core::{
+    Command, Inherited, LogTime, Rule, RuleOutcome, RuleResult, ServiceState, State, Switch,
+};
 
 /// Converts a state. Its switches still need [`inherit`].
 pub(super) fn state(earlier: &format_1b::State) -> Result<State, UpgradeError> {
@@ -31,10 +33,16 @@ pub(super) fn inherit<'s, S: Serialize + 's>(
         let retired_rules = retired_rules(&original);
         // A copy takes as much room as the switch itself, and most are not needed.
         let sealed_json = (to_json::<Switch>(switch) != original).then(|| original.to_string());
-        switch.inherited = Some(Inherited { sealed_json, retired_rules });
+        switch.inherited = Some(Inherited {
+            sealed_json,
+            retired_rules,
+        });
     }
     if let (Some(switch), Some(original)) = (&mut service.open, open) {
-        switch.inherited = Some(Inherited { sealed_json: None, retired_rules: retired_rules(&to_json(original)) });
+        switch.inherited = Some(Inherited {
+            sealed_json: None,
+            retired_rules: retired_rules(&to_json(original)),
+        });
     }
 }
 
@@ -53,17 +61,26 @@ struct RuleReading {
 }
 
 fn retired_rules(switch: &Value) -> Vec<RuleResult<String>> {
-    let readings = Vec::<RuleReading>::deserialize(&switch["evidence"]["rules"]).unwrap_or_default();
+    let readings =
+        Vec::<RuleReading>::deserialize(&switch["evidence"]["rules"]).unwrap_or_default();
     readings
         .into_iter()
         .filter(|reading| Rule::ALL.iter().all(|rule| rule.as_str() != reading.rule))
-        .map(|RuleReading { rule, outcome, figure, clears_at, overridden }| RuleResult {
-            rule,
-            outcome,
-            detail: figure.into(),
-            clears_at,
-            overridden,
-        })
+        .map(
+            |RuleReading {
+                 rule,
+                 outcome,
+                 figure,
+                 clears_at,
+                 overridden,
+             }| RuleResult {
+                rule,
+                outcome,
+                detail: figure.into(),
+                clears_at,
+                overridden,
+            },
+        )
         .collect()
 }
 
@@ -78,17 +95,25 @@ mod tests {
     fn a_converted_state_has_every_stored_field() {
         for earlier in STATES.iter() {
             let converted = state(earlier).unwrap();
-            assert!(cbor::encode(&converted) == cbor::encode(earlier), "{earlier:#?}\nbecame\n{converted:#?}");
+            assert!(
+                cbor::encode(&converted) == cbor::encode(earlier),
+                "{earlier:#?}\nbecame\n{converted:#?}"
+            );
         }
     }
 
     #[test]
     fn a_converted_command_has_every_stored_field() {
         for step in steps("7eae42b") {
-            let Step::Entry { command: bytes, .. } = step else { continue };
+            let Step::Entry { command: bytes, .. } = step else {
+                continue;
+            };
             let earlier = exactly(&bytes);
             let converted = command(&earlier).unwrap();
-            assert!(cbor::encode(&converted) == cbor::encode(&earlier), "{earlier:?}\nbecame\n{converted:?}");
+            assert!(
+                cbor::encode(&converted) == cbor::encode(&earlier),
+                "{earlier:?}\nbecame\n{converted:?}"
+            );
         }
     }
 }

@@ -18,7 +18,10 @@ enum EarlierRecord {
     #[serde(rename = "T")]
     Term { p: Position },
     #[serde(rename = "V")]
-    Voters { p: Position, v: BTreeMap<NodeId, Site> },
+    Voters {
+        p: Position,
+        v: BTreeMap<NodeId, Site>,
+    },
 }
 
 /// A record in today's types.
@@ -56,16 +59,32 @@ impl EarlierSegment {
                 Converted::State { wall, state }
             }
             (_, None) => return Ok(None),
-            (EarlierRecord::Entry { p: position, c: command }, Some((earlier, view))) => {
+            (
+                EarlierRecord::Entry {
+                    p: position,
+                    c: command,
+                },
+                Some((earlier, view)),
+            ) => {
                 let entry = earlier.follow(view, position, &cbor::encode(&command))?;
-                Converted::Entry { position, entry, state: view }
+                Converted::Entry {
+                    position,
+                    entry,
+                    state: view,
+                }
             }
             (EarlierRecord::Term { p: position }, Some((earlier, view))) => {
                 earlier.enter_term(position);
                 view.enter_term(position);
                 Converted::Term(position)
             }
-            (EarlierRecord::Voters { p: position, v: voters }, Some((earlier, view))) => {
+            (
+                EarlierRecord::Voters {
+                    p: position,
+                    v: voters,
+                },
+                Some((earlier, view)),
+            ) => {
                 earlier.set_voters(position, voters.clone());
                 view.set_voters(position, voters.clone());
                 Converted::Voters(position, voters)

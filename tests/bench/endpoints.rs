@@ -33,11 +33,20 @@ impl Endpoints {
     /// Starts this very program again with the argument `endpoints`, which must make it call [`serve`].
     pub fn spawn() -> Self {
         let mut command = Command::new(std::env::current_exe().expect("this program"));
-        let mut child =
-            command.arg("endpoints").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("to start");
+        let mut child = command
+            .arg("endpoints")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("to start");
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut line).expect("a line");
-        Self { port: line.trim().parse().expect("a port"), child }
+        BufReader::new(child.stdout.take().expect("a pipe"))
+            .read_line(&mut line)
+            .expect("a line");
+        Self {
+            port: line.trim().parse().expect("a port"),
+            child,
+        }
     }
 
     /// Lets the endpoints fail from now on.
@@ -63,7 +72,9 @@ impl Drop for Endpoints {
 /// A server's whole answer to an HTTP request.
 pub fn get(server: SocketAddr, path: &str) -> String {
     let mut stream = std::net::TcpStream::connect(server).expect("to connect");
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).expect("to ask");
+    stream
+        .write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())
+        .expect("to ask");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("an answer");
     answer
@@ -77,7 +88,9 @@ struct State {
 
 /// Prints the port on the first line of stdout and serves until stdin closes, so that it never outlives its parent.
 pub fn serve() -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
     std::thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         std::process::exit(0);
@@ -107,7 +120,10 @@ async fn answer(mut stream: TcpStream, state: Arc<Mutex<State>>) -> io::Result<(
         }
         length += read;
     }
-    let response = state.lock().unwrap().respond(&String::from_utf8_lossy(&buffer[..length]), may_fail);
+    let response = state
+        .lock()
+        .unwrap()
+        .respond(&String::from_utf8_lossy(&buffer[..length]), may_fail);
     let Some(response) = response else {
         // Until the client gives up.
         return stream.read(&mut buffer).await.map(drop);
@@ -133,6 +149,9 @@ impl State {
         };
         let body = format!(r#"{{"status":"{word}","region":"{region}"}}"#);
         let head = "content-type: application/json\r\nconnection: close";
-        Some(format!("HTTP/1.1 {status}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
+        Some(format!(
+            "HTTP/1.1 {status}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        ))
     }
 }

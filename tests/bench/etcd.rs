@@ -41,7 +41,8 @@ impl Etcd {
         let dir = tempfile::tempdir().expect("a directory");
         let cluster: ClusterId = "etcd".parse().expect("an id");
         pki::init(dir.path(), &cluster, 2).expect("a CA");
-        let own = pki::issue(dir.path(), &Identity::Node { cluster, id: 1 }, &[], 1).expect("a certificate");
+        let own = pki::issue(dir.path(), &Identity::Node { cluster, id: 1 }, &[], 1)
+            .expect("a certificate");
         let ca = dir.path().join("ca.crt");
         let tls = PeerTls::load(&ca, &own.certificate, &own.key).expect("the certificate");
 
@@ -50,31 +51,61 @@ impl Etcd {
         for i in 0..count {
             let (clients, listens) = (free_address(), free_address());
             let link = (!latency.is_zero()).then(|| block_on(Link::slow(listens, latency)));
-            let advertised = format!("https://{}", link.as_ref().map_or(listens, |link| link.address));
+            let advertised = format!(
+                "https://{}",
+                link.as_ref().map_or(listens, |link| link.address)
+            );
             let (name, client_url) = (format!("m{i}"), format!("https://{clients}"));
             let mut command = Command::new("etcd");
             command.args(["--name", &name, "--peer-auto-tls", "--client-cert-auth"]);
-            command.args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url]);
+            command.args([
+                "--listen-client-urls",
+                &client_url,
+                "--advertise-client-urls",
+                &client_url,
+            ]);
             command.args(["--listen-peer-urls", &format!("https://{listens}")]);
             command.args(["--initial-advertise-peer-urls", &advertised]);
-            command.arg("--data-dir").arg(dir.path().join(&name)).arg("--trusted-ca-file").arg(&ca);
-            command.arg("--cert-file").arg(&own.certificate).arg("--key-file").arg(&own.key);
+            command
+                .arg("--data-dir")
+                .arg(dir.path().join(&name))
+                .arg("--trusted-ca-file")
+                .arg(&ca);
+            command
+                .arg("--cert-file")
+                .arg(&own.certificate)
+                .arg("--key-file")
+                .arg(&own.key);
             peers.push(format!("{name}={advertised}"));
-            members.push(Member { process: None, command, clients, _link: link });
+            members.push(Member {
+                process: None,
+                command,
+                clients,
+                _link: link,
+            });
         }
         let mut etcd = Self { members, tls, dir };
         for i in 0..count {
-            etcd.members[i].command.args(["--initial-cluster", &peers.join(",")]);
+            etcd.members[i]
+                .command
+                .args(["--initial-cluster", &peers.join(",")]);
             etcd.start_member(i);
         }
         let first_change = || block_on(put(etcd.channel(0), "app", b"up".to_vec()));
-        until("etcd accepts a change", Duration::from_secs(60), first_change);
+        until(
+            "etcd accepts a change",
+            Duration::from_secs(60),
+            first_change,
+        );
         Some(etcd)
     }
 
     pub fn start_member(&mut self, i: usize) {
         let member = &mut self.members[i];
-        member.process = Some(Process::start(&mut member.command, &self.dir.path().join(format!("m{i}.log"))));
+        member.process = Some(Process::start(
+            &mut member.command,
+            &self.dir.path().join(format!("m{i}.log")),
+        ));
     }
 
     pub fn channel(&self, member: usize) -> Channel {
@@ -83,28 +114,57 @@ impl Etcd {
 
     pub fn leader(&self) -> usize {
         let leads = |member: &usize| {
-            let status = block_on(call(self.channel(*member), "/etcdserverpb.Maintenance/Status", ()));
-            status.is_some_and(|status: StatusResponse| status.header.is_some_and(|own| own.member_id == status.leader))
+            let status = block_on(call(
+                self.channel(*member),
+                "/etcdserverpb.Maintenance/Status",
+                (),
+            ));
+            status.is_some_and(|status: StatusResponse| {
+                status
+                    .header
+                    .is_some_and(|own| own.member_id == status.leader)
+            })
         };
-        until("etcd has a leader", Duration::from_secs(60), || (0..self.members.len()).find(leads))
+        until("etcd has a leader", Duration::from_secs(60), || {
+            (0..self.members.len()).find(leads)
+        })
     }
 }
 
 /// Changes a key, and returns the new revision.
 pub async fn put(channel: Channel, key: &str, value: Vec<u8>) -> Option<i64> {
-    let request = KeyRequest { key: key.into(), value };
-    Some(call::<KeyResponse>(channel, "/etcdserverpb.KV/Put", request).await?.header?.revision)
+    let request = KeyRequest {
+        key: key.into(),
+        value,
+    };
+    Some(
+        call::<KeyResponse>(channel, "/etcdserverpb.KV/Put", request)
+            .await?
+            .header?
+            .revision,
+    )
 }
 
 /// Whether a linearizable read succeeds.
 pub async fn read(channel: Channel) -> bool {
-    let request = KeyRequest { key: "app".into(), value: vec![] };
-    call::<KeyResponse>(channel, "/etcdserverpb.KV/Range", request).await.is_some_and(|answer| answer.count == 1)
+    let request = KeyRequest {
+        key: "app".into(),
+        value: vec![],
+    };
+    call::<KeyResponse>(channel, "/etcdserverpb.KV/Range", request)
+        .await
+        .is_some_and(|answer| answer.count == 1)
 }
 
 /// Drops the values that were overwritten before this revision.
 pub async fn compact(channel: Channel, revision: i64) {
-    call::<()>(channel, "/etcdserverpb.KV/Compact", CompactionRequest { revision }).await.expect("a compaction");
+    call::<()>(
+        channel,
+        "/etcdserverpb.KV/Compact",
+        CompactionRequest { revision },
+    )
+    .await
+    .expect("a compaction");
 }
 
 async fn call<T>(channel: Channel, path: &'static str, request: impl Message + 'static) -> Option<T>
@@ -113,8 +173,17 @@ where
 {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.ok()?;
-    let (request, path) = (tonic::Request::new(request), http::uri::PathAndQuery::from_static(path));
-    Some(client.unary(request, path, tonic_prost::ProstCodec::default()).await.ok()?.into_inner())
+    let (request, path) = (
+        tonic::Request::new(request),
+        http::uri::PathAndQuery::from_static(path),
+    );
+    Some(
+        client
+            .unary(request, path, tonic_prost::ProstCodec::default())
+            .await
+            .ok()?
+            .into_inner(),
+    )
 }
 
 // The fields of etcd's API v3 that are needed here.

@@ -86,20 +86,31 @@ fn measure_quorate(table: &mut Table, loss: &Loss, pause: Duration) {
     let followers = cluster.nodes.iter().filter(|node| node.id != leader);
     let client = Client {
         program: QUORATE,
-        followers: followers.map(|node| nodes::channel(node.grpc, &tls)).collect(),
+        followers: followers
+            .map(|node| nodes::channel(node.grpc, &tls))
+            .collect(),
         leader: nodes::channel(cluster.node(leader).grpc, &tls),
         leader_pid: cluster.node(leader).pid().expect("it runs"),
         change: |channel| freeze(channel).boxed(),
-        read: |channel| verdict(channel, "app", Consistency::Linearizable).map(|answer| answer.is_some()).boxed(),
+        read: |channel| {
+            verdict(channel, "app", Consistency::Linearizable)
+                .map(|answer| answer.is_some())
+                .boxed()
+        },
     };
     client.warm_up(table, loss, pause);
     // With another certificate, because the open calls of one caller are limited.
     let followers = cluster.nodes.iter().filter(|node| node.id != leader);
-    let watchers = followers.map(|node| wait_for_opinions(nodes::channel(node.grpc, &cluster.node_tls(node.id))));
+    let watchers = followers
+        .map(|node| wait_for_opinions(nodes::channel(node.grpc, &cluster.node_tls(node.id))));
     let opinions = (!loss.latency.is_zero()).then(|| tokio::spawn(join_all(watchers)));
     client.lose_leader(table, loss);
     if let Some(opinions) = opinions {
-        let slowest = block_on(opinions).expect("all opinions").into_iter().max().expect("two followers");
+        let slowest = block_on(opinions)
+            .expect("all opinions")
+            .into_iter()
+            .max()
+            .expect("two followers");
         table.add(
             "from the new term's first entry to all opinions, at those round trips, s",
             QUORATE,
@@ -109,14 +120,27 @@ fn measure_quorate(table: &mut Table, loss: &Loss, pause: Duration) {
 }
 
 fn measure_etcd(table: &mut Table, loss: &Loss, pause: Duration) {
-    let Some(cluster) = Etcd::start(3, loss.latency) else { return };
+    let Some(cluster) = Etcd::start(3, loss.latency) else {
+        return;
+    };
     let leader = cluster.leader();
     let client = Client {
         program: ETCD,
-        followers: (0..3).filter(|member| *member != leader).map(|member| cluster.channel(member)).collect(),
+        followers: (0..3)
+            .filter(|member| *member != leader)
+            .map(|member| cluster.channel(member))
+            .collect(),
         leader: cluster.channel(leader),
-        leader_pid: cluster.members[leader].process.as_ref().expect("it runs").pid(),
-        change: |channel| etcd::put(channel, "app", b"up".to_vec()).map(|revision| revision.is_some()).boxed(),
+        leader_pid: cluster.members[leader]
+            .process
+            .as_ref()
+            .expect("it runs")
+            .pid(),
+        change: |channel| {
+            etcd::put(channel, "app", b"up".to_vec())
+                .map(|revision| revision.is_some())
+                .boxed()
+        },
         read: |channel| etcd::read(channel).boxed(),
     };
     client.warm_up(table, loss, pause);
@@ -126,13 +150,18 @@ fn measure_etcd(table: &mut Table, loss: &Loss, pause: Duration) {
 impl Client {
     /// Opens all connections. Reads are measured once a round.
     fn warm_up(&self, table: &mut Table, loss: &Loss, pause: Duration) {
-        let read = |member: &Channel| assert!(block_on((self.read)(member.clone())), "a read failed");
+        let read =
+            |member: &Channel| assert!(block_on((self.read)(member.clone())), "a read failed");
         self.followers.iter().chain([&self.leader]).for_each(read);
         if loss.signal == Signal::SIGTERM {
             let began = Instant::now();
             (0..READS).for_each(|_| read(&self.leader));
             let took = began.elapsed() / READS;
-            table.add("linearizable read at the leader, ms", self.program, took.as_secs_f64() * 1_000.0);
+            table.add(
+                "linearizable read at the leader, ms",
+                self.program,
+                took.as_secs_f64() * 1_000.0,
+            );
         }
         sleep(pause);
     }
@@ -153,7 +182,10 @@ impl Client {
         let (began, mut calls, mut accepted) = (Instant::now(), JoinSet::new(), vec![]);
         let mut ticks = tokio::time::interval(CHANGE_INTERVAL);
         while accepted.len() < CHANGES {
-            assert!(began.elapsed() < Duration::from_secs(60), "no successor accepts changes");
+            assert!(
+                began.elapsed() < Duration::from_secs(60),
+                "no successor accepts changes"
+            );
             tokio::select! {
                 _ = ticks.tick() => for member in self.followers.iter().chain([&self.leader]) {
                     calls.spawn((self.change)(member.clone()));
@@ -169,24 +201,51 @@ impl Client {
 
 /// A change that any leader accepts.
 async fn freeze(channel: Channel) -> bool {
-    let request = FreezeRequest { service: String::new(), reason: "benchmark".to_owned() };
-    AdminServiceClient::new(channel).freeze(request).await.is_ok()
+    let request = FreezeRequest {
+        service: String::new(),
+        reason: "benchmark".to_owned(),
+    };
+    AdminServiceClient::new(channel)
+        .freeze(request)
+        .await
+        .is_ok()
 }
 
-pub async fn verdict(channel: Channel, service: &str, consistency: Consistency) -> Option<GetVerdictResponse> {
-    let request = GetVerdictRequest { service: service.to_owned(), consistency: consistency.into() };
-    Some(VerdictServiceClient::new(channel).get_verdict(request).await.ok()?.into_inner())
+pub async fn verdict(
+    channel: Channel,
+    service: &str,
+    consistency: Consistency,
+) -> Option<GetVerdictResponse> {
+    let request = GetVerdictRequest {
+        service: service.to_owned(),
+        consistency: consistency.into(),
+    };
+    Some(
+        VerdictServiceClient::new(channel)
+            .get_verdict(request)
+            .await
+            .ok()?
+            .into_inner(),
+    )
 }
 
 /// How long after the first entry of the next term this node knows what both remaining nodes see.
 async fn wait_for_opinions(node: Channel) -> Duration {
     let (mut first_term, mut elected) = (None, None);
     loop {
-        let answer = verdict(node.clone(), "app", Consistency::Stale).await.expect("a verdict");
+        let answer = verdict(node.clone(), "app", Consistency::Stale)
+            .await
+            .expect("a verdict");
         let term = answer.read.expect("what was read").term;
         if term > *first_term.get_or_insert(term) {
             let elected = elected.get_or_insert_with(Instant::now);
-            if answer.verdict.expect("a verdict").regions.iter().all(|region| region.sites_up == 2) {
+            if answer
+                .verdict
+                .expect("a verdict")
+                .regions
+                .iter()
+                .all(|region| region.sites_up == 2)
+            {
                 return elected.elapsed();
             }
         }

@@ -34,7 +34,10 @@ const PARTS: [(&str, Part); 5] = [
 ];
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).filter(|argument| argument != "--bench").collect();
+    let arguments: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|argument| argument != "--bench")
+        .collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // Helpers that need a process of their own start this program again.
     match arguments[..] {
@@ -48,20 +51,30 @@ fn main() -> ExitCode {
 fn measure(chosen: &[&str]) -> ExitCode {
     let names = PARTS.map(|(name, _)| name);
     if let Some(unknown) = chosen.iter().find(|name| !names.contains(name)) {
-        eprintln!("no benchmark is called {unknown}; there are: {}", names.join(" "));
+        eprintln!(
+            "no benchmark is called {unknown}; there are: {}",
+            names.join(" ")
+        );
         return ExitCode::from(2);
     }
-    let Some(rounds) = std::env::var("BENCH_ROUNDS").map_or(Some(5), |text| text.parse().ok()).filter(|n| *n > 0)
+    let Some(rounds) = std::env::var("BENCH_ROUNDS")
+        .map_or(Some(5), |text| text.parse().ok())
+        .filter(|n| *n > 0)
     else {
         eprintln!("BENCH_ROUNDS must be a number above 0");
         return ExitCode::from(2);
     };
-    rustls::crypto::ring::default_provider().install_default().expect("the first provider");
+    rustls::crypto::ring::default_provider()
+        .install_default()
+        .expect("the first provider");
     // The links that delay messages run in its threads.
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let _inside = runtime.enter();
     let mut table = Table::default();
-    for (_, part) in PARTS.iter().filter(|(name, _)| chosen.is_empty() || chosen.contains(name)) {
+    for (_, part) in PARTS
+        .iter()
+        .filter(|(name, _)| chosen.is_empty() || chosen.contains(name))
+    {
         part(&mut table, rounds);
     }
     table.print();

@@ -30,17 +30,35 @@ pub struct Service {
 impl Service {
     /// With one probe of each region, every 2 s.
     pub fn new(name: &str, west: Ipv4Addr) -> Self {
-        Self { name: name.to_owned(), west, probes: 1, interval: 2, policy: "" }
+        Self {
+            name: name.to_owned(),
+            west,
+            probes: 1,
+            interval: 2,
+            policy: "",
+        }
     }
 
     fn file(&self, port: u16) -> String {
-        let Self { name, west, probes, interval, policy } = self;
+        let Self {
+            name,
+            west,
+            probes,
+            interval,
+            policy,
+        } = self;
         let mut text = format!(
             "name = '{name}'\n[[record]]\nprovider = 'main'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 60\n\
              [policy]\nfall = 3\n{policy}\n"
         );
-        for (region, value, host) in [("west", cluster::WEST, *west), ("east", cluster::EAST, endpoints::HEALTHY)] {
-            let _ = write!(text, "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}\n");
+        for (region, value, host) in [
+            ("west", cluster::WEST, *west),
+            ("east", cluster::EAST, endpoints::HEALTHY),
+        ] {
+            let _ = write!(
+                text,
+                "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}\n"
+            );
             for i in 0..*probes {
                 // A path of its own makes each probe another one.
                 let _ = write!(
@@ -56,34 +74,65 @@ impl Service {
 
 /// A BIND with a record for each service.
 pub fn bind(services: &[Service]) -> DnsServer {
-    let hosts: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
+    let hosts: Vec<&str> = services
+        .iter()
+        .map(|service| service.name.as_str())
+        .collect();
     DnsServer::bind(ZONE, &hosts).expect("BIND")
 }
 
 /// Where a node runs. Each message of a peer is under way for `latency`.
 pub fn place(server: &DnsServer, latency: Duration) -> Place {
-    Place { timing: "", latency, ..Place::local(rfc2136(server.address(), server.address())) }
+    Place {
+        timing: "",
+        latency,
+        ..Place::local(rfc2136(server.address(), server.address()))
+    }
 }
 
 /// Applies the services, and waits until all are adopted and up.
 pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) {
-    let write = |service: &Service| nodes.file(&format!("{}.toml", service.name), &service.file(endpoints.port));
+    let write = |service: &Service| {
+        nodes.file(
+            &format!("{}.toml", service.name),
+            &service.file(endpoints.port),
+        )
+    };
     let paths: Vec<_> = services.iter().map(write).collect();
-    let paths = paths.iter().map(|path| path.to_str().expect("a UTF-8 path"));
-    nodes.ctl(&["service", "apply", "--yes"].into_iter().chain(paths).collect::<Vec<_>>()).ok();
+    let paths = paths
+        .iter()
+        .map(|path| path.to_str().expect("a UTF-8 path"));
+    nodes
+        .ctl(
+            &["service", "apply", "--yes"]
+                .into_iter()
+                .chain(paths)
+                .collect::<Vec<_>>(),
+        )
+        .ok();
     let is_up = |region: &Value| region["verdict"] == "up";
     let is_ready = |service: &Value| {
-        service["phase"] == "serving" && service["regions"].as_array().is_some_and(|regions| regions.iter().all(is_up))
+        service["phase"] == "serving"
+            && service["regions"]
+                .as_array()
+                .is_some_and(|regions| regions.iter().all(is_up))
     };
-    cluster::until("every service is adopted and up", Duration::from_secs(120), || {
-        let list = nodes.ctl(&["verdict", "list"]).ok();
-        let known = list["verdicts"].as_array()?;
-        (known.len() == services.len() && known.iter().all(is_ready)).then_some(())
-    });
+    cluster::until(
+        "every service is adopted and up",
+        Duration::from_secs(120),
+        || {
+            let list = nodes.ctl(&["verdict", "list"]).ok();
+            let known = list["verdicts"].as_array()?;
+            (known.len() == services.len() && known.iter().all(is_ready)).then_some(())
+        },
+    );
 }
 
 /// A connection with mutual TLS, which opens when it is first used.
 pub fn channel(address: SocketAddr, tls: &PeerTls) -> Channel {
     let endpoint = Channel::from_shared(format!("https://{address}")).expect("an address");
-    endpoint.tls_config(tls.client(ANY_NODE)).expect("a TLS configuration").connect_lazy()
+    endpoint
+        .tls_config(tls.client(ANY_NODE))
+        .expect("a TLS configuration")
+        .connect_lazy()
 }

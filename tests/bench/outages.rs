@@ -36,23 +36,45 @@ const OUTAGE: Outage = Outage {
 
 const OUTAGES: [Outage; 4] = [
     OUTAGE,
-    Outage { row: "the same, and Quorate's leader dies with the region, s", kills_leader: true, ..OUTAGE },
-    Outage { row: "the region hangs instead (timeout = 1 s), s", failure: Failure::Hangs, ..OUTAGE },
-    Outage { row: "100 services leave at once: outage to the last answer, s", services: 100, ..OUTAGE },
+    Outage {
+        row: "the same, and Quorate's leader dies with the region, s",
+        kills_leader: true,
+        ..OUTAGE
+    },
+    Outage {
+        row: "the region hangs instead (timeout = 1 s), s",
+        failure: Failure::Hangs,
+        ..OUTAGE
+    },
+    Outage {
+        row: "100 services leave at once: outage to the last answer, s",
+        services: 100,
+        ..OUTAGE
+    },
 ];
 
 /// The two policies of Quorate: a name in the table, the first word of its services, and what the policy adds.
-const POLICIES: [(&str, &str, &str); 2] =
-    [(QUORATE, "usual", ""), ("Quorate with confirm = 1s", "quick", "confirm = '1s'")];
+const POLICIES: [(&str, &str, &str); 2] = [
+    (QUORATE, "usual", ""),
+    ("Quorate with confirm = 1s", "quick", "confirm = '1s'"),
+];
 
 impl Outage {
     fn hosts(&self) -> Vec<Ipv4Addr> {
-        (1..=self.services).map(|host| Ipv4Addr::new(127, 0, 1, host)).collect()
+        (1..=self.services)
+            .map(|host| Ipv4Addr::new(127, 0, 1, host))
+            .collect()
     }
 
     fn services(&self, word: &str, policy: &'static str) -> Vec<Service> {
         let service = |host: Ipv4Addr| Service::new(&format!("{word}{}", host.to_bits()), host);
-        self.hosts().into_iter().map(|host| Service { policy, ..service(host) }).collect()
+        self.hosts()
+            .into_iter()
+            .map(|host| Service {
+                policy,
+                ..service(host)
+            })
+            .collect()
     }
 }
 
@@ -70,30 +92,53 @@ pub fn measure(table: &mut Table, rounds: u32) {
 type Watched<'a> = (&'a str, Box<dyn FnMut() -> bool + 'a>);
 
 fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
-    let services: Vec<_> = POLICIES.iter().flat_map(|(_, word, policy)| outage.services(word, policy)).collect();
+    let services: Vec<_> = POLICIES
+        .iter()
+        .flat_map(|(_, word, policy)| outage.services(word, policy))
+        .collect();
     let (endpoints, server) = (Endpoints::spawn(), nodes::bind(&services));
     let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
     nodes::apply(&cluster, &services, &endpoints);
     let leader = cluster.leader();
-    let (hosts, load) = (outage.hosts(), Load { endpoints: outage.services.into(), interval: INTERVAL });
+    let (hosts, load) = (
+        outage.hosts(),
+        Load {
+            endpoints: outage.services.into(),
+            interval: INTERVAL,
+        },
+    );
     let gdnsd = Peer::gdnsd(&hosts, endpoints.port, load.interval);
-    let haproxies = [Peer::haproxy, Peer::quick_haproxy].map(|start| start(&hosts, endpoints.port, load.interval));
+    let haproxies = [Peer::haproxy, Peer::quick_haproxy]
+        .map(|start| start(&hosts, endpoints.port, load.interval));
     sleep(WARM_UP + phase);
 
     let mut watched: Vec<Watched<'_>> = vec![];
     for (program, word, policy) in POLICIES {
-        let names = outage.services(word, policy).into_iter().map(|service| service.name).collect();
-        watched.push((program, all_answer(server.address(), names, EAST.parse().expect("an address"))));
+        let names = outage
+            .services(word, policy)
+            .into_iter()
+            .map(|service| service.name)
+            .collect();
+        watched.push((
+            program,
+            all_answer(server.address(), names, EAST.parse().expect("an address")),
+        ));
     }
     if let Some(gdnsd) = &gdnsd {
         let names = (0..load.endpoints).map(|i| format!("s{i}")).collect();
-        watched.push((gdnsd.name, all_answer(gdnsd.address, names, endpoints::HEALTHY)));
+        watched.push((
+            gdnsd.name,
+            all_answer(gdnsd.address, names, endpoints::HEALTHY),
+        ));
     }
     for haproxy in haproxies.iter().flatten() {
         watched.push((haproxy.name, Box::new(|| haproxy.has_no_server())));
     }
     for (program, has_changed) in &mut watched {
-        assert!(!has_changed(), "the answer of {program} changed before the outage");
+        assert!(
+            !has_changed(),
+            "the answer of {program} changed before the outage"
+        );
     }
 
     let began = Instant::now();
@@ -103,7 +148,10 @@ fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
     }
     let mut times = vec![None; watched.len()];
     while times.contains(&None) {
-        assert!(began.elapsed() < Duration::from_secs(60), "some answers never changed: {times:?}");
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "some answers never changed: {times:?}"
+        );
         for ((_, has_changed), time) in watched.iter_mut().zip(&mut times) {
             if time.is_none() && has_changed() {
                 *time = Some(began.elapsed());
@@ -117,9 +165,16 @@ fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
 }
 
 /// Whether a nameserver has given this address for each of the hosts.
-fn all_answer(server: SocketAddr, mut hosts: Vec<String>, wanted: Ipv4Addr) -> Box<dyn FnMut() -> bool> {
+fn all_answer(
+    server: SocketAddr,
+    mut hosts: Vec<String>,
+    wanted: Ipv4Addr,
+) -> Box<dyn FnMut() -> bool> {
     Box::new(move || {
-        while hosts.pop_if(|host| look_up(server, host) == Some(wanted)).is_some() {}
+        while hosts
+            .pop_if(|host| look_up(server, host) == Some(wanted))
+            .is_some()
+        {}
         hosts.is_empty()
     })
 }
@@ -127,10 +182,17 @@ fn all_answer(server: SocketAddr, mut hosts: Vec<String>, wanted: Ipv4Addr) -> B
 /// The address that a nameserver gives for a host of the zone.
 fn look_up(server: SocketAddr, host: &str) -> Option<Ipv4Addr> {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
-    socket.set_read_timeout(Some(Duration::from_secs(5))).expect("a timeout");
+    socket
+        .set_read_timeout(Some(Duration::from_secs(5)))
+        .expect("a timeout");
     let mut question = Message::query();
-    question.add_query(Query::query(Name::from_ascii(format!("{host}.{ZONE}.")).expect("a name"), RecordType::A));
-    socket.send_to(&question.to_vec().expect("a question"), server).expect("to ask");
+    question.add_query(Query::query(
+        Name::from_ascii(format!("{host}.{ZONE}.")).expect("a name"),
+        RecordType::A,
+    ));
+    socket
+        .send_to(&question.to_vec().expect("a question"), server)
+        .expect("to ask");
     let mut buffer = [0; 1500];
     let length = socket.recv(&mut buffer).expect("an answer");
     let answer = Message::from_vec(&buffer[..length]).expect("a DNS message");

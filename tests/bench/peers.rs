@@ -42,11 +42,18 @@ impl Peer {
 
     fn start(name: &'static str, port: u16, dir: TempDir, command: &mut Command) -> Self {
         let process = Process::start(command, &dir.path().join("log"));
-        Self { name, address: (Ipv4Addr::LOCALHOST, port).into(), process, _dir: dir }
+        Self {
+            name,
+            address: (Ipv4Addr::LOCALHOST, port).into(),
+            process,
+            _dir: dir,
+        }
     }
 
     fn wait_until_it_listens(self) -> Self {
-        until(&format!("{} listens", self.name), STARTED, || std::net::TcpStream::connect(self.address).ok());
+        until(&format!("{} listens", self.name), STARTED, || {
+            std::net::TcpStream::connect(self.address).ok()
+        });
         self
     }
 
@@ -63,9 +70,13 @@ impl Peer {
              ok_thresh => 1, down_thresh => 3, interval => {interval}, timeout => 1 }} }}\n\
              plugins => {{ simplefo => {{ service_types => web\n"
         );
-        let mut zone = "@ SOA ns1 admin 1 7200 1800 259200 900\n@ NS ns1\nns1 A 127.0.0.1\n".to_owned();
+        let mut zone =
+            "@ SOA ns1 admin 1 7200 1800 259200 900\n@ NS ns1\nns1 A 127.0.0.1\n".to_owned();
         for (i, host) in hosts.iter().enumerate() {
-            let _ = writeln!(config, "r{i} => {{ primary => {host}, secondary => {HEALTHY} }}");
+            let _ = writeln!(
+                config,
+                "r{i} => {{ primary => {host}, secondary => {HEALTHY} }}"
+            );
             let _ = writeln!(zone, "s{i} 5 DYNA simplefo!r{i}");
         }
         config.push_str("} }\n");
@@ -75,13 +86,19 @@ impl Peer {
         let mut command = Command::new("gdnsd");
         command.arg("-c").arg(dir.path()).arg("start");
         let peer = Self::start("gdnsd", own_port, dir, &mut command);
-        until("gdnsd answers", STARTED, || has_soa(peer.address, ZONE).then_some(()));
+        until("gdnsd answers", STARTED, || {
+            has_soa(peer.address, ZONE).then_some(())
+        });
         Some(peer)
     }
 
     /// A load balancer that checks these servers.
     pub fn haproxy(hosts: &[Ipv4Addr], port: u16, interval: u32) -> Option<Self> {
-        Self::haproxy_with("HAProxy", hosts, &format!("{port} check inter {interval}s fall 3"))
+        Self::haproxy_with(
+            "HAProxy",
+            hosts,
+            &format!("{port} check inter {interval}s fall 3"),
+        )
     }
 
     /// The same, but three failures take one second, as with Quorate's `confirm = "1s"`.
@@ -105,7 +122,12 @@ impl Peer {
         }
         let file = dir.path().join("haproxy.cfg");
         fs::write(&file, config).expect("the configuration");
-        let peer = Self::start(name, own_port, dir, Command::new("haproxy").arg("-db").arg("-f").arg(file));
+        let peer = Self::start(
+            name,
+            own_port,
+            dir,
+            Command::new("haproxy").arg("-db").arg("-f").arg(file),
+        );
         Some(peer.wait_until_it_listens())
     }
 
@@ -116,15 +138,23 @@ impl Peer {
 
     /// The prober of Prometheus, and a loop that asks it for each probe as Prometheus would.
     pub fn blackbox(port: u16, load: Load) -> Option<(Self, Self)> {
-        if !available("prometheus-blackbox-exporter", "prometheus-blackbox-exporter") {
+        if !available(
+            "prometheus-blackbox-exporter",
+            "prometheus-blackbox-exporter",
+        ) {
             return None;
         }
         let (dir, own_port) = (tempfile::tempdir().expect("a directory"), free_port());
         let file = dir.path().join("blackbox.yml");
-        fs::write(&file, "modules: { web: { prober: http, timeout: 1s } }\n").expect("the configuration");
+        fs::write(&file, "modules: { web: { prober: http, timeout: 1s } }\n")
+            .expect("the configuration");
         let mut command = Command::new("prometheus-blackbox-exporter");
-        command.arg("--config.file").arg(file).arg(format!("--web.listen-address=127.0.0.1:{own_port}"));
-        let peer = Self::start("blackbox_exporter", own_port, dir, &mut command).wait_until_it_listens();
+        command
+            .arg("--config.file")
+            .arg(file)
+            .arg(format!("--web.listen-address=127.0.0.1:{own_port}"));
+        let peer =
+            Self::start("blackbox_exporter", own_port, dir, &mut command).wait_until_it_listens();
         let path = format!("/probe?module=web&target=http://{HEALTHY}:{port}{PATH}");
         let prometheus = Self::requests("", peer.address, &path, load, 1);
         Some((peer, prometheus))
@@ -138,22 +168,42 @@ impl Peer {
     /// The same, but it wakes only every 100 ms, as Quorate does.
     pub fn grouped_loop(port: u16, load: Load) -> Self {
         let group = load.endpoints / load.interval / 10;
-        Self::requests("a loop that probes in groups", (HEALTHY, port).into(), PATH, load, group)
+        Self::requests(
+            "a loop that probes in groups",
+            (HEALTHY, port).into(),
+            PATH,
+            load,
+            group,
+        )
     }
 
-    fn requests(name: &'static str, target: SocketAddr, path: &str, load: Load, group: u32) -> Self {
+    fn requests(
+        name: &'static str,
+        target: SocketAddr,
+        path: &str,
+        load: Load,
+        group: u32,
+    ) -> Self {
         let mut command = Command::new(std::env::current_exe().expect("this program"));
         command.args(["loop", &target.to_string(), path]);
         command.args([load.endpoints, load.interval, group].map(|number| number.to_string()));
-        Self::start(name, 0, tempfile::tempdir().expect("a directory"), &mut command)
+        Self::start(
+            name,
+            0,
+            tempfile::tempdir().expect("a directory"),
+            &mut command,
+        )
     }
 }
 
 /// Sends requests until it is killed, each on a connection of its own. Those of a group begin together.
 pub fn probe_loop(arguments: &[&str]) {
-    let [address, path, count, interval, group] = *arguments else { panic!("unexpected arguments: {arguments:?}") };
+    let [address, path, count, interval, group] = *arguments else {
+        panic!("unexpected arguments: {arguments:?}")
+    };
     let address: SocketAddr = address.parse().expect("an address");
-    let [count, interval, group] = [count, interval, group].map(|text| text.parse::<u32>().expect("a number"));
+    let [count, interval, group] =
+        [count, interval, group].map(|text| text.parse::<u32>().expect("a number"));
     let interval = Duration::from_secs(interval.into());
     let request = format!("GET {path} HTTP/1.0\r\nHost: app.example.com\r\n\r\n");
     let once = async || -> std::io::Result<bool> {
@@ -171,6 +221,9 @@ pub fn probe_loop(arguments: &[&str]) {
             assert!(once().await.unwrap_or(false), "no good answer");
         }
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
     runtime.block_on(futures::future::join_all((0..count).map(each)));
 }

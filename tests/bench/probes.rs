@@ -27,16 +27,39 @@ const LONG_WINDOW: Duration = Duration::from_secs(34);
 const LOOP_START: Duration = Duration::from_secs(1);
 
 const LOADS: [(&str, Load); 3] = [
-    ("100 endpoints every 2 s", Load { endpoints: 100, interval: 2 }),
-    ("1,000 endpoints every 2 s", Load { endpoints: 1_000, interval: 2 }),
-    ("10,000 endpoints every 10 s", Load { endpoints: 10_000, interval: 10 }),
+    (
+        "100 endpoints every 2 s",
+        Load {
+            endpoints: 100,
+            interval: 2,
+        },
+    ),
+    (
+        "1,000 endpoints every 2 s",
+        Load {
+            endpoints: 1_000,
+            interval: 2,
+        },
+    ),
+    (
+        "10,000 endpoints every 10 s",
+        Load {
+            endpoints: 10_000,
+            interval: 10,
+        },
+    ),
 ];
 
 pub fn measure(table: &mut Table, rounds: u32) {
     let endpoints = Endpoints::spawn();
     for _ in each_round("probes", rounds) {
         for (size, load) in LOADS {
-            let mut rows = Rows { table, endpoints: &endpoints, size, load };
+            let mut rows = Rows {
+                table,
+                endpoints: &endpoints,
+                size,
+                load,
+            };
             rows.measure_quorate();
             rows.measure_peers();
         }
@@ -66,21 +89,39 @@ impl Rows<'_> {
     }
 
     fn measure_quorate(&mut self) {
-        let Load { endpoints, interval } = self.load;
-        let service = |i| Service { probes: PROBES, interval, ..Service::new(&format!("s{i}"), endpoints::HEALTHY) };
+        let Load {
+            endpoints,
+            interval,
+        } = self.load;
+        let service = |i| Service {
+            probes: PROBES,
+            interval,
+            ..Service::new(&format!("s{i}"), endpoints::HEALTHY)
+        };
         let services: Vec<_> = (0..endpoints / PROBES / 2).map(service).collect();
         let server = nodes::bind(&services);
         let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
         nodes::apply(&cluster, &services, self.endpoints);
         let leader = cluster.leader();
-        let roles = [("Quorate, leader", leader), ("Quorate, follower", leader % 3 + 1)];
+        let roles = [
+            ("Quorate, leader", leader),
+            ("Quorate, follower", leader % 3 + 1),
+        ];
         let roles = roles.map(|(role, id)| (role, cluster.node(id).pid().expect("it runs")));
         // Nodes report the first three results of a new endpoint, and later only changes.
         sleep(Duration::from_secs((2 * interval).into()));
         self.add_costs(&roles, 3);
         if self.is_busy() {
-            self.compare_with_loop(&roles, &Peer::minimal_loop(self.endpoints.port, self.load), LONG_WINDOW);
-            self.compare_with_loop(&roles, &Peer::grouped_loop(self.endpoints.port, self.load), WINDOW);
+            self.compare_with_loop(
+                &roles,
+                &Peer::minimal_loop(self.endpoints.port, self.load),
+                LONG_WINDOW,
+            );
+            self.compare_with_loop(
+                &roles,
+                &Peer::grouped_loop(self.endpoints.port, self.load),
+                WINDOW,
+            );
         }
         if endpoints == 1_000 {
             self.measure_status_pages(cluster.node(leader));
@@ -89,7 +130,9 @@ impl Rows<'_> {
 
     fn measure_peers(&mut self) {
         let (port, load) = (self.endpoints.port, self.load);
-        let hosts: Vec<Ipv4Addr> = (0..load.endpoints).map(|i| Ipv4Addr::from(0x7f01_0001 + i)).collect();
+        let hosts: Vec<Ipv4Addr> = (0..load.endpoints)
+            .map(|i| Ipv4Addr::from(0x7f01_0001 + i))
+            .collect();
         for start in [Peer::haproxy, Peer::gdnsd] {
             if let Some(peer) = start(&hosts, port, load.interval) {
                 self.add_costs(&[program(&peer)], 1);
@@ -110,14 +153,19 @@ impl Rows<'_> {
         if self.is_busy() {
             let (before, began) = (self.endpoints.requests(), Instant::now());
             let shares = busy(programs, WINDOW);
-            let rate = f64::from((self.endpoints.requests() - before) / probing) / began.elapsed().as_secs_f64();
+            let rate = f64::from((self.endpoints.requests() - before) / probing)
+                / began.elapsed().as_secs_f64();
             let row = format!("processor time for 10,000 HTTP probes ({}), s", self.size);
             for ((name, _), share) in programs.iter().zip(shares) {
                 self.table.add(&row, name, share / rate * 10_000.0);
             }
         }
         for (name, pid) in programs {
-            self.table.add(&format!("peak memory ({}), MB", self.size), name, peak_memory(*pid));
+            self.table.add(
+                &format!("peak memory ({}), MB", self.size),
+                name,
+                peak_memory(*pid),
+            );
         }
     }
 
@@ -126,7 +174,10 @@ impl Rows<'_> {
         sleep(LOOP_START);
         let mut shares = busy(&[nodes, &[program(probe_loop)]].concat(), window);
         let loop_share = shares.pop().expect("the loop's share");
-        let row = format!("processor time as a multiple of {}, side by side ({})", probe_loop.name, self.size);
+        let row = format!(
+            "processor time as a multiple of {}, side by side ({})",
+            probe_loop.name, self.size
+        );
         for ((name, _), share) in nodes.iter().zip(shares) {
             self.table.add(&row, name, share / loop_share);
         }
@@ -142,7 +193,8 @@ impl Rows<'_> {
         }
         self.warm_up();
         let row = format!("100 open status pages ({}), percent of a core", self.size);
-        self.table.add(&row, QUORATE, (busy(&leader, WINDOW)[0] - alone) * 100.0);
+        self.table
+            .add(&row, QUORATE, (busy(&leader, WINDOW)[0] - alone) * 100.0);
         for viewer in viewers {
             viewer.shutdown(Shutdown::Both).expect("an open connection");
         }
@@ -155,9 +207,18 @@ fn program(peer: &Peer) -> Program {
 
 /// Each program's share of a core during one window.
 fn busy(programs: &[Program], window: Duration) -> Vec<f64> {
-    let spent = || programs.iter().map(|(_, pid)| cpu_seconds(*pid)).collect::<Vec<_>>();
+    let spent = || {
+        programs
+            .iter()
+            .map(|(_, pid)| cpu_seconds(*pid))
+            .collect::<Vec<_>>()
+    };
     let (before, began) = (spent(), Instant::now());
     sleep(window);
     let elapsed = began.elapsed().as_secs_f64();
-    spent().into_iter().zip(before).map(|(after, before)| (after - before) / elapsed).collect()
+    spent()
+        .into_iter()
+        .zip(before)
+        .map(|(after, before)| (after - before) / elapsed)
+        .collect()
 }

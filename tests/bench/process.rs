@@ -17,7 +17,10 @@ impl Process {
         let log = fs::File::create(log).expect("a log");
         // It is meant for the compiler, and would make a peer with the same allocator use more memory.
         command.env_remove("MALLOC_CONF");
-        let command = command.stdin(Stdio::null()).stdout(log.try_clone().expect("a second handle")).stderr(log);
+        let command = command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().expect("a second handle"))
+            .stderr(log);
         Self(command.spawn().expect("the program to start"))
     }
 
@@ -54,8 +57,15 @@ pub fn cpu_seconds(pid: u32) -> f64 {
 /// The most memory that was resident at one time, in MB of 10^6 bytes.
 pub fn peak_memory(pid: u32) -> f64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("its status");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("VmHWM");
-    let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .expect("VmHWM");
+    let kib: f64 = line
+        .trim()
+        .trim_end_matches(" kB")
+        .parse()
+        .expect("a number");
     kib * 1024.0 / 1e6
 }
 

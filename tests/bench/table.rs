@@ -14,25 +14,34 @@ impl Table {
 
     /// Prints a line for each program. `tests/run.sh` joins the tables of all parts by the first word.
     pub fn print(mut self) {
-        println!("TABLE: {:<40} {:>8} {:>8} {:>8} {:>7}", "", "minimum", "median", "maximum", "rounds");
+        println!(
+            "TABLE: {:<40} {:>8} {:>8} {:>8} {:>7}",
+            "", "minimum", "median", "maximum", "rounds"
+        );
         for (what, programs) in &mut self.0 {
             println!("TABLE: {what}");
             for (program, figures) in programs {
                 figures.sort_by(f64::total_cmp);
                 let rounds = figures.len();
                 let median = f64::midpoint(figures[(rounds - 1) / 2], figures[rounds / 2]);
-                let [minimum, median, maximum] = [figures[0], median, figures[rounds - 1]].map(short);
-                println!("TABLE:     {program:<36} {minimum:>8} {median:>8} {maximum:>8} {rounds:>7}");
+                let [minimum, median, maximum] =
+                    [figures[0], median, figures[rounds - 1]].map(short);
+                println!(
+                    "TABLE:     {program:<36} {minimum:>8} {median:>8} {maximum:>8} {rounds:>7}"
+                );
             }
         }
     }
 }
 
 fn entry<'a, T: Default>(list: &'a mut Vec<(String, T)>, key: &str) -> &'a mut T {
-    let at = list.iter().position(|(known, _)| known == key).unwrap_or_else(|| {
-        list.push((key.to_owned(), T::default()));
-        list.len() - 1
-    });
+    let at = list
+        .iter()
+        .position(|(known, _)| known == key)
+        .unwrap_or_else(|| {
+            list.push((key.to_owned(), T::default()));
+            list.len() - 1
+        });
     &mut list[at].1
 }
 

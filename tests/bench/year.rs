@@ -45,23 +45,39 @@ pub fn measure(table: &mut Table, rounds: u32) {
         etcd.members[0].process.take().expect("it runs").terminate();
     }
     for _ in each_round("year", rounds) {
-        let (began, channel) = (Instant::now(), nodes::channel(cluster.node(1).grpc, &cluster.admin_tls()));
+        let (began, channel) = (
+            Instant::now(),
+            nodes::channel(cluster.node(1).grpc, &cluster.admin_tls()),
+        );
         cluster.node(1).start();
-        let read = async || leaders::verdict(channel.clone(), SERVICES[0], Consistency::Linearizable).await.is_some();
+        let read = async || {
+            leaders::verdict(channel.clone(), SERVICES[0], Consistency::Linearizable)
+                .await
+                .is_some()
+        };
         table.add(ROW, QUORATE, block_on(seconds_until(began, read)));
         cluster.node(1).terminate();
 
         let Some(etcd) = &mut etcd else { continue };
         let (began, channel) = (Instant::now(), etcd.channel(0));
         etcd.start_member(0);
-        table.add(ROW, ETCD, block_on(seconds_until(began, async || etcd::read(channel.clone()).await)));
+        table.add(
+            ROW,
+            ETCD,
+            block_on(seconds_until(began, async || {
+                etcd::read(channel.clone()).await
+            })),
+        );
         etcd.members[0].process.take().expect("it runs").terminate();
     }
 }
 
 async fn seconds_until(began: Instant, answers: impl AsyncFn() -> bool) -> f64 {
     while !answers().await {
-        assert!(began.elapsed() < Duration::from_secs(60), "it does not answer");
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "it does not answer"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     began.elapsed().as_secs_f64()
@@ -70,25 +86,51 @@ async fn seconds_until(began: Instant, answers: impl AsyncFn() -> bool) -> f64 {
 async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
     let (raft, term) = lead(cluster).await;
     let etcd = etcd.map(|etcd| etcd.channel(0));
-    let mut world = World::new(&SERVICES.map(|name| recording::service(name, 2, "2s", POLICY)), 2_000);
+    let mut world = World::new(
+        &SERVICES.map(|name| recording::service(name, 2, "2s", POLICY)),
+        2_000,
+    );
     for day in 1..=DAYS {
         let commands = live_through(&mut world, day);
         let proposals = stream::iter(&commands).map(|command| raft.propose(term, command.clone()));
         // Without a budget, no proposal yields before it is sent. So they keep their order.
-        unconstrained(proposals.buffered(UNDER_WAY).for_each(async |outcome| drop(outcome.expect("an entry")))).await;
+        unconstrained(
+            proposals
+                .buffered(UNDER_WAY)
+                .for_each(async |outcome| drop(outcome.expect("an entry"))),
+        )
+        .await;
         if let Some(channel) = &etcd {
-            let changes = stream::iter(&commands).map(|command| etcd::put(channel.clone(), "app", encode(command)));
-            let revisions: Vec<_> = changes.buffered(UNDER_WAY).map(|put| put.expect("a change")).collect().await;
-            etcd::compact(channel.clone(), revisions.into_iter().max().expect("a busy day")).await;
+            let changes = stream::iter(&commands)
+                .map(|command| etcd::put(channel.clone(), "app", encode(command)));
+            let revisions: Vec<_> = changes
+                .buffered(UNDER_WAY)
+                .map(|put| put.expect("a change"))
+                .collect()
+                .await;
+            etcd::compact(
+                channel.clone(),
+                revisions.into_iter().max().expect("a busy day"),
+            )
+            .await;
         }
         // What is bounded does not grow in the second half.
         if [30, DAYS / 2, DAYS].contains(&day) {
             describe(day, &raft, &cluster.nodes[0].data());
         }
     }
-    let switches =
-        |state: &quorate::core::State| state.services.values().map(|service| service.epoch).collect::<Vec<_>>();
-    assert_eq!(raft.with_state(switches), switches(&world.state), "the node refused some switches");
+    let switches = |state: &quorate::core::State| {
+        state
+            .services
+            .values()
+            .map(|service| service.epoch)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        raft.with_state(switches),
+        switches(&world.state),
+        "the node refused some switches"
+    );
     raft.shutdown().await;
 }
 
@@ -96,7 +138,12 @@ async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
 async fn lead(cluster: &Cluster) -> (Raft, u64) {
     let node = &cluster.nodes[0];
     let id = CLUSTER.parse().expect("an id");
-    let history = Recorder::start(&node.data().join("history"), Retention::default(), id, node.id);
+    let history = Recorder::start(
+        &node.data().join("history"),
+        Retention::default(),
+        id,
+        node.id,
+    );
     let options = Options {
         node: node.id,
         data: node.data(),
@@ -107,9 +154,19 @@ async fn lead(cluster: &Cluster) -> (Raft, u64) {
         history: Some(Arc::new(history.expect("a history"))),
     };
     let raft = Raft::start(options).await.expect("the node starts");
-    let member = Member { site: node.site.parse().expect("a site"), address: node.grpc.to_string() };
-    raft.init_cluster(BTreeMap::from([(node.id, member)])).await.expect("a cluster");
-    let term = raft.leadership().wait_for(|leadership| leadership.is_leader).await.expect("it leads").term;
+    let member = Member {
+        site: node.site.parse().expect("a site"),
+        address: node.grpc.to_string(),
+    };
+    raft.init_cluster(BTreeMap::from([(node.id, member)]))
+        .await
+        .expect("a cluster");
+    let term = raft
+        .leadership()
+        .wait_for(|leadership| leadership.is_leader)
+        .await
+        .expect("it leads")
+        .term;
     (raft, term)
 }
 
@@ -133,7 +190,12 @@ fn live_through(world: &mut World, day: u64) -> Vec<Command> {
     let source = recording::service(name, 2, "2s", &format!("{POLICY}# of day {day}\n"));
     let (service, _) = quorate::config::service_file::parse(&source).expect("a valid file");
     let (service, by) = (Box::new(service), "ada".to_owned());
-    world.apply(Action::ApplyService { service, source, by, confirmed: String::new() });
+    world.apply(Action::ApplyService {
+        service,
+        source,
+        by,
+        confirmed: String::new(),
+    });
     world.bytes.clear();
     std::mem::take(&mut world.commands)
 }
@@ -146,16 +208,22 @@ fn encode(command: &Command) -> Vec<u8> {
 
 fn describe(day: u64, raft: &Raft, data: &Path) {
     let entries = raft.applied().borrow().index;
-    let switches: u64 = raft.with_state(|state| state.services.values().map(|service| service.epoch.0).sum());
+    let switches: u64 =
+        raft.with_state(|state| state.services.values().map(|service| service.epoch.0).sum());
     let history = bytes_in(&data.join("history"));
-    let (log, history, state) =
-        ((bytes_in(data) - history) / 1_000, history / 1_000, raft.backup(0).encode().len() / 1_000);
+    let (log, history, state) = (
+        (bytes_in(data) - history) / 1_000,
+        history / 1_000,
+        raft.backup(0).encode().len() / 1_000,
+    );
     eprintln!(
         "day {day}: {entries} entries, {switches} switches; log and snapshot {log} kB, history {history} kB, state {state} kB"
     );
 }
 
 fn bytes_in(path: &Path) -> u64 {
-    let Ok(entries) = fs::read_dir(path) else { return fs::metadata(path).map_or(0, |file| file.len()) };
+    let Ok(entries) = fs::read_dir(path) else {
+        return fs::metadata(path).map_or(0, |file| file.len());
+    };
     entries.flatten().map(|entry| bytes_in(&entry.path())).sum()
 }

@@ -10,7 +10,9 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen/test/fixture
 
 #[test]
 fn each_fixture_gets_its_verdict_and_each_invariant_has_a_bad_one() {
-    let Some(ran) = clojure::run_checkers(&["--fixtures", FIXTURES]) else { return };
+    let Some(ran) = clojure::run_checkers(&["--fixtures", FIXTURES]) else {
+        return;
+    };
     print!("{}", ran.said);
     assert_eq!(ran.exit, 0, "{}", ran.said);
     assert!(ran.said.contains(", 0 wrong"), "{}", ran.said);
@@ -28,22 +30,49 @@ fn a_fixture_in_the_wrong_place_is_found() {
     };
     copy("good/a-run.edn", "bad/06-nothing-is-wrong-here.edn");
     copy("bad/09-never.edn", "good/all-is-well.edn");
-    let Some(ran) = clojure::run_checkers(&["--fixtures", dir.path().to_str().expect("UTF-8")]) else { return };
+    let Some(ran) = clojure::run_checkers(&["--fixtures", dir.path().to_str().expect("UTF-8")])
+    else {
+        return;
+    };
     assert_eq!(ran.exit, 1, "{}", ran.said);
-    assert!(ran.said.contains("1 good and 1 bad fixtures, 2 wrong"), "{}", ran.said);
+    assert!(
+        ran.said.contains("1 good and 1 bad fixtures, 2 wrong"),
+        "{}",
+        ran.said
+    );
 }
 
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn the_exit_code_is_the_verdict() {
-    let (good, bad) = (format!("{FIXTURES}/good/a-run.edn"), format!("{FIXTURES}/bad/06-a-late-write-landed.edn"));
-    let Some(ran) = clojure::run_checkers(&[&good]) else { return };
+    let (good, bad) = (
+        format!("{FIXTURES}/good/a-run.edn"),
+        format!("{FIXTURES}/bad/06-a-late-write-landed.edn"),
+    );
+    let Some(ran) = clojure::run_checkers(&[&good]) else {
+        return;
+    };
     assert_eq!((ran.exit, ran.violations()), (0, Some(0)), "{}", ran.said);
     let ran = clojure::run_checkers(&[&bad]).expect("it ran a moment ago");
     assert_eq!((ran.exit, ran.violations()), (1, Some(1)), "{}", ran.said);
-    assert!(ran.said.contains("6: app: a write of epoch 2 landed over epoch 3"), "{}", ran.said);
-    assert_eq!(clojure::run_checkers(&["/nonexistent.edn"]).expect("it ran a moment ago").exit, 2);
-    assert_eq!(clojure::run_checkers(&[]).expect("it ran a moment ago").exit, 2);
+    assert!(
+        ran.said
+            .contains("6: app: a write of epoch 2 landed over epoch 3"),
+        "{}",
+        ran.said
+    );
+    assert_eq!(
+        clojure::run_checkers(&["/nonexistent.edn"])
+            .expect("it ran a moment ago")
+            .exit,
+        2
+    );
+    assert_eq!(
+        clojure::run_checkers(&[])
+            .expect("it ran a moment ago")
+            .exit,
+        2
+    );
 }
 
 /// An empty history violates nothing, but proves nothing either.
@@ -53,19 +82,35 @@ fn an_empty_history_cannot_be_judged() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("empty.edn");
     fs::write(&file, "").expect("the file");
-    let Some(ran) = clojure::run_checkers(&[file.to_str().expect("UTF-8")]) else { return };
+    let Some(ran) = clojure::run_checkers(&[file.to_str().expect("UTF-8")]) else {
+        return;
+    };
     assert_eq!(ran.exit, 1, "{}", ran.said);
-    assert!(ran.said.contains("cannot be judged: it has no :setup"), "{}", ran.said);
+    assert!(
+        ran.said.contains("cannot be judged: it has no :setup"),
+        "{}",
+        ran.said
+    );
 }
 
 /// Wire format, witness and regions need no Jepsen.
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn the_parts_without_jepsen_work() {
-    let Some(ran) = clojure::run_main("quorate.selftest", &[]) else { return };
+    let Some(ran) = clojure::run_main("quorate.selftest", &[]) else {
+        return;
+    };
     print!("{}", ran.said);
     assert_eq!(ran.exit, 0, "{}", ran.said);
-    assert!(ran.said.lines().filter(|line| line.starts_with("ok ")).count() >= 15, "{}", ran.said);
+    assert!(
+        ran.said
+            .lines()
+            .filter(|line| line.starts_with("ok "))
+            .count()
+            >= 15,
+        "{}",
+        ran.said
+    );
 }
 
 /// Checks the rest without running Jepsen: files parse, names exist, and calls have the right number of arguments.
@@ -74,16 +119,27 @@ fn the_parts_without_jepsen_work() {
 fn the_jepsen_project_reads_and_its_names_exist() {
     let jepsen = concat!(env!("CARGO_MANIFEST_DIR"), "/jepsen");
     let names = format!("{jepsen}/test/jepsen-0.3.11.edn");
-    let Some(ran) = clojure::run_main("quorate.lint", &[&format!("{jepsen}/src"), &names]) else { return };
+    let Some(ran) = clojure::run_main("quorate.lint", &[&format!("{jepsen}/src"), &names]) else {
+        return;
+    };
     assert_eq!(ran.exit, 0, "{}", ran.said);
 
     let dir = tempfile::tempdir().expect("a directory");
     let wrong = "(ns jepsen.quorate.wrong (:require [jepsen.checker :as checker] [jepsen.db :as db]))\n\
                  (defn f [a] (checker/compoze a))\n(defn g [] (checker/compose 1 2))\n(defn h [] (f 1 2))\n";
     fs::write(dir.path().join("wrong.clj"), wrong).expect("the file");
-    let ran = clojure::run_main("quorate.lint", &[dir.path().to_str().expect("UTF-8"), &names]).expect("it ran");
+    let ran = clojure::run_main(
+        "quorate.lint",
+        &[dir.path().to_str().expect("UTF-8"), &names],
+    )
+    .expect("it ran");
     assert_eq!(ran.exit, 1, "{}", ran.said);
-    for problem in ["has no compoze", "checker/compose takes", "f takes", "jepsen.db is required and not used"] {
+    for problem in [
+        "has no compoze",
+        "checker/compose takes",
+        "f takes",
+        "jepsen.db is required and not used",
+    ] {
         assert!(ran.said.contains(problem), "{problem}: {}", ran.said);
     }
 }
@@ -103,7 +159,9 @@ fn two_decoders_read_the_same_recording() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("recording");
     fs::write(&file, &bytes).expect("the file");
-    let Some(ran) = clojure::run_main("quorate.recording", &[file.to_str().expect("UTF-8")]) else { return };
+    let Some(ran) = clojure::run_main("quorate.recording", &[file.to_str().expect("UTF-8")]) else {
+        return;
+    };
 
     let mut decoder = Decoder::new();
     decoder.push(&bytes);
@@ -114,13 +172,24 @@ fn two_decoders_read_the_same_recording() {
         if let Record::Entry { position, command } = *record
             && let Action::Reports(reports) = command.action
         {
-            wanted.extend(reports.iter().map(|report| format!("[{} {} {}]", report.node, report.seq, position.index)));
+            wanted.extend(
+                reports
+                    .iter()
+                    .map(|report| format!("[{} {} {}]", report.node, report.seq, position.index)),
+            );
         }
     }
     let (_, elements) = ran.said.split_once(":elements [").expect("elements");
     let (elements, covered) = elements.split_once("], :covered").expect("covered");
-    let found: BTreeSet<String> = elements.split_inclusive(']').map(|text| text.trim().to_owned()).collect();
+    let found: BTreeSet<String> = elements
+        .split_inclusive(']')
+        .map(|text| text.trim().to_owned())
+        .collect();
     assert!(wanted.len() > 20, "{wanted:?}");
     assert_eq!(found, wanted);
-    assert_eq!(covered.matches('[').count(), 2, "one stretch without a gap: {covered}");
+    assert_eq!(
+        covered.matches('[').count(),
+        2,
+        "one stretch without a gap: {covered}"
+    );
 }

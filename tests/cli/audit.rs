@@ -6,24 +6,51 @@ use crate::cli::World;
 
 async fn entries(world: &World, more: &[&str]) -> Vec<Value> {
     let args = [&["history", "audit", "-o", "json"], more].concat();
-    world.run_as("viewer-ada", &args).await.ends(0).json()["entries"].as_array().unwrap().clone()
+    world.run_as("viewer-ada", &args).await.ends(0).json()["entries"]
+        .as_array()
+        .unwrap()
+        .clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acts_are_listed_the_newest_first() {
     let world = World::new().await;
-    assert_eq!(world.run(&["history", "audit"]).await.ends(0).out, "no changes are recorded\n");
-    world.run_as("operator-ada", &["freeze", "app", "--reason", "storm"]).await.ends(0);
+    assert_eq!(
+        world.run(&["history", "audit"]).await.ends(0).out,
+        "no changes are recorded\n"
+    );
+    world
+        .run_as("operator-ada", &["freeze", "app", "--reason", "storm"])
+        .await
+        .ends(0);
     world.run_as("operator-ada", &["unfreeze"]).await.ends(0);
-    let start = ["switch", "start", "app", "--to", "us-east-1", "--reason", "upgrade", "--override", "candidate-up"];
+    let start = [
+        "switch",
+        "start",
+        "app",
+        "--to",
+        "us-east-1",
+        "--reason",
+        "upgrade",
+        "--override",
+        "candidate-up",
+    ];
     world.run_as("operator-ada", &start).await.ends(3);
     world.run(&["switch", "abort", "app"]).await.ends(3);
     world.run(&["switch", "abort", "shop"]).await.ends(4);
     // Denied: this one leaves nothing.
-    world.run_as("viewer-ada", &["freeze", "app", "--reason", "x"]).await.ends(7);
+    world
+        .run_as("viewer-ada", &["freeze", "app", "--reason", "x"])
+        .await
+        .ends(7);
     let all = entries(&world, &[]).await;
-    let seen: Vec<_> = all.iter().map(|of| (&of["action"], &of["service"], &of["role"], &of["outcome"])).collect();
-    let row = |act: &str, service: Value, role: &str, outcome: &str| (json!(act), service, json!(role), json!(outcome));
+    let seen: Vec<_> = all
+        .iter()
+        .map(|of| (&of["action"], &of["service"], &of["role"], &of["outcome"]))
+        .collect();
+    let row = |act: &str, service: Value, role: &str, outcome: &str| {
+        (json!(act), service, json!(role), json!(outcome))
+    };
     let expected = [
         row("abort", json!("shop"), "admin", "refused"),
         row("abort", json!("app"), "admin", "refused"),
@@ -31,19 +58,42 @@ async fn acts_are_listed_the_newest_first() {
         row("unfreeze", json!(null), "operator", "unchanged"),
         row("freeze", json!("app"), "operator", "done"),
     ];
-    assert_eq!(seen, expected.iter().map(|(a, b, c, d)| (a, b, c, d)).collect::<Vec<_>>());
+    assert_eq!(
+        seen,
+        expected
+            .iter()
+            .map(|(a, b, c, d)| (a, b, c, d))
+            .collect::<Vec<_>>()
+    );
     let switch = &all[2];
-    assert_eq!((&switch["by"], &switch["reason"]), (&json!("ada"), &json!("upgrade")), "{switch}");
+    assert_eq!(
+        (&switch["by"], &switch["reason"]),
+        (&json!("ada"), &json!("upgrade")),
+        "{switch}"
+    );
     assert_eq!(
         (&switch["epoch"], &switch["to"], &switch["overrides"]),
         (&json!(2), &json!("us-east-1"), &json!(["candidate-up"]))
     );
-    assert!(switch["why"].as_str().unwrap().contains("rule `gate:dynamodb-replica` blocks it"), "{switch}");
+    assert!(
+        switch["why"]
+            .as_str()
+            .unwrap()
+            .contains("rule `gate:dynamodb-replica` blocks it"),
+        "{switch}"
+    );
     assert_eq!(entries(&world, &["app", "--limit", "2"]).await, all[1..3]);
     assert!(entries(&world, &["--since", "2100-01-01"]).await.is_empty());
-    let said = world.run(&["history", "audit", "app", "--limit", "3"]).await.ends(0);
+    let said = world
+        .run(&["history", "audit", "app", "--limit", "3"])
+        .await
+        .ends(0);
     let line = said.out.lines().last().unwrap();
-    assert!(line.contains("ada (operator)") && line.contains("storm") && line.contains("freeze"), "{}", said.out);
+    assert!(
+        line.contains("ada (operator)") && line.contains("storm") && line.contains("freeze"),
+        "{}",
+        said.out
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,14 +103,23 @@ async fn a_dry_run_is_no_act_and_what_consensus_does_is_one() {
     let text = std::fs::read_to_string("tests/fixtures/services/design.toml").unwrap();
     std::fs::write(&file, text.replace("name = \"app\"", "name = \"shop\"")).unwrap();
     let file = file.display().to_string();
-    world.run(&["service", "apply", "--dry-run", &file]).await.ends(0);
+    world
+        .run(&["service", "apply", "--dry-run", &file])
+        .await
+        .ends(0);
     assert!(entries(&world, &[]).await.is_empty());
     world.run(&["service", "apply", &file]).await.ends(0);
-    world.run(&["member", "add", "4=berlin@192.0.2.4:7700"]).await.ends(0);
+    world
+        .run(&["member", "add", "4=berlin@192.0.2.4:7700"])
+        .await
+        .ends(0);
     world.run(&["member", "promote", "9"]).await.ends(4);
     world.run(&["member", "lead", "2"]).await.ends(0);
     let all = entries(&world, &[]).await;
-    let seen: Vec<_> = all.iter().map(|of| format!("{} {} {}", of["action"], of["detail"], of["outcome"])).collect();
+    let seen: Vec<_> = all
+        .iter()
+        .map(|of| format!("{} {} {}", of["action"], of["detail"], of["outcome"]))
+        .collect();
     assert_eq!(
         seen,
         [
@@ -70,9 +129,15 @@ async fn a_dry_run_is_no_act_and_what_consensus_does_is_one() {
             "\"apply-service\" null \"done\"",
         ]
     );
-    assert_eq!((&all[3]["service"], &all[1]["why"]), (&json!("shop"), &json!("there is no member 9")));
+    assert_eq!(
+        (&all[3]["service"], &all[1]["why"]),
+        (&json!("shop"), &json!("there is no member 9"))
+    );
     // The cluster is formed before there is a log to say so in.
     world.fake.members.lock().unwrap().clear();
-    world.run(&["member", "init", "1=oslo@192.0.2.1:7700"]).await.ends(0);
+    world
+        .run(&["member", "init", "1=oslo@192.0.2.1:7700"])
+        .await
+        .ends(0);
     while entries(&world, &[]).await[0]["action"] != "init-cluster" {}
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::inspect::{NodeAnswer, NodeFindings, ProbeResult, ProviderFindings, ProviderTraits, RecordFindings};
+use quorate::inspect::{
+    NodeAnswer, NodeFindings, ProbeResult, ProviderFindings, ProviderTraits, RecordFindings,
+};
 use quorate::providers::{Finding, Grade, Grant};
 use serde_json::json;
 
@@ -26,11 +28,28 @@ fn answer(node: u64, site: &str, rights: Finding) -> NodeAnswer {
         access: Some(access),
         services: ["app".parse().unwrap()].into(),
         records: vec![record],
-        policy: vec![Grant { place: "OVH: the access rules".into(), text: "POST /x\n".into() }],
+        policy: vec![Grant {
+            place: "OVH: the access rules".into(),
+            text: "POST /x\n".into(),
+        }],
     };
-    let probes = vec![ProbeResult { probe: 0, failure: None, took: Duration::from_millis(12) }];
-    let found = Ok(NodeFindings { providers: vec![main], probes, ..NodeFindings::default() });
-    NodeAnswer { node, site: site.parse().unwrap(), voter: true, found, took: Duration::from_millis(40) }
+    let probes = vec![ProbeResult {
+        probe: 0,
+        failure: None,
+        took: Duration::from_millis(12),
+    }];
+    let found = Ok(NodeFindings {
+        providers: vec![main],
+        probes,
+        ..NodeFindings::default()
+    });
+    NodeAnswer {
+        node,
+        site: site.parse().unwrap(),
+        voter: true,
+        found,
+        took: Duration::from_millis(40),
+    }
 }
 
 fn may() -> Finding {
@@ -38,13 +57,21 @@ fn may() -> Finding {
 }
 
 pub(crate) fn lacks() -> Finding {
-    Finding::fail("permissions", "the key lacks `POST /x`", "make one with `POST /x`")
+    Finding::fail(
+        "permissions",
+        "the key lacks `POST /x`",
+        "make one with `POST /x`",
+    )
 }
 
 pub(crate) async fn world(second: Finding) -> World {
     let world = World::new().await;
-    let gone = NodeAnswer { found: Err("it is away".into()), ..answer(3, "rome", may()) };
-    *world.fake.answers.lock().unwrap() = vec![answer(1, "oslo", may()), answer(2, "paris", second), gone];
+    let gone = NodeAnswer {
+        found: Err("it is away".into()),
+        ..answer(3, "rome", may())
+    };
+    *world.fake.answers.lock().unwrap() =
+        vec![answer(1, "oslo", may()), answer(2, "paris", second), gone];
     world
 }
 
@@ -54,13 +81,29 @@ async fn drill() {
     let world = world(lacks()).await;
     let said = world.run(&["switch", "drill", "app"]).await.ends(3);
     let lines: Vec<_> = said.out.lines().collect();
-    assert!(lines[0].contains("would stop a switch of app to us-east-1; "), "{}", said.out);
-    assert!(said.out.contains("rehearsed: app from eu-west-3 to us-east-1, as epoch 2"), "{}", said.out);
-    let line = |begins: &str, holds: &str| lines.iter().any(|line| line.starts_with(begins) && line.contains(holds));
+    assert!(
+        lines[0].contains("would stop a switch of app to us-east-1; "),
+        "{}",
+        said.out
+    );
+    assert!(
+        said.out
+            .contains("rehearsed: app from eu-west-3 to us-east-1, as epoch 2"),
+        "{}",
+        said.out
+    );
+    let line = |begins: &str, holds: &str| {
+        lines
+            .iter()
+            .any(|line| line.starts_with(begins) && line.contains(holds))
+    };
     for (begins, holds) in [
         ("CHECK", "OUTCOME"),
         ("leadership", "node 1 leads, a quorum confirmed it in"),
-        ("gate:dynamodb-lag", "unknown, and the policy blocks the switch"),
+        (
+            "gate:dynamodb-lag",
+            "unknown, and the policy blocks the switch",
+        ),
         ("window", "no maintenance windows"),
         ("probe", "2 of 3 sites reach us-east-1 now, 2 needed"),
         ("permissions", "if it led: the key lacks `POST /x`"),
@@ -68,48 +111,109 @@ async fn drill() {
         ("what to do", ""),
         ("  permissions: make one with `POST /x`", ""),
     ] {
-        assert!(line(begins, holds), "`{begins}` with `{holds}` is not in:\n{}", said.out);
+        assert!(
+            line(begins, holds),
+            "`{begins}` with `{holds}` is not in:\n{}",
+            said.out
+        );
     }
-    for progress in
-        ["rehearsing a switch of app to us-east-1; nothing is written", "node 2 (paris) answered after 40 ms"]
-    {
+    for progress in [
+        "rehearsing a switch of app to us-east-1; nothing is written",
+        "node 2 (paris) answered after 40 ms",
+    ] {
         said.complains(progress);
     }
-    let json = world.run(&["switch", "drill", "app", "--to", "us-east-1", "-o", "json"]).await.ends(3);
+    let json = world
+        .run(&["switch", "drill", "app", "--to", "us-east-1", "-o", "json"])
+        .await
+        .ends(3);
     assert_eq!(json.err, "", "progress is for people");
     let json = json.json();
-    assert_eq!((&json["service"], &json["epoch"], &json["answered_by"]), (&json!("app"), &json!(2), &json!(1)));
-    let rights =
-        json["findings"].as_array().unwrap().iter().find(|of| of["subject"] == "permissions" && of["node"] == 2);
+    assert_eq!(
+        (&json["service"], &json["epoch"], &json["answered_by"]),
+        (&json!("app"), &json!(2), &json!(1))
+    );
+    let rights = json["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|of| of["subject"] == "permissions" && of["node"] == 2);
     assert_eq!(rights.unwrap()["stops"], json!(true), "{json:#}");
     world
         .run(&["switch", "drill", "app", "--to", "eu-west-3"])
         .await
         .ends(3)
         .complains("`eu-west-3` is the active region already");
-    world.run(&["switch", "drill", "shop"]).await.ends(4).complains("there is no service `shop`");
-    world.run_as("viewer-ada", &["switch", "drill", "app"]).await.ends(7).complains("needs the role operator");
+    world
+        .run(&["switch", "drill", "shop"])
+        .await
+        .ends(4)
+        .complains("there is no service `shop`");
+    world
+        .run_as("viewer-ada", &["switch", "drill", "app"])
+        .await
+        .ends(7)
+        .complains("needs the role operator");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn providers_are_listed_and_checked() {
     let world = world(lacks()).await;
-    let said = world.run_as("viewer-ada", &["provider", "list"]).await.ends(0);
-    let row = said.out.lines().find(|line| line.starts_with("ovh-main")).unwrap_or_default();
+    let said = world
+        .run_as("viewer-ada", &["provider", "list"])
+        .await
+        .ends(0);
+    let row = said
+        .out
+        .lines()
+        .find(|line| line.starts_with("ovh-main"))
+        .unwrap_or_default();
     for cell in ["ovh ", " C ", "2 m", "at least 60 s", "app", "1 2"] {
         assert!(row.contains(cell), "`{cell}` is not in:\n{}", said.out);
     }
-    assert!(said.out.contains("node 3 (rome) did not answer: it is away"), "{}", said.out);
+    assert!(
+        said.out
+            .contains("node 3 (rome) did not answer: it is away"),
+        "{}",
+        said.out
+    );
 
     let said = world.run(&["provider", "check", "ovh-main"]).await.ends(3);
-    assert!(said.out.starts_with("ovh-main (ovh, grade C)\n"), "{}", said.out);
-    assert!(said.out.contains("the key lacks `POST /x`") && !said.out.contains("# OVH"), "{}", said.out);
-    let json = world.run(&["provider", "check", "--policy", "-o", "json"]).await.ends(3).json();
-    assert_eq!(json["providers"][0]["policy"], json!([{ "place": "OVH: the access rules", "text": "POST /x\n" }]));
+    assert!(
+        said.out.starts_with("ovh-main (ovh, grade C)\n"),
+        "{}",
+        said.out
+    );
+    assert!(
+        said.out.contains("the key lacks `POST /x`") && !said.out.contains("# OVH"),
+        "{}",
+        said.out
+    );
+    let json = world
+        .run(&["provider", "check", "--policy", "-o", "json"])
+        .await
+        .ends(3)
+        .json();
+    assert_eq!(
+        json["providers"][0]["policy"],
+        json!([{ "place": "OVH: the access rules", "text": "POST /x\n" }])
+    );
     assert_eq!(json["silent"][0]["node"], json!(3));
-    world.run_as("viewer-ada", &["provider", "check"]).await.ends(7).complains("needs the role operator");
     world
-        .run(&["provider", "check", "x", "--zone", "example.com", "--record", "app"])
+        .run_as("viewer-ada", &["provider", "check"])
+        .await
+        .ends(7)
+        .complains("needs the role operator");
+    world
+        .run(&[
+            "provider",
+            "check",
+            "x",
+            "--zone",
+            "example.com",
+            "--record",
+            "app",
+        ])
         .await
         .ends(2)
         .complains("NAME:TYPE");
@@ -121,7 +225,17 @@ async fn providers_are_listed_and_checked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_policy_is_printed_without_a_cluster() {
     let of = |kind: &'static str| {
-        ["provider", "policy", kind, "--zone", "example.com", "--record", "app:A", "--record", "@:A"]
+        [
+            "provider",
+            "policy",
+            kind,
+            "--zone",
+            "example.com",
+            "--record",
+            "app:A",
+            "--record",
+            "@:A",
+        ]
     };
     let said = run(&of("rfc2136")).await.ends(0);
     for line in [
@@ -130,11 +244,16 @@ async fn a_policy_is_printed_without_a_cluster() {
         "    grant quorate-key name _quorate.example.com. TXT;",
         "    update-type: [A, TXT]",
     ] {
-        assert!(said.out.lines().any(|of| of == line), "`{line}` is not in:\n{}", said.out);
+        assert!(
+            said.out.lines().any(|of| of == line),
+            "`{line}` is not in:\n{}",
+            said.out
+        );
     }
     let said = run(&of("ovh")).await.ends(0);
     assert!(
-        said.out.contains("\nhttps://eu.api.ovh.com/createToken/?GET=/domain/zone/example.com/record&"),
+        said.out
+            .contains("\nhttps://eu.api.ovh.com/createToken/?GET=/domain/zone/example.com/record&"),
         "{}",
         said.out
     );
@@ -144,12 +263,27 @@ async fn a_policy_is_printed_without_a_cluster() {
 /// A farm of OVH's load balancer needs permissions of its own. Another name gets an error with an example.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_farm_has_a_policy_of_its_own() {
-    let of = |record: &'static str| ["provider", "policy", "ovh", "--zone", "ip-203.0.113.1", "--record", record];
+    let of = |record: &'static str| {
+        [
+            "provider",
+            "policy",
+            "ovh",
+            "--zone",
+            "ip-203.0.113.1",
+            "--record",
+            record,
+        ]
+    };
     let said = run(&of("http-12345:POOL")).await.ends(0);
-    let permissions = said.out.lines().filter(|line| line.contains(" /ipLoadbalancing/")).count();
+    let permissions = said
+        .out
+        .lines()
+        .filter(|line| line.contains(" /ipLoadbalancing/"))
+        .count();
     assert_eq!(permissions, 9, "{}", said.out);
     assert!(
-        said.out.contains("/createToken/?GET=/ipLoadbalancing/ip-203.0.113.1/http/farm/12345&PUT="),
+        said.out
+            .contains("/createToken/?GET=/ipLoadbalancing/ip-203.0.113.1/http/farm/12345&PUT="),
         "{}",
         said.out
     );

@@ -12,8 +12,9 @@ use bytes::Bytes;
 use quorate::api::connections::Limits;
 use quorate::api::grpc::{self, Cluster, ClusterError, Consistency, ReadInfo};
 use quorate::core::{
-    Action, Cause, Command, EndpointId, Intent, LogTime, LoggedRun, MembershipChange, NameserverLine, NodeId, Outcome,
-    Position, Report, Response, Run, SelfCheck, ServiceName, Site, State,
+    Action, Cause, Command, EndpointId, Intent, LogTime, LoggedRun, MembershipChange,
+    NameserverLine, NodeId, Outcome, Position, Report, Response, Run, SelfCheck, ServiceName, Site,
+    State,
 };
 use quorate::inspect::{InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult};
 use quorate::proto::raft::{Check, EndpointChecks};
@@ -56,11 +57,19 @@ pub struct Fake {
 
 impl Fake {
     pub fn new() -> Arc<Self> {
-        let member =
-            |(i, site): (usize, &str)| (i as u64 + 1, site.parse::<Site>().unwrap(), format!("192.0.2.{}:7700", i + 1));
+        let member = |(i, site): (usize, &str)| {
+            (
+                i as u64 + 1,
+                site.parse::<Site>().unwrap(),
+                format!("192.0.2.{}:7700", i + 1),
+            )
+        };
         let members: Vec<_> = SITES.into_iter().enumerate().map(member).collect();
         let mut state = State::default();
-        let voters = members.iter().map(|(id, site, _)| (*id, site.clone())).collect();
+        let voters = members
+            .iter()
+            .map(|(id, site, _)| (*id, site.clone()))
+            .collect();
         state.set_voters(Position { term: 2, index: 1 }, voters);
         Arc::new(Self {
             cluster: "test",
@@ -98,9 +107,19 @@ impl Fake {
 
     pub fn apply(&self, action: Action) -> Response {
         let mut state = self.state.lock().unwrap();
-        let position = Position { term: state.position.term, index: state.position.index + 1 };
+        let position = Position {
+            term: state.position.term,
+            index: state.position.index + 1,
+        };
         let at = LogTime(*self.now.lock().unwrap());
-        let response = state.apply(position, &Command { at, wall: WALL + at.0, action });
+        let response = state.apply(
+            position,
+            &Command {
+                at,
+                wall: WALL + at.0,
+                action,
+            },
+        );
         drop(state);
         self.applied.send_replace(position);
         response
@@ -112,27 +131,69 @@ impl Fake {
 
     /// Each node says whether each of the service's endpoints passes, by region.
     pub fn report(&self, passes: impl Fn(NodeId, &str) -> bool) {
-        let endpoints: Vec<_> =
-            self.state.lock().unwrap().catalogue().endpoints.iter().map(|of| (of.id, of.region.to_string())).collect();
+        let endpoints: Vec<_> = self
+            .state
+            .lock()
+            .unwrap()
+            .catalogue()
+            .endpoints
+            .iter()
+            .map(|of| (of.id, of.region.to_string()))
+            .collect();
         for node in 1..=SITES.len() as u64 {
-            let seq = *self.seqs.lock().unwrap().entry(node).and_modify(|seq| *seq += 1).or_insert(1);
+            let seq = *self
+                .seqs
+                .lock()
+                .unwrap()
+                .entry(node)
+                .and_modify(|seq| *seq += 1)
+                .or_insert(1);
             let run = |(endpoint, region): &(_, String)| {
                 let pass = passes(node, region);
                 let outcome = if pass { Outcome::Pass } else { Outcome::Fail };
-                let reason = if pass { String::new() } else { "status 503, expected 200".into() };
+                let reason = if pass {
+                    String::new()
+                } else {
+                    "status 503, expected 200".into()
+                };
                 let number = u32::try_from(seq).unwrap();
-                Run { endpoint: *endpoint, outcome, number, count: 3, before: None, reason, dependencies: vec![] }
+                Run {
+                    endpoint: *endpoint,
+                    outcome,
+                    number,
+                    count: 3,
+                    before: None,
+                    reason,
+                    dependencies: vec![],
+                }
             };
             let runs = endpoints.iter().map(run).collect();
-            let report = Report { node, seq, runs, self_check: Some(self_check(node)), ..Report::default() };
+            let report = Report {
+                node,
+                seq,
+                runs,
+                self_check: Some(self_check(node)),
+                ..Report::default()
+            };
             self.apply(Action::Reports(vec![report]));
         }
     }
 
     /// A node says that it is blind.
     pub fn report_blind(&self, node: NodeId, reason: &str) {
-        let seq = *self.seqs.lock().unwrap().entry(node).and_modify(|seq| *seq += 1).or_insert(1);
-        let report = Report { node, seq, blind: Some(reason.into()), ..Report::default() };
+        let seq = *self
+            .seqs
+            .lock()
+            .unwrap()
+            .entry(node)
+            .and_modify(|seq| *seq += 1)
+            .or_insert(1);
+        let report = Report {
+            node,
+            seq,
+            blind: Some(reason.into()),
+            ..Report::default()
+        };
         self.apply(Action::Reports(vec![report]));
     }
 
@@ -141,7 +202,14 @@ impl Fake {
         let service: ServiceName = service.parse().unwrap();
         let epoch = self.state.lock().unwrap().services[&service].epoch;
         let receipts = BTreeMap::from([("app.example.com A".to_owned(), "serial 7".to_owned())]);
-        assert_eq!(self.apply(Action::Written { service: service.clone(), epoch, receipts }), Response::Done);
+        assert_eq!(
+            self.apply(Action::Written {
+                service: service.clone(),
+                epoch,
+                receipts
+            }),
+            Response::Done
+        );
         self.pass(Duration::from_millis(1_500));
         let answers = vec![NameserverLine {
             record: "app.example.com A".into(),
@@ -149,7 +217,14 @@ impl Fake {
             answer: "198.51.100.20".into(),
             agrees: true,
         }];
-        assert_eq!(self.apply(Action::Observed { service, epoch, answers }), Response::Done);
+        assert_eq!(
+            self.apply(Action::Observed {
+                service,
+                epoch,
+                answers
+            }),
+            Response::Done
+        );
     }
 
     /// The service `app`, adopted in eu-west-3, everything up.
@@ -168,8 +243,16 @@ impl Fake {
             confirmed: String::new(),
         };
         assert_eq!(self.apply(apply), Response::Done);
-        let adopt = Intent { service: name.clone(), epoch: quorate::core::Epoch(1), to, cause: Cause::Adopt };
-        assert!(matches!(self.apply(Action::Authorise(adopt)), Response::Authorised(_)));
+        let adopt = Intent {
+            service: name.clone(),
+            epoch: quorate::core::Epoch(1),
+            to,
+            cause: Cause::Adopt,
+        };
+        assert!(matches!(
+            self.apply(Action::Authorise(adopt)),
+            Response::Authorised(_)
+        ));
         self.settle(name.as_str());
         self.report(|_, _| true);
         // Each region has been up long enough to take over.
@@ -183,23 +266,39 @@ impl Fake {
         let unreachable = self.unreachable.lock().unwrap().clone();
         let answer = |(i, site): (usize, &str)| {
             let node = i as u64 + 1;
-            let failure = unreachable.as_ref().filter(|(nodes, _)| nodes.contains(&node)).map(|(_, why)| why.clone());
-            let record = failure.clone().map_or_else(|| self.new_record.lock().unwrap().clone(), Err);
-            let probe = |probe| ProbeResult { probe, failure: failure.clone(), took: Duration::from_millis(12) };
+            let failure = unreachable
+                .as_ref()
+                .filter(|(nodes, _)| nodes.contains(&node))
+                .map(|(_, why)| why.clone());
+            let record = failure
+                .clone()
+                .map_or_else(|| self.new_record.lock().unwrap().clone(), Err);
+            let probe = |probe| ProbeResult {
+                probe,
+                failure: failure.clone(),
+                took: Duration::from_millis(12),
+            };
             let found = NodeFindings {
                 new_records: vec![record; request.new_records.len()],
                 probes: (0..request.new_probes.len()).map(probe).collect(),
                 ..NodeFindings::default()
             };
             let site = site.parse().unwrap();
-            NodeAnswer { node, site, voter: true, found: Ok(found), took: Duration::from_millis(40) }
+            NodeAnswer {
+                node,
+                site,
+                voter: true,
+                found: Ok(found),
+                took: Duration::from_millis(40),
+            }
         };
         SITES.into_iter().enumerate().map(answer).collect()
     }
 
     fn failing(&self) -> Result<(), ClusterError> {
         let next = self.fails_next.lock().unwrap().pop();
-        next.or_else(|| self.fails.lock().unwrap().clone()).map_or(Ok(()), Err)
+        next.or_else(|| self.fails.lock().unwrap().clone())
+            .map_or(Ok(()), Err)
     }
 }
 
@@ -211,10 +310,26 @@ impl Cluster for Fake {
 
     fn with_state(&self, look: &mut dyn FnMut(&State, ReadInfo)) {
         let state = self.state.lock().unwrap();
-        let Position { index: applied_index, term } = state.position;
+        let Position {
+            index: applied_index,
+            term,
+        } = state.position;
         let log_time_ms = state.log_time.0;
-        let age_ms = if self.is_alone.load(Ordering::Relaxed) { 34_000 } else { 250 };
-        look(&state, ReadInfo { applied_index, term, log_time_ms, age_ms: Some(age_ms), answered_by: 1 });
+        let age_ms = if self.is_alone.load(Ordering::Relaxed) {
+            34_000
+        } else {
+            250
+        };
+        look(
+            &state,
+            ReadInfo {
+                applied_index,
+                term,
+                log_time_ms,
+                age_ms: Some(age_ms),
+                answered_by: 1,
+            },
+        );
     }
 
     fn applied(&self) -> watch::Receiver<Position> {
@@ -230,7 +345,11 @@ impl Cluster for Fake {
 
     async fn inspect(&self, request: InspectionRequest, to: mpsc::Sender<NodeAnswer>) {
         let is_preview = !request.new_probes.is_empty() || !request.new_records.is_empty();
-        let answers = if is_preview { self.preview(&request) } else { self.answers.lock().unwrap().clone() };
+        let answers = if is_preview {
+            self.preview(&request)
+        } else {
+            self.answers.lock().unwrap().clone()
+        };
         for answer in answers {
             to.send(answer).await.unwrap();
         }
@@ -238,13 +357,20 @@ impl Cluster for Fake {
 
     async fn recent_checks(&self) -> BTreeMap<NodeId, Vec<EndpointChecks>> {
         let state = self.state.lock().unwrap();
-        let check = |passes: bool, i: u32| Check { passed: passes || i < 15, took_ms: 20 + i * 7 % 30 };
+        let check = |passes: bool, i: u32| Check {
+            passed: passes || i < 15,
+            took_ms: 20 + i * 7 % 30,
+        };
         let checks = |(endpoint, run): (&EndpointId, &LoggedRun)| EndpointChecks {
             endpoint: endpoint.0,
-            checks: (0..20).map(|i| check(run.outcome == Outcome::Pass, i)).collect(),
+            checks: (0..20)
+                .map(|i| check(run.outcome == Outcome::Pass, i))
+                .collect(),
         };
         let nodes = state.observations.iter();
-        nodes.map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect())).collect()
+        nodes
+            .map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect()))
+            .collect()
     }
 
     fn backup(&self) -> Bytes {
@@ -253,22 +379,46 @@ impl Cluster for Fake {
 
     fn membership(&self) -> v1::ListMembersResponse {
         self.membership_reads.fetch_add(1, Ordering::Relaxed);
-        let (members, is_alone) = (self.members.lock().unwrap(), self.is_alone.load(Ordering::Relaxed));
+        let (members, is_alone) = (
+            self.members.lock().unwrap(),
+            self.is_alone.load(Ordering::Relaxed),
+        );
         let silent = |id| is_alone && id != 1;
         let status = |(id, site, address): &(NodeId, Site, String)| v1::MemberStatus {
             id: *id,
             site: site.to_string(),
             address: address.clone(),
-            role: if *id <= 3 { v1::MemberRole::Voter } else { v1::MemberRole::Learner }.into(),
+            role: if *id <= 3 {
+                v1::MemberRole::Voter
+            } else {
+                v1::MemberRole::Learner
+            }
+            .into(),
             leader: *id == 1 && !is_alone,
             applied_index: Some(7),
             matched_index: Some(8),
             silent_ms: Some(40),
-            certificate_expires: (*id == 2).then_some(prost_types::Timestamp { seconds: 1_796_000_000, nanos: 0 }),
-            health: if silent(*id) { v1::MemberHealth::Silent } else { v1::MemberHealth::Ok }.into(),
-            problem: if silent(*id) { format!("node {id} has not answered for 34 s") } else { String::new() },
+            certificate_expires: (*id == 2).then_some(prost_types::Timestamp {
+                seconds: 1_796_000_000,
+                nanos: 0,
+            }),
+            health: if silent(*id) {
+                v1::MemberHealth::Silent
+            } else {
+                v1::MemberHealth::Ok
+            }
+            .into(),
+            problem: if silent(*id) {
+                format!("node {id} has not answered for 34 s")
+            } else {
+                String::new()
+            },
             release: "0.1.0".into(),
-            write_errors: if *id == 3 { vec!["app.example.com A at main: BADSIG".into()] } else { vec![] },
+            write_errors: if *id == 3 {
+                vec!["app.example.com A at main: BADSIG".into()]
+            } else {
+                vec![]
+            },
         };
         v1::ListMembersResponse {
             cluster: self.cluster.into(),
@@ -295,7 +445,12 @@ impl Cluster for Fake {
                 return Err(ClusterError::NoMember(id));
             }
             MembershipChange::Remove { id } => members.retain(|of| of.0 != id),
-            MembershipChange::Replace { old, id, site, address } => {
+            MembershipChange::Replace {
+                old,
+                id,
+                site,
+                address,
+            } => {
                 members.retain(|of| of.0 != old);
                 members.push((id, site, address));
             }
@@ -307,9 +462,19 @@ impl Cluster for Fake {
 }
 
 fn self_check(node: NodeId) -> SelfCheck {
-    let controls = vec![("dns 192.0.2.53:53".to_owned(), None), ("peers".to_owned(), None)];
-    let peers = (1..=3).filter(|peer| *peer != node).map(|peer| (peer, true)).collect();
-    SelfCheck { controls, peers, ..SelfCheck::default() }
+    let controls = vec![
+        ("dns 192.0.2.53:53".to_owned(), None),
+        ("peers".to_owned(), None),
+    ];
+    let peers = (1..=3)
+        .filter(|peer| *peer != node)
+        .map(|peer| (peer, true))
+        .collect();
+    SelfCheck {
+        controls,
+        peers,
+        ..SelfCheck::default()
+    }
 }
 
 /// Certificates of one cluster, in a directory of their own.
@@ -324,9 +489,16 @@ impl Pki {
         pki::init(dir.path(), &cluster.parse().unwrap(), 1).unwrap();
         let of = Self { dir, cluster };
         for role in [Role::Viewer, Role::Operator, Role::Admin] {
-            of.issue(&Identity::Person { cluster: cluster.parse().unwrap(), role, name: "ada".into() });
+            of.issue(&Identity::Person {
+                cluster: cluster.parse().unwrap(),
+                role,
+                name: "ada".into(),
+            });
         }
-        of.issue(&Identity::Node { cluster: cluster.parse().unwrap(), id: 1 });
+        of.issue(&Identity::Node {
+            cluster: cluster.parse().unwrap(),
+            id: 1,
+        });
         of
     }
 
@@ -342,7 +514,9 @@ impl Pki {
         let mut params = rcgen::CertificateParams::default();
         params.not_after = time::OffsetDateTime::now_utc() + span;
         params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ClientAuth];
-        params.subject_alt_names = vec![rcgen::SanType::URI(identity.to_string().try_into().unwrap())];
+        params.subject_alt_names = vec![rcgen::SanType::URI(
+            identity.to_string().try_into().unwrap(),
+        )];
         let key = rcgen::KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &issuer).unwrap();
         PeerTls::new(read("ca.crt"), certificate.pem(), key.serialize_pem()).unwrap()

@@ -10,7 +10,16 @@ use serde_json::Value;
 use crate::cli::drill;
 
 /// Fields with sentences for people, whose wording may change, and the hash of evidence, which covers such sentences.
-const SENTENCES: [&str; 8] = ["conclusion", "detail", "figure", "lag_detail", "lag_text", "hint", "reason", "hash"];
+const SENTENCES: [&str; 8] = [
+    "conclusion",
+    "detail",
+    "figure",
+    "lag_detail",
+    "lag_text",
+    "hint",
+    "reason",
+    "hash",
+];
 
 /// Replaces what may differ: wording, the time that a drill took, and where a file is.
 fn normalise(value: &mut Value) {
@@ -19,7 +28,10 @@ fn normalise(value: &mut Value) {
             for (name, value) in fields {
                 if name == "took_ms" {
                     *value = 0.into();
-                } else if value.as_str().is_some_and(|text| text.ends_with("/app.toml")) {
+                } else if value
+                    .as_str()
+                    .is_some_and(|text| text.ends_with("/app.toml"))
+                {
                     *value = "app.toml".into();
                 } else if SENTENCES.contains(&name.as_str()) && value.is_string() {
                     *value = "…".into();
@@ -35,18 +47,27 @@ fn normalise(value: &mut Value) {
 
 fn compare(name: &str, mut json: Value) {
     normalise(&mut json);
-    let file = Path::new("tests/fixtures/json").join(name).with_extension("json");
+    let file = Path::new("tests/fixtures/json")
+        .join(name)
+        .with_extension("json");
     if env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&file, format!("{json:#}\n")).unwrap();
     }
-    let golden: Value = serde_json::from_str(&fs::read_to_string(&file).unwrap_or_default()).unwrap_or_default();
-    assert!(json == golden, "{} differs from what is printed now:\n{json:#}", file.display());
+    let golden: Value =
+        serde_json::from_str(&fs::read_to_string(&file).unwrap_or_default()).unwrap_or_default();
+    assert!(
+        json == golden,
+        "{} differs from what is printed now:\n{json:#}",
+        file.display()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn json_is_as_documented() {
     let world = drill::world(drill::lacks()).await;
-    world.fake.report(|node, region| region != "eu-west-3" || node == 3);
+    world
+        .fake
+        .report(|node, region| region != "eu-west-3" || node == 3);
     let compare_command = async |name: &str, args: &[&str]| {
         let said = world.run(&[args, &["-o", "json"]].concat()).await;
         compare(name, said.json());
@@ -55,9 +76,19 @@ async fn json_is_as_documented() {
     // The file changes the active region's address, a probe and the record's name.
     let file = world.pki.file("app.toml");
     let text = fs::read_to_string("tests/fixtures/services/design.toml").unwrap();
-    let text = text.replace("203.0.113.10\"", "203.0.113.1\"").replace("/status", "/state");
-    fs::write(&file, text.replace("name = \"app\"\ntype", "name = \"shop\"\ntype")).unwrap();
-    compare_command("service-apply", &["service", "apply", "--dry-run", &file.display().to_string()]).await;
+    let text = text
+        .replace("203.0.113.10\"", "203.0.113.1\"")
+        .replace("/status", "/state");
+    fs::write(
+        &file,
+        text.replace("name = \"app\"\ntype", "name = \"shop\"\ntype"),
+    )
+    .unwrap();
+    compare_command(
+        "service-apply",
+        &["service", "apply", "--dry-run", &file.display().to_string()],
+    )
+    .await;
     compare_command("switch-drill", &["switch", "drill", "app"]).await;
     compare_command("provider-list", &["provider", "list"]).await;
     compare_command("provider-check", &["provider", "check", "--policy"]).await;
@@ -66,8 +97,21 @@ async fn json_is_as_documented() {
     compare_command("verdict-get", &["verdict", "get", "app"]).await;
     compare("v1-verdicts", grpc::verdicts_json(&*world.fake));
     compare_command("unfreeze", &["unfreeze", "app"]).await;
-    let overrides = ["--override", "gate:dynamodb-lag", "--override", "gate:dynamodb-replica"];
-    let start = ["switch", "start", "app", "--to", "us-east-1", "--reason", "upgrade"];
+    let overrides = [
+        "--override",
+        "gate:dynamodb-lag",
+        "--override",
+        "gate:dynamodb-replica",
+    ];
+    let start = [
+        "switch",
+        "start",
+        "app",
+        "--to",
+        "us-east-1",
+        "--reason",
+        "upgrade",
+    ];
     compare_command("switch-start", &[&start[..], &overrides].concat()).await;
     world.fake.settle("app");
     compare_command("verdict-list", &["verdict", "list"]).await;

@@ -61,13 +61,18 @@ impl World {
     }
 
     pub(crate) async fn run_as(&self, whom: &str, args: &[&str]) -> Said {
-        self.run_at(&self.server.address.to_string(), whom, args).await
+        self.run_at(&self.server.address.to_string(), whom, args)
+            .await
     }
 
     /// Asks these nodes, separated by commas.
     pub(crate) async fn run_at(&self, nodes: &str, whom: &str, args: &[&str]) -> Said {
         let file = |name: &str| self.pki.file(name).display().to_string();
-        let (ca, cert, key) = (file("ca.crt"), file(&format!("{whom}.crt")), file(&format!("{whom}.key")));
+        let (ca, cert, key) = (
+            file("ca.crt"),
+            file(&format!("{whom}.crt")),
+            file(&format!("{whom}.key")),
+        );
         let mut all = vec!["--node", nodes, "--ca", &ca, "--cert", &cert, "--key", &key];
         all.extend(args);
         run(&all).await
@@ -77,7 +82,11 @@ impl World {
 /// The shipped binary, without anything of this machine's environment.
 pub(crate) fn quoratectl(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quoratectl"));
-    command.args(args).env_clear().env("HOME", PathBuf::from("/nonexistent")).kill_on_drop(true);
+    command
+        .args(args)
+        .env_clear()
+        .env("HOME", PathBuf::from("/nonexistent"))
+        .kill_on_drop(true);
     command
 }
 
@@ -87,5 +96,9 @@ pub(crate) async fn run(args: &[&str]) -> Said {
 
 pub(crate) fn said(output: &Output) -> Said {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    Said { code: output.status.code().unwrap(), out: text(&output.stdout), err: text(&output.stderr) }
+    Said {
+        code: output.status.code().unwrap(),
+        out: text(&output.stdout),
+        err: text(&output.stderr),
+    }
 }

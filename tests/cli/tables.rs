@@ -10,7 +10,9 @@ use crate::cli::World;
 #[tokio::test(flavor = "multi_thread")]
 async fn verdicts() {
     let world = World::new().await;
-    world.fake.report(|node, region| region != "eu-west-3" || node == 3);
+    world
+        .fake
+        .report(|node, region| region != "eu-west-3" || node == 3);
     let said = world.run(&["verdict", "list"]).await.ends(0);
     assert_eq!(
         said.out,
@@ -35,38 +37,90 @@ async fn verdicts() {
          us-east-1  paris  up       1 of 1 probes pass\n\
          us-east-1  rome   up       1 of 1 probes pass\n"
     );
-    world.run(&["verdict", "get", "app", "--exit-code"]).await.ends(10);
-    world.fake.report(|node, region| region != "eu-west-3" || node > 1);
-    world.run(&["verdict", "get", "app", "--exit-code"]).await.ends(0);
-    let json = world.run(&["verdict", "get", "app", "-o", "json"]).await.ends(0).json();
+    world
+        .run(&["verdict", "get", "app", "--exit-code"])
+        .await
+        .ends(10);
+    world
+        .fake
+        .report(|node, region| region != "eu-west-3" || node > 1);
+    world
+        .run(&["verdict", "get", "app", "--exit-code"])
+        .await
+        .ends(0);
+    let json = world
+        .run(&["verdict", "get", "app", "-o", "json"])
+        .await
+        .ends(0)
+        .json();
     assert_eq!(
         json["verdict"]["regions"][0]["opinions"][0],
         json!({ "site": "oslo", "opinion": "down", "reason": "3 of 3 failures: status 503, expected 200" })
     );
-    assert_eq!((&json["verdict"]["phase"], &json["verdict"]["frozen"]), (&json!("serving"), &json!(null)));
-    assert_eq!((&json["read"]["term"], &json["read"]["age_ms"]), (&json!(2), &json!(null)));
-    world.run(&["verdict", "get", "shop"]).await.ends(4).complains("there is no service `shop` (NO_SERVICE)");
-    world.run(&["verdict", "get", "Shop!"]).await.ends(8).complains("error: service: `Shop!` is not a service name");
+    assert_eq!(
+        (&json["verdict"]["phase"], &json["verdict"]["frozen"]),
+        (&json!("serving"), &json!(null))
+    );
+    assert_eq!(
+        (&json["read"]["term"], &json["read"]["age_ms"]),
+        (&json!(2), &json!(null))
+    );
+    world
+        .run(&["verdict", "get", "shop"])
+        .await
+        .ends(4)
+        .complains("there is no service `shop` (NO_SERVICE)");
+    world
+        .run(&["verdict", "get", "Shop!"])
+        .await
+        .ends(8)
+        .complains("error: service: `Shop!` is not a service name");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_exit_code_is_11_with_drift_during_a_switch_and_without_a_leader() {
     let world = World::new().await;
     let check = ["verdict", "get", "app", "--exit-code"];
-    let drift = |text| Action::Drift { service: "app".parse().unwrap(), text, is_foreign: false };
+    let drift = |text| Action::Drift {
+        service: "app".parse().unwrap(),
+        text,
+        is_foreign: false,
+    };
     world.fake.apply(drift(Some("it answers us-east-1".into())));
     world.run(&check).await.ends(11);
     world.fake.apply(drift(None));
     world.run(&check).await.ends(0);
     let overrides = Rule::ALL.iter().copied().collect();
     let (service, to) = ("app".parse().unwrap(), "us-east-1".parse().unwrap());
-    let cause = Cause::Manual { by: "ada".into(), reason: String::new(), overrides };
-    world.fake.apply(Action::Authorise(Intent { service, epoch: Epoch(2), to, cause }));
+    let cause = Cause::Manual {
+        by: "ada".into(),
+        reason: String::new(),
+        overrides,
+    };
+    world.fake.apply(Action::Authorise(Intent {
+        service,
+        epoch: Epoch(2),
+        to,
+        cause,
+    }));
     world.run(&check).await.ends(11);
     world.fake.settle("app");
     world.run(&check).await.ends(0);
-    world.fake.is_alone.store(true, std::sync::atomic::Ordering::Relaxed);
-    world.run(&["--consistency", "stale", "verdict", "get", "app", "--exit-code"]).await.ends(11);
+    world
+        .fake
+        .is_alone
+        .store(true, std::sync::atomic::Ordering::Relaxed);
+    world
+        .run(&[
+            "--consistency",
+            "stale",
+            "verdict",
+            "get",
+            "app",
+            "--exit-code",
+        ])
+        .await
+        .ends(11);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,14 +128,27 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
     let world = World::new().await;
     let notes = async || {
         let said = world.run(&["verdict", "list"]).await.ends(0);
-        said.out.lines().last().unwrap().rsplit("  ").next().unwrap().to_owned()
+        said.out
+            .lines()
+            .last()
+            .unwrap()
+            .rsplit("  ")
+            .next()
+            .unwrap()
+            .to_owned()
     };
     assert_eq!(notes().await, "-", "no failover is due");
     world.fake.report(|_, region| region != "eu-west-3");
     assert_eq!(notes().await, "failover blocked by gate:dynamodb-replica");
     // A freeze has its own note, with the reason.
-    let freeze = Freeze { by: "ada".into(), reason: "migration".into() };
-    world.fake.apply(Action::Freeze { service: None, freeze });
+    let freeze = Freeze {
+        by: "ada".into(),
+        reason: "migration".into(),
+    };
+    world.fake.apply(Action::Freeze {
+        service: None,
+        freeze,
+    });
     assert_eq!(notes().await, "frozen: cluster frozen by ada: migration");
     let json = world.run(&["verdict", "list", "-o", "json"]).await.json();
     assert_eq!(json["verdicts"][0]["blocked_by"], "frozen");
@@ -90,13 +157,29 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn explain() {
     let world = World::new().await;
-    let freeze = Freeze { by: "ada".into(), reason: "migration".into() };
-    world.fake.apply(Action::Freeze { service: Some("app".parse().unwrap()), freeze });
-    world.fake.report(|node, region| region != "eu-west-3" || node == 3);
+    let freeze = Freeze {
+        by: "ada".into(),
+        reason: "migration".into(),
+    };
+    world.fake.apply(Action::Freeze {
+        service: Some("app".parse().unwrap()),
+        freeze,
+    });
+    world
+        .fake
+        .report(|node, region| region != "eu-west-3" || node == 3);
     let said = world.run(&["explain", "app"]).await.ends(0);
     let lines: Vec<_> = said.out.lines().collect();
-    assert!(lines[0].starts_with("2 of 3 sites report eu-west-3 down, 2 needed. "), "{}", said.out);
-    assert!(lines[0].contains("Blocked by frozen: service frozen by ada: migration"), "{}", said.out);
+    assert!(
+        lines[0].starts_with("2 of 3 sites report eu-west-3 down, 2 needed. "),
+        "{}",
+        said.out
+    );
+    assert!(
+        lines[0].contains("Blocked by frozen: service frozen by ada: migration"),
+        "{}",
+        said.out
+    );
     for line in [
         "app: eu-west-3 is active, epoch 1, serving",
         "frozen: service frozen by ada: migration",
@@ -105,24 +188,53 @@ async fn explain() {
     ] {
         assert!(lines.contains(&line), "`{line}` is not in:\n{}", said.out);
     }
-    let rule = |name: &str| lines.iter().find(|line| line.starts_with(name)).copied().unwrap_or_default();
-    assert!(rule("active-down").contains("pass") && rule("frozen  ").contains("fail"), "{}", said.out);
-    assert!(rule("gate:dynamodb-lag").contains("unknown"), "{}", said.out);
-    let json = world.run(&["explain", "app", "--to", "us-east-1", "-o", "json"]).await.ends(0).json();
+    let rule = |name: &str| {
+        lines
+            .iter()
+            .find(|line| line.starts_with(name))
+            .copied()
+            .unwrap_or_default()
+    };
+    assert!(
+        rule("active-down").contains("pass") && rule("frozen  ").contains("fail"),
+        "{}",
+        said.out
+    );
+    assert!(
+        rule("gate:dynamodb-lag").contains("unknown"),
+        "{}",
+        said.out
+    );
+    let json = world
+        .run(&["explain", "app", "--to", "us-east-1", "-o", "json"])
+        .await
+        .ends(0)
+        .json();
     assert_eq!(
         (&json["due"], &json["due_in_ms"], &json["candidate"]),
         (&json!(false), &json!(null), &json!("us-east-1"))
     );
-    let unknown = world.run(&["explain", "app", "--to", "ap-south-1"]).await.ends(4);
+    let unknown = world
+        .run(&["explain", "app", "--to", "ap-south-1"])
+        .await
+        .ends(4);
     unknown.complains("has no region `ap-south-1`");
     unknown.complains("hint: `quoratectl verdict get SERVICE` names its regions");
-    let here = world.run(&["explain", "app", "--to", "eu-west-3"]).await.ends(0);
+    let here = world
+        .run(&["explain", "app", "--to", "eu-west-3"])
+        .await
+        .ends(0);
     assert!(
-        here.out.starts_with("`eu-west-3` is the active region already\n\napp: eu-west-3 is active"),
+        here.out
+            .starts_with("`eu-west-3` is the active region already\n\napp: eu-west-3 is active"),
         "{}",
         here.out
     );
-    assert!(!here.out.contains("rules for a switch"), "there is no switch to speak of: {}", here.out);
+    assert!(
+        !here.out.contains("rules for a switch"),
+        "there is no switch to speak of: {}",
+        here.out
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,8 +247,17 @@ async fn switches_and_their_evidence() {
          app      1      -     eu-west-3  adopt  -   observed  2026-11-23T12:00:01Z  0 ms           1.5 s\n"
     );
     world.fake.pass(Duration::from_secs(1));
-    let args =
-        ["switch", "start", "app", "--to", "us-east-1", "--reason", "upgrade", "--override", "gate:dynamodb-lag"];
+    let args = [
+        "switch",
+        "start",
+        "app",
+        "--to",
+        "us-east-1",
+        "--reason",
+        "upgrade",
+        "--override",
+        "gate:dynamodb-lag",
+    ];
     let held = world.run(&args).await.ends(3);
     held.complains("rule `gate:dynamodb-replica` blocks it");
     held.complains("hint: `quoratectl explain SERVICE` shows every rule");
@@ -152,14 +273,35 @@ async fn switches_and_their_evidence() {
         "app.example.com A  ns1.example.com  yes     198.51.100.20",
         "app.example.com A  serial 7",
     ] {
-        assert!(said.out.lines().any(|of| of == line), "`{line}` is not in:\n{}", said.out);
+        assert!(
+            said.out.lines().any(|of| of == line),
+            "`{line}` is not in:\n{}",
+            said.out
+        );
     }
     assert!(said.out.contains("unknown (overridden)"), "{}", said.out);
-    let json = world.run(&["switch", "show", "app", "2", "-o", "json"]).await.ends(0).json();
-    assert_eq!((&json["switch"]["by"], &json["switch"]["cause"]), (&json!("ada"), &json!("manual")));
-    assert_eq!(json["evidence"]["electorate"], json!({ "1": "oslo", "2": "paris", "3": "rome" }));
-    assert_eq!(json["evidence"]["regions"][1]["votes"][0]["runs"][0]["outcome"], "pass");
-    world.run(&["switch", "show", "app", "9"]).await.ends(4).complains("no switch of epoch 9");
+    let json = world
+        .run(&["switch", "show", "app", "2", "-o", "json"])
+        .await
+        .ends(0)
+        .json();
+    assert_eq!(
+        (&json["switch"]["by"], &json["switch"]["cause"]),
+        (&json!("ada"), &json!("manual"))
+    );
+    assert_eq!(
+        json["evidence"]["electorate"],
+        json!({ "1": "oslo", "2": "paris", "3": "rome" })
+    );
+    assert_eq!(
+        json["evidence"]["regions"][1]["votes"][0]["runs"][0]["outcome"],
+        "pass"
+    );
+    world
+        .run(&["switch", "show", "app", "9"])
+        .await
+        .ends(4)
+        .complains("no switch of epoch 9");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,7 +319,11 @@ async fn members() {
          the certificate of node 2 expires at 2026-11-30T00:53:20Z: renew it with `quoratectl pki renew`\n\
          node 3 cannot write app.example.com A at main: BADSIG\n"
     );
-    let json = world.run(&["member", "add", "4=berlin@192.0.2.4:7700", "-o", "json"]).await.ends(0).json();
+    let json = world
+        .run(&["member", "add", "4=berlin@192.0.2.4:7700", "-o", "json"])
+        .await
+        .ends(0)
+        .json();
     assert_eq!(
         json["members"][3],
         json!({ "id": 4, "site": "berlin", "address": "192.0.2.4:7700", "role": "learner", "leader": false,
@@ -186,8 +332,19 @@ async fn members() {
     );
     world.run(&["member", "promote", "4"]).await.ends(0);
     world.run(&["member", "promote", "9"]).await.ends(4);
-    world.run(&["member", "replace", "3", "3=rome@192.0.2.3:7700"]).await.ends(8).complains("use a new id");
-    let replaced = world.run(&["member", "replace", "3", "5=rome@192.0.2.3:7700"]).await.ends(0);
-    assert!(replaced.out.contains("\n5   rome") && !replaced.out.contains("\n3   rome"), "{}", replaced.out);
+    world
+        .run(&["member", "replace", "3", "3=rome@192.0.2.3:7700"])
+        .await
+        .ends(8)
+        .complains("use a new id");
+    let replaced = world
+        .run(&["member", "replace", "3", "5=rome@192.0.2.3:7700"])
+        .await
+        .ends(0);
+    assert!(
+        replaced.out.contains("\n5   rome") && !replaced.out.contains("\n3   rome"),
+        "{}",
+        replaced.out
+    );
     world.run(&["member", "lead", "2"]).await.ends(0);
 }

@@ -9,13 +9,17 @@ use tokio::net::UdpSocket;
 
 use crate::cluster::delayed::{NXRRSET, YXRRSET, lead};
 use crate::cluster::stage::{POLICY, Regions, Watch};
-use crate::common::cluster::{Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until};
+use crate::common::cluster::{
+    Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until,
+};
 use crate::common::dns_server::DnsServer;
 use crate::common::hold_proxy::HoldProxy;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_on_its_way_is_refused_once_its_switch_is_aborted() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let proxy = HoldProxy::start(server.address()).await;
     let slow = Place::local(rfc2136(proxy.address, server.address()));
@@ -26,18 +30,43 @@ async fn a_write_on_its_way_is_refused_once_its_switch_is_aborted() {
     let watch = Watch::begin(server.address());
 
     let nothing = cluster.ctl(&["switch", "abort", "app"]).refused(3);
-    assert!(nothing.to_string().contains("NOTHING_TO_ABORT") && nothing.to_string().contains("epoch 1"), "{nothing}");
+    assert!(
+        nothing.to_string().contains("NOTHING_TO_ABORT") && nothing.to_string().contains("epoch 1"),
+        "{nothing}"
+    );
 
     // Every update is held: on a busy machine the leader may give one up and send another.
     proxy.hold_updates("epoch=2").await;
-    assert_eq!(cluster.ctl(&["switch", "start", "app", "--to", "east"]).ok()["epoch"], 2);
-    tokio::time::timeout(SOON, proxy.caught()).await.expect("the leader's update is on its way");
-    let other = cluster.ctl(&["switch", "abort", "app", "--expected-epoch", "1"]).refused(3);
+    assert_eq!(
+        cluster
+            .ctl(&["switch", "start", "app", "--to", "east"])
+            .ok()["epoch"],
+        2
+    );
+    tokio::time::timeout(SOON, proxy.caught())
+        .await
+        .expect("the leader's update is on its way");
+    let other = cluster
+        .ctl(&["switch", "abort", "app", "--expected-epoch", "1"])
+        .refused(3);
     assert!(other.to_string().contains("EPOCH_CHANGED"), "{other}");
     // The operator asks a follower, which names the leader.
     let why = "the wrong service";
-    let aborted =
-        cluster.at(2, &["switch", "abort", "app", "--expected-epoch", "2", "--reason", why, "--wait=10s"]).ok();
+    let aborted = cluster
+        .at(
+            2,
+            &[
+                "switch",
+                "abort",
+                "app",
+                "--expected-epoch",
+                "2",
+                "--reason",
+                why,
+                "--wait=10s",
+            ],
+        )
+        .ok();
     assert_eq!(
         (&aborted["epoch"], &aborted["to"], &aborted["status"]),
         (&3.into(), &"west".into(), &"observed".into())
@@ -47,24 +76,46 @@ async fn a_write_on_its_way_is_refused_once_its_switch_is_aborted() {
 
     // The record has the value that the held update expects. Only the fence differs.
     let rcode = proxy.release().await;
-    assert!([YXRRSET, NXRRSET].contains(&rcode), "the late update was answered with rcode {rcode}");
-    assert_eq!(server.dig(RECORD, "A"), [WEST], "the late update changed the record");
-    assert_eq!(server.dig(FENCE, "TXT"), ["\"v=1 cluster=e2e epoch=3\""], "the late update changed the fence");
+    assert!(
+        [YXRRSET, NXRRSET].contains(&rcode),
+        "the late update was answered with rcode {rcode}"
+    );
+    assert_eq!(
+        server.dig(RECORD, "A"),
+        [WEST],
+        "the late update changed the record"
+    );
+    assert_eq!(
+        server.dig(FENCE, "TXT"),
+        ["\"v=1 cluster=e2e epoch=3\""],
+        "the late update changed the fence"
+    );
     std::thread::sleep(Duration::from_secs(1));
     assert_eq!(watch.end(), [WEST], "the aborted switch was never seen");
 
     cluster.check_switches(&["adopt", "manual", "abort"]);
     let switches = cluster.switches();
-    assert_eq!((&switches[1]["status"], &switches[2]["by"]), (&"superseded".into(), &"e2e".into()));
-    assert_eq!(cluster.ctl(&["switch", "show", "app"]).ok()["evidence"]["reason"], why);
-    println!("MEASURED {:?}: the update of an aborted switch was refused with rcode {rcode}", server.kind);
+    assert_eq!(
+        (&switches[1]["status"], &switches[2]["by"]),
+        (&"superseded".into(), &"e2e".into())
+    );
+    assert_eq!(
+        cluster.ctl(&["switch", "show", "app"]).ok()["evidence"]["reason"],
+        why
+    );
+    println!(
+        "MEASURED {:?}: the update of an aborted switch was refused with rcode {rcode}",
+        server.kind
+    );
 }
 
 /// The provider had accepted the switch already, so DNS answers the other region for a while.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_switch_that_is_written_is_aborted_before_it_is_observed() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let answers = Arc::new(AtomicBool::new(true));
     let nameserver = nameserver(server.address(), answers.clone()).await;
@@ -73,10 +124,16 @@ async fn a_switch_that_is_written_is_aborted_before_it_is_observed() {
     let watch = Watch::begin(server.address());
     // The switch is not observed while a nameserver is silent.
     answers.store(false, Ordering::Relaxed);
-    cluster.ctl(&["switch", "start", "app", "--to", "east"]).ok();
+    cluster
+        .ctl(&["switch", "start", "app", "--to", "east"])
+        .ok();
     watch.until(EAST, SOON);
-    until("the switch is written", SOON, || (cluster.app()?["phase"] == "written").then_some(()));
-    cluster.ctl(&["switch", "abort", "app", "--expected-epoch", "2"]).ok();
+    until("the switch is written", SOON, || {
+        (cluster.app()?["phase"] == "written").then_some(())
+    });
+    cluster
+        .ctl(&["switch", "abort", "app", "--expected-epoch", "2"])
+        .ok();
     answers.store(true, Ordering::Relaxed);
     watch.until(WEST, SOON);
     cluster.serves("west", 3);
@@ -95,8 +152,12 @@ async fn nameserver(server: SocketAddr, open: Arc<AtomicBool>) -> SocketAddr {
                 continue;
             }
             let back = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
-            back.send_to(&bytes[..length], server).await.expect("to send");
-            if let Ok(Ok(length)) = tokio::time::timeout(Duration::from_secs(1), back.recv(&mut bytes)).await {
+            back.send_to(&bytes[..length], server)
+                .await
+                .expect("to send");
+            if let Ok(Ok(length)) =
+                tokio::time::timeout(Duration::from_secs(1), back.recv(&mut bytes)).await
+            {
                 let _ = front.send_to(&bytes[..length], client).await;
             }
         }

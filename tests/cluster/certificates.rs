@@ -9,7 +9,9 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::stage::{Health, POLICY, Regions, Watch};
-use crate::common::cluster::{Cluster, EAST, Node, Person, Place, SOON, WEST, ZONE, make_person, rfc2136, until};
+use crate::common::cluster::{
+    Cluster, EAST, Node, Person, Place, SOON, WEST, ZONE, make_person, rfc2136, until,
+};
 use crate::common::dns_server::{DnsServer, SECRET};
 use crate::readme::{blocks, read};
 
@@ -24,7 +26,10 @@ fn prelude(cluster: &Cluster) -> String {
         homes += &format!("{address}) echo {} ;; ", node.home().display());
         pids += &format!("{address}) echo {} ;; ", node.pid().expect("it runs"));
     }
-    let programs = std::path::Path::new(env!("CARGO_BIN_EXE_quoratectl")).parent().expect("a directory").display();
+    let programs = std::path::Path::new(env!("CARGO_BIN_EXE_quoratectl"))
+        .parent()
+        .expect("a directory")
+        .display();
     format!(
         "set -euo pipefail
         cd {}
@@ -44,18 +49,32 @@ fn prelude(cluster: &Cluster) -> String {
 /// How often each node has read its certificates after a signal.
 fn reloads(cluster: &Cluster) -> Vec<usize> {
     let count = |log: &str| log.matches("reload=true").count();
-    cluster.nodes.iter().map(|node| count(&node.log())).collect()
+    cluster
+        .nodes
+        .iter()
+        .map(|node| count(&node.log()))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_certificate_is_renewed_without_a_missed_probe() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let mut cluster = Cluster::on(&server);
     make_person(&cluster.pki(), "alice", "admin");
     cluster.apply(&regions.service(POLICY));
-    let all_sites = |app: &Value| app["regions"].as_array().expect("regions").iter().all(|r| r["sites_up"] == 3);
-    until("every site sees every region", SOON, || cluster.app().filter(all_sites));
+    let all_sites = |app: &Value| {
+        app["regions"]
+            .as_array()
+            .expect("regions")
+            .iter()
+            .all(|r| r["sites_up"] == 3)
+    };
+    until("every site sees every region", SOON, || {
+        cluster.app().filter(all_sites)
+    });
     let (leader, term) = (cluster.leader(), cluster.seen()[0]["term"].clone());
 
     // A certificate of the old CA, which somebody copied.
@@ -80,9 +99,12 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
         let mut script = prelude(&cluster);
         let mut reloaded = 0;
         for block in blocks(&read("deploy/guide/certificates.md")) {
-            let output =
-                Command::new("bash").args(["-c", &format!("{script}{}", block.script)]).output().expect("bash");
-            let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+            let output = Command::new("bash")
+                .args(["-c", &format!("{script}{}", block.script)])
+                .output()
+                .expect("bash");
+            let text = String::from_utf8_lossy(&output.stdout).into_owned()
+                + &String::from_utf8_lossy(&output.stderr);
             assert!(output.status.success(), "line {}: {text}", block.line);
             println!("{text}");
             if block.script.contains("() {") {
@@ -91,13 +113,26 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
             }
             reloaded += 1;
             until("every node has read its certificates", SOON, || {
-                reloads(&cluster).iter().all(|count| *count == reloaded).then_some(())
+                reloads(&cluster)
+                    .iter()
+                    .all(|count| *count == reloaded)
+                    .then_some(())
             });
         }
-        assert_eq!(reloaded, 4, "the guide renews all certificates, and replaces the CA in three steps");
+        assert_eq!(
+            reloaded, 4,
+            "the guide renews all certificates, and replaces the CA in three steps"
+        );
     });
-    assert!(seen.load(Ordering::Relaxed) > 3, "the service was hardly watched");
-    assert_eq!((cluster.leader(), &cluster.seen()[0]["term"]), (leader, &term), "there was an election");
+    assert!(
+        seen.load(Ordering::Relaxed) > 3,
+        "the service was hardly watched"
+    );
+    assert_eq!(
+        (cluster.leader(), &cluster.seen()[0]["term"]),
+        (leader, &term),
+        "there was an election"
+    );
 
     let person = |dir: &std::path::Path| Person {
         ca: cluster.pki().join("ca.crt"),
@@ -105,7 +140,9 @@ async fn every_certificate_is_renewed_without_a_missed_probe() {
         key: dir.join("admin-alice.key"),
     };
     let node = cluster.nodes[0].grpc.to_string();
-    person(&cluster.dir().join(".config/quorate")).ctl(&node, &["verdict", "list"]).ok();
+    person(&cluster.dir().join(".config/quorate"))
+        .ctl(&node, &["verdict", "list"])
+        .ok();
     person(&stolen).ctl(&node, &["verdict", "list"]).refused(7);
 
     // New connections in both directions, and a failover that needs them.
@@ -127,13 +164,19 @@ fn a_wrong_file_changes_nothing() {
     fs::write(&certificate, "no certificate").expect("to write");
     cluster.nodes[0].reload();
     until("the node logs the mistake", SOON, || {
-        cluster.nodes[0].log().contains("the current ones stay in use").then_some(())
+        cluster.nodes[0]
+            .log()
+            .contains("the current ones stay in use")
+            .then_some(())
     });
     cluster.ctl(&["verdict", "list"]).ok();
     fs::write(&certificate, valid).expect("to write");
     cluster.nodes[0].reload();
     until("the node has read its files", SOON, || {
-        cluster.nodes[0].log().contains("the certificates have not changed").then_some(())
+        cluster.nodes[0]
+            .log()
+            .contains("the certificates have not changed")
+            .then_some(())
     });
     assert!(cluster.node(1).ended().is_none());
 }
@@ -142,32 +185,46 @@ fn a_wrong_file_changes_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn corrected_credentials_are_used_after_a_reload() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("tsig");
     fs::write(&key, SECRET).expect("to write");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).expect("to set permissions");
     let provider = rfc2136(server.address(), server.address());
-    let provider = provider.replace("secret_env = 'E2E_TSIG'", &format!("secret_file = '{}'", key.display()));
+    let provider = provider.replace(
+        "secret_env = 'E2E_TSIG'",
+        &format!("secret_file = '{}'", key.display()),
+    );
     let cluster = Cluster::start(vec![Place::local(provider); 3]);
     cluster.apply(&regions.service(POLICY));
     let watch = Watch::begin(server.address());
     watch.until(WEST, SOON);
     let change_key = |secret: &str| {
         fs::write(&key, secret).expect("to write");
-        let count = |node: &Node| node.log().matches("credentials that were read again").count();
+        let count = |node: &Node| {
+            node.log()
+                .matches("credentials that were read again")
+                .count()
+        };
         for node in &cluster.nodes {
             let before = count(node);
             node.reload();
-            until("the node has read the key", SOON, || (count(node) > before).then_some(()));
+            until("the node has read the key", SOON, || {
+                (count(node) > before).then_some(())
+            });
         }
     };
 
     change_key("bm90IHRoZSBzZWNyZXQgb2YgYW55IGtleQ==");
     regions.west.set(Health::Closed);
     until("the failover waits for the key", SOON, || {
-        cluster.app()?["stalled"].as_str().is_some_and(|why| why.contains("BADSIG")).then_some(())
+        cluster.app()?["stalled"]
+            .as_str()
+            .is_some_and(|why| why.contains("BADSIG"))
+            .then_some(())
     });
     change_key(SECRET);
     watch.until(EAST, SOON);

@@ -11,7 +11,9 @@ use std::time::Duration;
 use quorate::tls::{ANY_NODE, PeerTls};
 use serde_json::Value;
 use tonic::transport::{Channel, Endpoint};
-use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
+use tonic_health::pb::{
+    HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
+};
 use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
@@ -35,7 +37,11 @@ fn forged(cluster: &Cluster, identity: &str) -> Person {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = params.signed_by(&key, &ca).unwrap();
     let certificate = cluster.file("forged.crt", &certificate.pem());
-    Person { ca: pki.join("ca.crt"), certificate, key: cluster.file("forged.key", &key.serialize_pem()) }
+    Person {
+        ca: pki.join("ca.crt"),
+        certificate,
+        key: cluster.file("forged.key", &key.serialize_pem()),
+    }
 }
 
 #[track_caller]
@@ -46,7 +52,9 @@ fn refused(person: &Person, node: SocketAddr, args: &[&str], why: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_who_holds_a_certificate_and_a_role_is_served() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let cluster = Cluster::on(&server);
     cluster.apply(&regions.service(POLICY));
@@ -57,24 +65,57 @@ async fn only_who_holds_a_certificate_and_a_role_is_served() {
     good.ctl(&node.to_string(), &read).ok();
 
     // No certificate.
-    let without = quoratectl(&["--node", &node.to_string(), "--ca", good.ca.to_str().unwrap(), "verdict", "list"]);
-    assert!(without.refused(7).to_string().contains("the node wants a client certificate"));
+    let without = quoratectl(&[
+        "--node",
+        &node.to_string(),
+        "--ca",
+        good.ca.to_str().unwrap(),
+        "verdict",
+        "list",
+    ]);
+    assert!(
+        without
+            .refused(7)
+            .to_string()
+            .contains("the node wants a client certificate")
+    );
     no_tls_and_no_certificate(node, &pki);
     // A certificate from another CA, for a cluster of the same name: node and client refuse each other.
     let elsewhere = cluster.dir().join("elsewhere");
     make_ca(&elsewhere, CLUSTER);
     let stranger = make_person(&elsewhere, "eve", "admin");
-    refused(&Person { ca: good.ca.clone(), ..stranger.clone() }, node, &read, "did not accept your certificate");
     refused(
-        &Person { ca: stranger.ca.clone(), ..good.clone() },
+        &Person {
+            ca: good.ca.clone(),
+            ..stranger.clone()
+        },
+        node,
+        &read,
+        "did not accept your certificate",
+    );
+    refused(
+        &Person {
+            ca: stranger.ca.clone(),
+            ..good.clone()
+        },
         node,
         &read,
         "the node's certificate was not accepted",
     );
     refused(&stranger, node, &read, "certificate was not accepted");
     // Certificates from this CA for another cluster, or without an identity.
-    refused(&forged(&cluster, "quorate://other/admin/eve"), node, &read, "another cluster");
-    refused(&forged(&cluster, "quorate://e2e/emperor/eve"), node, &read, "certificate");
+    refused(
+        &forged(&cluster, "quorate://other/admin/eve"),
+        node,
+        &read,
+        "another cluster",
+    );
+    refused(
+        &forged(&cluster, "quorate://e2e/emperor/eve"),
+        node,
+        &read,
+        "certificate",
+    );
 
     roles(&cluster, node, &good, &pki);
     assert_eq!(cluster.switches(), before, "nothing was changed");
@@ -84,15 +125,35 @@ async fn only_who_holds_a_certificate_and_a_role_is_served() {
 /// Plain text, and TLS without a certificate, get no answer.
 fn no_tls_and_no_certificate(node: SocketAddr, pki: &Path) {
     let mut plain = TcpStream::connect(node).expect("to connect");
-    plain.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
-    plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("to write");
+    plain
+        .set_read_timeout(Some(Duration::from_secs(10)))
+        .expect("a timeout");
+    plain
+        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")
+        .expect("to write");
     let mut answer = vec![];
     let _ = plain.read_to_end(&mut answer);
-    assert!(!answer.windows(4).any(|bytes| bytes == b"grpc"), "plain text was answered");
+    assert!(
+        !answer.windows(4).any(|bytes| bytes == b"grpc"),
+        "plain text was answered"
+    );
 
     let output = Command::new("openssl")
-        .args(["s_client", "-quiet", "-alpn", "h2", "-servername", ANY_NODE, "-verify_return_error"])
-        .args(["-connect", &node.to_string(), "-CAfile", pki.join("ca.crt").to_str().unwrap()])
+        .args([
+            "s_client",
+            "-quiet",
+            "-alpn",
+            "h2",
+            "-servername",
+            ANY_NODE,
+            "-verify_return_error",
+        ])
+        .args([
+            "-connect",
+            &node.to_string(),
+            "-CAfile",
+            pki.join("ca.crt").to_str().unwrap(),
+        ])
         .stdin(Stdio::null())
         .output();
     let Ok(output) = output else {
@@ -131,14 +192,25 @@ fn roles(cluster: &Cluster, node: SocketAddr, viewer: &Person, pki: &Path) {
     }
     // A node's certificate may read, and may not change anything through the public API.
     let certificate = |suffix: &str| pki.join(format!("node-1.{suffix}"));
-    let as_node = Person { ca: viewer.ca.clone(), certificate: certificate("crt"), key: certificate("key") };
+    let as_node = Person {
+        ca: viewer.ca.clone(),
+        certificate: certificate("crt"),
+        key: certificate("key"),
+    };
     as_node.ctl(&node.to_string(), &["verdict", "list"]).ok();
     refused(&as_node, node, operators[0], "needs the role operator");
     // An operator may do what the role allows.
-    let frozen = operator.ctl(&node.to_string(), &["freeze", "app", "--reason", "by otto"]).ok();
+    let frozen = operator
+        .ctl(&node.to_string(), &["freeze", "app", "--reason", "by otto"])
+        .ok();
     assert_eq!(frozen["frozen"], true);
     let app = cluster.app().expect("the service");
-    assert!(app["frozen"].as_str().is_some_and(|why| why.contains("otto") && why.contains("by otto")), "{app}");
+    assert!(
+        app["frozen"]
+            .as_str()
+            .is_some_and(|why| why.contains("otto") && why.contains("by otto")),
+        "{app}"
+    );
     operator.ctl(&node.to_string(), &["unfreeze", "app"]).ok();
     assert_eq!(cluster.app().expect("the service")["frozen"], Value::Null);
 }
@@ -146,14 +218,25 @@ fn roles(cluster: &Cluster, node: SocketAddr, viewer: &Person, pki: &Path) {
 async fn connect(node: SocketAddr, person: &Person) -> Channel {
     let tls = PeerTls::load(&person.ca, &person.certificate, &person.key).expect("the files");
     let endpoint = Endpoint::from_shared(format!("https://{node}")).unwrap();
-    endpoint.tls_config(tls.client(ANY_NODE)).unwrap().connect().await.expect("to connect")
+    endpoint
+        .tls_config(tls.client(ANY_NODE))
+        .unwrap()
+        .connect()
+        .await
+        .expect("to connect")
 }
 
 async fn stock_tools(node: SocketAddr, viewer: &Person) {
     let channel = connect(node, viewer).await;
     for service in ["", "quorate.v1.VerdictService", "quorate.v1.AdminService"] {
-        let request = HealthCheckRequest { service: service.to_owned() };
-        let answer = HealthClient::new(channel.clone()).check(request).await.expect("health").into_inner();
+        let request = HealthCheckRequest {
+            service: service.to_owned(),
+        };
+        let answer = HealthClient::new(channel.clone())
+            .check(request)
+            .await
+            .expect("health")
+            .into_inner();
         assert_eq!(answer.status(), ServingStatus::Serving, "`{service}`");
     }
     let request = ServerReflectionRequest {
@@ -161,13 +244,26 @@ async fn stock_tools(node: SocketAddr, viewer: &Person) {
         message_request: Some(MessageRequest::ListServices(String::new())),
     };
     let requests = tokio_stream::once(request);
-    let mut answers =
-        ServerReflectionClient::new(channel).server_reflection_info(requests).await.expect("reflection").into_inner();
+    let mut answers = ServerReflectionClient::new(channel)
+        .server_reflection_info(requests)
+        .await
+        .expect("reflection")
+        .into_inner();
     let answer = answers.message().await.expect("an answer").expect("one");
     let Some(MessageResponse::ListServicesResponse(list)) = answer.message_response else {
         panic!("another answer: {answer:?}")
     };
-    let names: Vec<_> = list.service.iter().map(|service| service.name.as_str()).collect();
-    assert!(names.contains(&"quorate.v1.VerdictService") && names.contains(&"quorate.v1.AdminService"), "{names:?}");
-    assert!(!names.iter().any(|name| name.contains("raft")), "the peers' service is hidden: {names:?}");
+    let names: Vec<_> = list
+        .service
+        .iter()
+        .map(|service| service.name.as_str())
+        .collect();
+    assert!(
+        names.contains(&"quorate.v1.VerdictService") && names.contains(&"quorate.v1.AdminService"),
+        "{names:?}"
+    );
+    assert!(
+        !names.iter().any(|name| name.contains("raft")),
+        "the peers' service is hidden: {names:?}"
+    );
 }

@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use crate::cluster::stage::{POLICY, Regions, Watch};
-use crate::common::cluster::{Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until};
+use crate::common::cluster::{
+    Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until,
+};
 use crate::common::dns_server::DnsServer;
 use crate::common::hold_proxy::HoldProxy;
 
@@ -31,9 +33,16 @@ async fn a_late_write_is_refused(server: DnsServer, fate: Fate) {
 
     let watch = Watch::begin(server.address());
     proxy.hold_next_update().await;
-    let started = cluster.at(1, &["switch", "start", "app", "--to", "east", "--reason", "held"]).ok();
+    let started = cluster
+        .at(
+            1,
+            &["switch", "start", "app", "--to", "east", "--reason", "held"],
+        )
+        .ok();
     assert_eq!(started["epoch"], 2);
-    tokio::time::timeout(SOON, proxy.caught()).await.expect("the leader's update is on its way");
+    tokio::time::timeout(SOON, proxy.caught())
+        .await
+        .expect("the leader's update is on its way");
     assert_eq!(server.dig(RECORD, "A"), [WEST], "it is held");
     match fate {
         Fate::Stopped => cluster.node(1).stop(),
@@ -45,12 +54,24 @@ async fn a_late_write_is_refused(server: DnsServer, fate: Fate) {
     until("a successor ends epoch 2", SOON, || {
         let got = others(&["--timeout", "3s", "verdict", "get", "app"]);
         let app = &got.json["verdict"];
-        (got.exit == 0 && app["phase"] == "serving" && app["epoch"] == 2 && app["active_region"] == "east")
+        (got.exit == 0
+            && app["phase"] == "serving"
+            && app["epoch"] == 2
+            && app["active_region"] == "east")
             .then_some(())
     });
     watch.until(EAST, SOON);
     until("the service moves back under epoch 3", SOON, || {
-        let back = ["switch", "start", "app", "--to", "west", "--expected-epoch", "2", "--wait=10s"];
+        let back = [
+            "switch",
+            "start",
+            "app",
+            "--to",
+            "west",
+            "--expected-epoch",
+            "2",
+            "--wait=10s",
+        ];
         let back = others(&back);
         assert!([0, 3, 5].contains(&back.exit), "{back:?}");
         (back.exit == 0).then(|| assert_eq!(back.json["epoch"], 3))
@@ -59,9 +80,20 @@ async fn a_late_write_is_refused(server: DnsServer, fate: Fate) {
     assert_eq!(server.dig(FENCE, "TXT"), ["\"v=1 cluster=e2e epoch=3\""]);
 
     let rcode = proxy.release().await;
-    assert!([YXRRSET, NXRRSET].contains(&rcode), "the late update was answered with rcode {rcode}");
-    assert_eq!(server.dig(RECORD, "A"), [WEST], "the late update changed the record");
-    assert_eq!(server.dig(FENCE, "TXT"), ["\"v=1 cluster=e2e epoch=3\""], "the late update changed the fence");
+    assert!(
+        [YXRRSET, NXRRSET].contains(&rcode),
+        "the late update was answered with rcode {rcode}"
+    );
+    assert_eq!(
+        server.dig(RECORD, "A"),
+        [WEST],
+        "the late update changed the record"
+    );
+    assert_eq!(
+        server.dig(FENCE, "TXT"),
+        ["\"v=1 cluster=e2e epoch=3\""],
+        "the late update changed the fence"
+    );
 
     // The old leader comes back and follows.
     match fate {
@@ -71,9 +103,16 @@ async fn a_late_write_is_refused(server: DnsServer, fate: Fate) {
     cluster.check_hashes();
     cluster.serves("west", 3);
     std::thread::sleep(Duration::from_secs(1));
-    assert_eq!(watch.end(), [WEST, EAST, WEST], "the late write was never seen");
+    assert_eq!(
+        watch.end(),
+        [WEST, EAST, WEST],
+        "the late write was never seen"
+    );
     cluster.check_switches(&["adopt", "manual", "manual"]);
-    println!("MEASURED {:?} {fate:?}: the late update was refused with rcode {rcode}", server.kind);
+    println!(
+        "MEASURED {:?} {fate:?}: the late update was refused with rcode {rcode}",
+        server.kind
+    );
 }
 
 /// Makes this node the leader.
@@ -89,19 +128,27 @@ pub fn lead(cluster: &Cluster, id: u64) {
     // An election voids the opinions, and a manual switch needs the candidate up.
     until("both regions are up again", SOON, || {
         let app = cluster.app()?;
-        app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up").then_some(())
+        app["regions"]
+            .as_array()?
+            .iter()
+            .all(|region| region["verdict"] == "up")
+            .then_some(())
     });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn by_bind_from_a_leader_that_was_paused() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     a_late_write_is_refused(server, Fate::Stopped).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn by_knot_from_a_leader_that_was_killed() {
-    let Some(server) = DnsServer::knot(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::knot(ZONE, &["app"]) else {
+        return;
+    };
     a_late_write_is_refused(server, Fate::Killed).await;
 }

@@ -14,15 +14,24 @@ const ROUNDS: u32 = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn distance_and_a_paused_follower_cause_no_election() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let provider = rfc2136(server.address(), server.address());
     // A message and its answer take twice as long as the default timing expects.
-    let place = Place { latency: Duration::from_millis(100), timing: "", ..Place::local(provider) };
+    let place = Place {
+        latency: Duration::from_millis(100),
+        timing: "",
+        ..Place::local(provider)
+    };
     let mut cluster = Cluster::start(vec![place; 3]);
     let leader = cluster.leader();
     let term = |cluster: &Cluster| cluster.at(leader, &["member", "list"]).ok()["term"].clone();
     let (before, logged) = (term(&cluster), cluster.node(leader).log().len());
-    let rounds = std::env::var("ELECTION_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(ROUNDS);
+    let rounds = std::env::var("ELECTION_ROUNDS")
+        .ok()
+        .and_then(|rounds| rounds.parse().ok())
+        .unwrap_or(ROUNDS);
     for _ in 0..rounds {
         let follower = cluster.node(leader % 3 + 1);
         follower.stop();
@@ -30,25 +39,41 @@ async fn distance_and_a_paused_follower_cause_no_election() {
         follower.resume();
         std::thread::sleep(PAUSE);
     }
-    assert_eq!((cluster.leader(), term(&cluster)), (leader, before), "another leader was elected");
-    assert!(!cluster.node(leader).log()[logged..].contains("stepped down"), "the leader interrupted its work");
+    assert_eq!(
+        (cluster.leader(), term(&cluster)),
+        (leader, before),
+        "another leader was elected"
+    );
+    assert!(
+        !cluster.node(leader).log()[logged..].contains("stepped down"),
+        "the leader interrupted its work"
+    );
 }
 
 /// Quick elections need a short lease. Here each call to the DNS server takes longer than that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn distant_sites_write_to_a_slow_provider() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let link = Link::slow(server.address(), Duration::from_millis(300)).await;
     let provider = rfc2136(link.address, server.address());
-    let place = Place { latency: Duration::from_millis(100), timing: "", ..Place::local(provider) };
+    let place = Place {
+        latency: Duration::from_millis(100),
+        timing: "",
+        ..Place::local(provider)
+    };
     let (regions, cluster) = (Regions::start().await, Cluster::start(vec![place; 3]));
     cluster.apply(&with_defaults(&regions.service(POLICY)));
     let watch = Watch::begin(server.address());
     watch.until(WEST, SOON);
     let died = regions.west.set(Health::Closed);
     let moved = watch.until(EAST, SOON).duration_since(died);
-    println!("MEASURED 200 ms between sites, 600 ms to the DNS server: outage to dig {} ms", moved.as_millis());
+    println!(
+        "MEASURED 200 ms between sites, 600 ms to the DNS server: outage to dig {} ms",
+        moved.as_millis()
+    );
     assert_eq!(watch.end(), [WEST, EAST]);
 }
 
@@ -56,14 +81,28 @@ async fn distant_sites_write_to_a_slow_provider() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_wrong_round_trip_is_logged() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let provider = rfc2136(server.address(), server.address());
-    let place = |timing| Place { latency: Duration::from_millis(100), timing, ..Place::local(provider.clone()) };
-    let [short, shorter] = ["[timing]\nround_trip = '20ms'", "[timing]\nround_trip = '10ms'"];
+    let place = |timing| Place {
+        latency: Duration::from_millis(100),
+        timing,
+        ..Place::local(provider.clone())
+    };
+    let [short, shorter] = [
+        "[timing]\nround_trip = '20ms'",
+        "[timing]\nround_trip = '10ms'",
+    ];
     let mut cluster = Cluster::prepare([short, short, shorter].map(place).into());
     cluster.form();
-    for text in ["is 20 ms here and 10 ms on node 3", "ms to answer, and elections may fail: set `round_trip`"] {
-        until(text, SOON, || cluster.node(1).log().contains(text).then_some(()));
+    for text in [
+        "is 20 ms here and 10 ms on node 3",
+        "ms to answer, and elections may fail: set `round_trip`",
+    ] {
+        until(text, SOON, || {
+            cluster.node(1).log().contains(text).then_some(())
+        });
     }
     let log = cluster.node(1).log();
     assert_eq!(log.matches("set the same on all nodes").count(), 1, "{log}");
@@ -72,24 +111,43 @@ async fn a_wrong_round_trip_is_logged() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn the_last_node_logs_that_it_has_no_leader() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let mut cluster = Cluster::on(&server);
     let leader = cluster.leader();
     let survivor = leader % 3 + 1;
     cluster.node(survivor % 3 + 1).kill();
     cluster.node(leader).kill();
-    until("it warns", SOON, || cluster.node(survivor).log().contains("this node has no leader").then_some(()));
+    until("it warns", SOON, || {
+        cluster
+            .node(survivor)
+            .log()
+            .contains("this node has no leader")
+            .then_some(())
+    });
     let refused = cluster.at(survivor, &["freeze", "--reason", "x"]);
-    assert!(refused.exit == 5 && refused.stderr.contains("the command was not carried out"), "{refused:?}");
+    assert!(
+        refused.exit == 5 && refused.stderr.contains("the command was not carried out"),
+        "{refused:?}"
+    );
     assert!(!refused.stderr.contains("leads, and only"), "{refused:?}");
     cluster.node(leader).start();
-    until("it has one again", SOON, || cluster.node(survivor).log().contains("has a leader again").then_some(()));
+    until("it has one again", SOON, || {
+        cluster
+            .node(survivor)
+            .log()
+            .contains("has a leader again")
+            .then_some(())
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_leader_without_followers_warns_once() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let mut cluster = Cluster::on(&server);
     let leader = cluster.leader();
     let logged = cluster.node(leader).log().len();
@@ -97,7 +155,17 @@ async fn a_leader_without_followers_warns_once() {
         cluster.node(follower).kill();
     }
     // By then it has tried several times.
-    until("it warns", SOON, || cluster.node(leader).log()[logged..].contains("has no leader").then_some(()));
+    until("it warns", SOON, || {
+        cluster.node(leader).log()[logged..]
+            .contains("has no leader")
+            .then_some(())
+    });
     let log = cluster.node(leader).log();
-    assert!(log[logged..].matches("no quorum confirms this leader").count() <= 1, "{log}");
+    assert!(
+        log[logged..]
+            .matches("no quorum confirms this leader")
+            .count()
+            <= 1,
+        "{log}"
+    );
 }

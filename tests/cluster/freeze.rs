@@ -9,7 +9,9 @@ use crate::common::dns_server::DnsServer;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_frozen_service_stays_and_says_so() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let cluster = Cluster::on(&server);
     cluster.apply(&regions.service(POLICY));
@@ -17,9 +19,21 @@ async fn a_frozen_service_stays_and_says_so() {
     watch.until(WEST, SOON);
     for whole_cluster in [false, true] {
         let service: &[&str] = if whole_cluster { &[] } else { &["app"] };
-        cluster.ctl(&[&["freeze"], service, &["--reason", "a migration until three"]].concat()).ok();
-        let (active, dead, alive) =
-            if whole_cluster { ("east", &regions.east, WEST) } else { ("west", &regions.west, EAST) };
+        cluster
+            .ctl(
+                &[
+                    &["freeze"],
+                    service,
+                    &["--reason", "a migration until three"],
+                ]
+                .concat(),
+            )
+            .ok();
+        let (active, dead, alive) = if whole_cluster {
+            ("east", &regions.east, WEST)
+        } else {
+            ("west", &regions.west, EAST)
+        };
         dead.set(Health::Closed);
         let explained = until("explain names the freeze as what holds", SOON, || {
             let explained = cluster.ctl(&["explain", "app"]);
@@ -42,12 +56,21 @@ async fn a_frozen_service_stays_and_says_so() {
         let thawed = Instant::now();
         cluster.ctl(&[&["unfreeze"], service].concat()).ok();
         let moved = watch.until(alive, SOON);
-        println!("MEASURED unfrozen: to dig {} ms", moved.duration_since(thawed).as_millis());
-        until("the service is served again", SOON, || (cluster.app()?["phase"] == "serving").then_some(()));
+        println!(
+            "MEASURED unfrozen: to dig {} ms",
+            moved.duration_since(thawed).as_millis()
+        );
+        until("the service is served again", SOON, || {
+            (cluster.app()?["phase"] == "serving").then_some(())
+        });
         dead.set(Health::Up);
         until("both are up again", SOON, || {
             let app = cluster.app()?;
-            app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up").then_some(())
+            app["regions"]
+                .as_array()?
+                .iter()
+                .all(|region| region["verdict"] == "up")
+                .then_some(())
         });
     }
     assert_eq!(watch.end(), [WEST, EAST, WEST]);

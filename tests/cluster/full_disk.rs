@@ -14,7 +14,10 @@ struct SmallDisk(PathBuf);
 impl SmallDisk {
     fn mount(at: &Path) -> Self {
         fs::create_dir(at).unwrap();
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=80m", "tmpfs"]).arg(at).status();
+        let mounted = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=80m", "tmpfs"])
+            .arg(at)
+            .status();
         assert!(mounted.expect("mount to run").success());
         Self(at.to_owned())
     }
@@ -29,7 +32,9 @@ impl Drop for SmallDisk {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     if !nix::unistd::geteuid().is_root() {
         return crate::common::skip("only root can mount a small disk");
     }
@@ -44,17 +49,37 @@ async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
     let (data, before) = (node.data(), node.home().join("before"));
     fs::rename(&data, &before).unwrap();
     let _disk = SmallDisk::mount(&data);
-    assert!(Command::new("cp").arg("-a").arg(before.join(".")).arg(&data).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .arg(before.join("."))
+            .arg(&data)
+            .status()
+            .unwrap()
+            .success()
+    );
     node.start();
-    until("the node warns", SOON, || node.log().contains("the disk is nearly full").then_some(()));
+    until("the node warns", SOON, || {
+        node.log().contains("the disk is nearly full").then_some(())
+    });
     cluster.leader();
     cluster.ctl(&["member", "lead", &leader.to_string()]).ok();
 
     let ballast = data.join("ballast");
-    let _ = Command::new("dd").args(["if=/dev/zero", "bs=64k"]).arg(format!("of={}", ballast.display())).output();
+    let _ = Command::new("dd")
+        .args(["if=/dev/zero", "bs=64k"])
+        .arg(format!("of={}", ballast.display()))
+        .output();
     let node = cluster.node(leader);
     let ended = until("the node ends", SOON, || node.ended());
-    assert!(!ended.success() && node.log().contains("make space, then start this node again"), "{}", node.log());
+    assert!(
+        !ended.success()
+            && node
+                .log()
+                .contains("make space, then start this node again"),
+        "{}",
+        node.log()
+    );
     regions.west.set(Health::Closed);
     watch.until(EAST, SOON);
 
@@ -62,7 +87,11 @@ async fn a_node_with_a_full_disk_warns_and_ends_and_the_others_fail_over() {
     cluster.node(leader).start();
     until("the node has caught up", SOON, || {
         let listed = cluster.at(leader, &["member", "list"]).json;
-        listed["members"].as_array()?.iter().all(|member| member["health"] == "ok").then_some(())
+        listed["members"]
+            .as_array()?
+            .iter()
+            .all(|member| member["health"] == "ok")
+            .then_some(())
     });
     cluster.check_hashes();
 }

@@ -7,29 +7,44 @@ use serde_json::json;
 use tokio::{runtime::Handle, task::block_in_place};
 
 use crate::cluster::stage::{POLICY, Regions};
-use crate::common::cluster::{Cluster, HTTP_TOKEN, Place, SOON, ZONE, quoratectl, rfc2136, until, write_secret};
+use crate::common::cluster::{
+    Cluster, HTTP_TOKEN, Place, SOON, ZONE, quoratectl, rfc2136, until, write_secret,
+};
 use crate::common::dns_server::DnsServer;
 use crate::common::fake_http::{FakeHttp, Reply};
 
-const FOR_PROGRAMS: [&str; 4] =
-    ["/metrics", "/v1/verdicts", "/v1/services/app/regions/west/active", "/v1/services/app/regions/west/lease"];
+const FOR_PROGRAMS: [&str; 4] = [
+    "/metrics",
+    "/v1/verdicts",
+    "/v1/services/app/regions/west/active",
+    "/v1/services/app/regions/west/lease",
+];
 const NEW_TOKEN: &str = "a-new-token-for-programs";
 
 /// Asks the first node with a new connection, and trusts the CA that the cluster has now. `None` without an answer.
 fn status(cluster: &Cluster, scheme: &str, path: &str, authorization: Option<&str>) -> Option<u16> {
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let ca = reqwest::Certificate::from_pem(&fs::read(cluster.pki().join("ca.crt")).unwrap()).unwrap();
-    let client = reqwest::Client::builder().no_proxy().tls_certs_only([ca]).build().unwrap();
+    let ca =
+        reqwest::Certificate::from_pem(&fs::read(cluster.pki().join("ca.crt")).unwrap()).unwrap();
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([ca])
+        .build()
+        .unwrap();
     let mut request = client.get(format!("{scheme}://{}{path}", cluster.nodes[0].http));
     if let Some(authorization) = authorization {
         request = request.header("authorization", authorization);
     }
-    block_in_place(|| Handle::current().block_on(request.send())).ok().map(|answer| answer.status().as_u16())
+    block_in_place(|| Handle::current().block_on(request.send()))
+        .ok()
+        .map(|answer| answer.status().as_u16())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn programs_need_tls_and_a_token_and_a_reload_replaces_every_secret() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let paths = Arc::new(Mutex::new(vec![]));
     let received = paths.clone();
     let chat = FakeHttp::start(move |call| {
@@ -40,58 +55,105 @@ async fn programs_need_tls_and_a_token_and_a_reload_replaces_every_secret() {
     let secrets = tempfile::tempdir().unwrap();
     let chat_url = secrets.path().join("chat");
     write_secret(&chat_url, &format!("http://{}/old", chat.address));
-    let channel = format!("[notify.chat]\ntype = 'slack'\nurl_file = '{}'\n", chat_url.display());
+    let channel = format!(
+        "[notify.chat]\ntype = 'slack'\nurl_file = '{}'\n",
+        chat_url.display()
+    );
     let place = Place::local(rfc2136(server.address(), server.address()) + &channel);
-    let cluster = Cluster::start(vec![Place { has_https: true, ..place }]);
+    let cluster = Cluster::start(vec![Place {
+        has_https: true,
+        ..place
+    }]);
     let regions = Regions::start().await;
     cluster.apply(&regions.service(POLICY));
-    let with_token = |path: &str, token: &str| status(&cluster, "https", path, Some(&format!("Bearer {token}")));
+    let with_token =
+        |path: &str, token: &str| status(&cluster, "https", path, Some(&format!("Bearer {token}")));
 
     for path in FOR_PROGRAMS {
         assert_eq!(status(&cluster, "https", path, None), Some(401), "{path}");
         assert_eq!(with_token(path, NEW_TOKEN), Some(401), "{path}");
         // The first lease comes half a minute after the adoption.
-        assert!(matches!(with_token(path, HTTP_TOKEN), Some(200 | 503)), "{path}");
+        assert!(
+            matches!(with_token(path, HTTP_TOKEN), Some(200 | 503)),
+            "{path}"
+        );
     }
     assert_eq!(status(&cluster, "https", "/livez", None), Some(200));
     assert_eq!(status(&cluster, "http", "/livez", None), None);
-    assert_eq!(cluster.nodes[0].quorated("health"), (true, "ok\n".to_owned()));
+    assert_eq!(
+        cluster.nodes[0].quorated("health"),
+        (true, "ok\n".to_owned())
+    );
 
     // Both tokens work while the programs change over.
     let node = &cluster.nodes[0];
-    write_secret(&node.home().join("tokens"), &format!("{HTTP_TOKEN}\n\n{NEW_TOKEN}\n"));
+    write_secret(
+        &node.home().join("tokens"),
+        &format!("{HTTP_TOKEN}\n\n{NEW_TOKEN}\n"),
+    );
     write_secret(&chat_url, &format!("http://{}/new", chat.address));
     node.reload();
-    until("the new token works", SOON, || (with_token("/metrics", NEW_TOKEN) == Some(200)).then_some(()));
+    until("the new token works", SOON, || {
+        (with_token("/metrics", NEW_TOKEN) == Some(200)).then_some(())
+    });
     assert_eq!(with_token("/metrics", HTTP_TOKEN), Some(200));
     until("the channel has its new address", SOON, || {
         cluster.ctl(&["notify", "test"]).ok();
-        paths.lock().unwrap().contains(&"/new".to_owned()).then_some(())
+        paths
+            .lock()
+            .unwrap()
+            .contains(&"/new".to_owned())
+            .then_some(())
     });
 
     // A mistake must not open the port.
     write_secret(&node.home().join("tokens"), "\n");
     node.reload();
-    until("the node refuses the empty file", SOON, || node.log().contains("tokens is empty").then_some(()));
+    until("the node refuses the empty file", SOON, || {
+        node.log().contains("tokens is empty").then_some(())
+    });
     assert_eq!(status(&cluster, "https", "/metrics", None), Some(401));
 
     write_secret(&node.home().join("tokens"), NEW_TOKEN);
     write_secret(&secrets.path().join("password"), "a password for people");
     let file = node.home().join("node.toml");
-    let password = format!("http_password_file = '{}'\n[probes]", secrets.path().join("password").display());
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("[probes]", &password)).unwrap();
+    let password = format!(
+        "http_password_file = '{}'\n[probes]",
+        secrets.path().join("password").display()
+    );
+    fs::write(
+        &file,
+        fs::read_to_string(&file)
+            .unwrap()
+            .replace("[probes]", &password),
+    )
+    .unwrap();
     node.reload();
-    until("the old token is refused", SOON, || (with_token("/metrics", HTTP_TOKEN) == Some(401)).then_some(()));
-    assert_eq!(status(&cluster, "https", "/", None), Some(401), "the page has its password");
+    until("the old token is refused", SOON, || {
+        (with_token("/metrics", HTTP_TOKEN) == Some(401)).then_some(())
+    });
+    assert_eq!(
+        status(&cluster, "https", "/", None),
+        Some(401),
+        "the page has its password"
+    );
     assert!(!node.log().contains(HTTP_TOKEN) && !node.log().contains(NEW_TOKEN));
 
     // After the three steps, only a certificate of the new CA is trusted.
     for _ in 0..3 {
-        quoratectl(&["pki", "renew", cluster.pki().to_str().unwrap(), "--replace-ca"]).ok();
+        quoratectl(&[
+            "pki",
+            "renew",
+            cluster.pki().to_str().unwrap(),
+            "--replace-ca",
+        ])
+        .ok();
     }
     assert_eq!(with_token("/metrics", NEW_TOKEN), None);
     for file in ["node-1.crt", "node-1.key"] {
         fs::copy(cluster.pki().join(file), node.home().join(file)).unwrap();
     }
-    until("the port has the new certificate", SOON * 2, || with_token("/metrics", NEW_TOKEN));
+    until("the port has the new certificate", SOON * 2, || {
+        with_token("/metrics", NEW_TOKEN)
+    });
 }

@@ -21,13 +21,26 @@ fn apply(cluster: &Cluster, toml: &str, more: &[&str]) -> Answer {
 }
 
 fn violations(error: &Value) -> Vec<String> {
-    let text = |v: &Value| format!("{}: {}", v["field"].as_str().unwrap(), v["description"].as_str().unwrap());
-    error["violations"].as_array().expect("violations").iter().map(text).collect()
+    let text = |v: &Value| {
+        format!(
+            "{}: {}",
+            v["field"].as_str().unwrap(),
+            v["description"].as_str().unwrap()
+        )
+    };
+    error["violations"]
+        .as_array()
+        .expect("violations")
+        .iter()
+        .map(text)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_input_is_refused_whole_and_changes_nothing() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let cluster = Cluster::on(&server);
     let good = regions.service(POLICY);
@@ -42,23 +55,49 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
     // An edit, its result, and the text of its one violation.
     let cases = [
         ("rise = 2", "rose = 2", "unknown key `rose`"),
-        ("timeout = '300ms'", "timeout = '500ms'", "the timeout of 500ms is not less than the interval"),
-        ("name = 'app'\ntype", "name = 'app.example.org.'\ntype", "lies outside of the zone"),
-        (&*format!("values = {{ A = ['{EAST}'] }}"), "values = {}", "the region has no value for A"),
+        (
+            "timeout = '300ms'",
+            "timeout = '500ms'",
+            "the timeout of 500ms is not less than the interval",
+        ),
+        (
+            "name = 'app'\ntype",
+            "name = 'app.example.org.'\ntype",
+            "lies outside of the zone",
+        ),
+        (
+            &*format!("values = {{ A = ['{EAST}'] }}"),
+            "values = {}",
+            "the region has no value for A",
+        ),
     ];
     for (from, to, why) in cases {
         let error = apply(&cluster, &edited(from, to), &[]).refused(8);
         let violations = violations(&error);
-        assert!(violations.len() == 1 && violations[0].contains(why), "{why}: {violations:?}");
+        assert!(
+            violations.len() == 1 && violations[0].contains(why),
+            "{why}: {violations:?}"
+        );
     }
     // Valid text with records that nobody can read needs a confirmation.
     let cases = [
-        ("provider = 'main'", "provider = 'other'", "has no provider `other` (it has: main)"),
-        ("zone = 'example.test'", "zone = 'example.net'", "example.net"),
+        (
+            "provider = 'main'",
+            "provider = 'other'",
+            "has no provider `other` (it has: main)",
+        ),
+        (
+            "zone = 'example.test'",
+            "zone = 'example.net'",
+            "example.net",
+        ),
     ];
     for (from, to, why) in cases {
         let answer = apply(&cluster, &edited(from, to), &[]);
-        assert!(answer.exit == 3 && answer.json["changes"].to_string().contains(why), "{why}: {answer:?}");
+        assert!(
+            answer.exit == 3 && answer.json["changes"].to_string().contains(why),
+            "{why}: {answer:?}"
+        );
     }
     assert_eq!(snapshot(&cluster, &server), before);
 
@@ -71,7 +110,11 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
     assert_eq!(changed["result"], "changed");
     until("both regions are up", SOON, || {
         let app = cluster.app()?;
-        app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up").then_some(())
+        app["regions"]
+            .as_array()?
+            .iter()
+            .all(|region| region["verdict"] == "up")
+            .then_some(())
     });
     cluster.check_switches(&["adopt"]);
     cluster.check_hashes();
@@ -82,16 +125,28 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
 fn ten_errors(cluster: &Cluster) {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/services/");
     let toml = std::fs::read_to_string(format!("{fixtures}ten-errors.toml")).expect("the fixture");
-    let expected = std::fs::read_to_string(format!("{fixtures}ten-errors.txt")).expect("the expected errors");
+    let expected =
+        std::fs::read_to_string(format!("{fixtures}ten-errors.txt")).expect("the expected errors");
     let error = apply(cluster, &toml, &[]).refused(8);
     let violations = violations(&error);
     assert_eq!(violations.len(), 10, "{violations:#?}");
-    for line in expected.lines().filter_map(|line| line.strip_prefix("ten-errors.toml:")) {
-        let Some((place, message)) = line.split_once(": error: ") else { continue };
+    for line in expected
+        .lines()
+        .filter_map(|line| line.strip_prefix("ten-errors.toml:"))
+    {
+        let Some((place, message)) = line.split_once(": error: ") else {
+            continue;
+        };
         let number = place.split(':').next().unwrap();
-        let found = violations.iter().find(|violation| violation.contains(message));
-        let found = found.unwrap_or_else(|| panic!("`{message}` was not reported: {violations:#?}"));
-        assert!(found.contains(&format!("line {number}")) || found.contains(&format!("{number}:")), "no line: {found}");
+        let found = violations
+            .iter()
+            .find(|violation| violation.contains(message));
+        let found =
+            found.unwrap_or_else(|| panic!("`{message}` was not reported: {violations:#?}"));
+        assert!(
+            found.contains(&format!("line {number}")) || found.contains(&format!("{number}:")),
+            "no line: {found}"
+        );
     }
 }
 
@@ -99,14 +154,25 @@ fn dry_runs(cluster: &Cluster, good: &str) {
     assert_eq!(apply(cluster, good, &[]).ok()["result"], "unchanged");
     let dry = |toml: &str| apply(cluster, toml, &["--dry-run"]).ok();
     let answer = dry(&good.replacen("rise = 2", "rise = 3", 1));
-    assert_eq!((&answer["result"], &answer["applied"]), (&"changed".into(), &false.into()));
+    assert_eq!(
+        (&answer["result"], &answer["applied"]),
+        (&"changed".into(), &false.into())
+    );
     assert_eq!(dry(good)["result"], "unchanged");
     // Another service may not use the same record.
-    let taken = apply(cluster, &good.replacen("name = 'app'", "name = 'shop'", 1), &["--dry-run"]).refused(3);
+    let taken = apply(
+        cluster,
+        &good.replacen("name = 'app'", "name = 'shop'", 1),
+        &["--dry-run"],
+    )
+    .refused(3);
     assert!(taken.to_string().contains("RECORD_CONFLICT"), "{taken}");
     let shop = good.replace("name = 'app'", "name = 'shop'");
     let answer = apply(cluster, &shop, &["--dry-run"]).ok();
-    assert_eq!((&answer["result"], &answer["service"]), (&"created".into(), &"shop".into()));
+    assert_eq!(
+        (&answer["result"], &answer["service"]),
+        (&"created".into(), &"shop".into())
+    );
 }
 
 /// Requests that make no sense in the present state.
@@ -117,11 +183,23 @@ fn requests(cluster: &Cluster) {
         assert!(error.to_string().contains(why), "{why}: {error}");
     };
     refused(&[&start[..], &["north"]].concat(), 4, "north");
-    refused(&[&start[..], &["east", "--expected-epoch", "7"]].concat(), 3, "EPOCH_CHANGED");
-    refused(&[&start[..], &["east", "--override", "gravity"]].concat(), 8, "gravity");
+    refused(
+        &[&start[..], &["east", "--expected-epoch", "7"]].concat(),
+        3,
+        "EPOCH_CHANGED",
+    );
+    refused(
+        &[&start[..], &["east", "--override", "gravity"]].concat(),
+        8,
+        "gravity",
+    );
     refused(&["switch", "start", "shop", "--to", "east"], 4, "shop");
     refused(&["verdict", "get", "shop"], 4, "shop");
     refused(&["switch", "show", "app", "99"], 4, "99");
     refused(&["service", "remove", "shop"], 4, "shop");
-    refused(&["member", "init", "1=paris@127.0.0.1:7400"], 3, "ALREADY_INITIALISED");
+    refused(
+        &["member", "init", "1=paris@127.0.0.1:7400"],
+        3,
+        "ALREADY_INITIALISED",
+    );
 }

@@ -12,13 +12,18 @@ const ROUNDS: u64 = 5;
 
 /// The seed of the random instants. `QUORATE_SEED` sets another.
 fn seed() -> u64 {
-    std::env::var("QUORATE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(20_251_019)
+    std::env::var("QUORATE_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(20_251_019)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_leader_killed_at_any_instant_costs_time_only() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let mut cluster = Cluster::on(&server);
     cluster.apply(&regions.service(POLICY));
@@ -29,12 +34,20 @@ async fn a_leader_killed_at_any_instant_costs_time_only() {
     for round in 0..ROUNDS {
         let epoch = round + 2;
         let west_is_active = round % 2 == 0;
-        let (from, to) = if west_is_active { (&regions.west, &regions.east) } else { (&regions.east, &regions.west) };
+        let (from, to) = if west_is_active {
+            (&regions.west, &regions.east)
+        } else {
+            (&regions.east, &regions.west)
+        };
         let leader = cluster.leader();
         until("both regions are up long enough", SOON, || {
             let explained = cluster.ctl(&["explain", "app", "--to", to.name()]);
             let rules = explained.json["rules"].as_array()?;
-            let passes = |name: &str| rules.iter().any(|rule| rule["rule"] == name && rule["outcome"] == "pass");
+            let passes = |name: &str| {
+                rules
+                    .iter()
+                    .any(|rule| rule["rule"] == name && rule["outcome"] == "pass")
+            };
             (passes("steady") && passes("candidate-up")).then_some(())
         });
         // A manual switch begins at once, and a failover once the sites agree.
@@ -42,7 +55,10 @@ async fn a_leader_killed_at_any_instant_costs_time_only() {
         let (cause, after) = if by_hand {
             ("manual", Duration::from_millis(random.random_range(0..250)))
         } else {
-            ("failover", INTERVAL * 3 / 2 + Duration::from_millis(random.random_range(0..700)))
+            (
+                "failover",
+                INTERVAL * 3 / 2 + Duration::from_millis(random.random_range(0..700)),
+            )
         };
         causes.push(cause);
         let began = Instant::now();
@@ -52,7 +68,11 @@ async fn a_leader_killed_at_any_instant_costs_time_only() {
         cluster.serves(to.name(), epoch);
         let seen = watch.until(if west_is_active { EAST } else { WEST }, SOON);
         // A successor needs an election first. An earlier change is the dead leader's own write.
-        let done = if seen < killed + Duration::from_millis(300) { "after its write" } else { "before its write" };
+        let done = if seen < killed + Duration::from_millis(300) {
+            "after its write"
+        } else {
+            "before its write"
+        };
         println!(
             "MEASURED round {round}: {cause} to {}, leader {leader} killed after {} ms, {done}; seen in DNS after {} ms",
             to.name(),
@@ -67,7 +87,11 @@ async fn a_leader_killed_at_any_instant_costs_time_only() {
     let seen = watch.end();
     let expected: Vec<_> = [WEST, EAST].into_iter().cycle().take(seen.len()).collect();
     assert_eq!(seen, expected, "the record went from region to region");
-    assert_eq!(seen.len() as u64, ROUNDS + 1, "each switch was seen once, and no other");
+    assert_eq!(
+        seen.len() as u64,
+        ROUNDS + 1,
+        "each switch was seen once, and no other"
+    );
 }
 
 /// Begins a switch and kills the leader after a while. Returns whether a manual switch was acknowledged.
@@ -86,7 +110,9 @@ fn begin_and_kill(
     }
     let ask = cluster.asker(leader);
     let region = to.name().to_owned();
-    let asked = std::thread::spawn(move || ask(&["--timeout", "3s", "switch", "start", "app", "--to", &region]));
+    let asked = std::thread::spawn(move || {
+        ask(&["--timeout", "3s", "switch", "start", "app", "--to", &region])
+    });
     std::thread::sleep(after);
     cluster.node(leader).kill();
     let answer = asked.join().expect("no panic");
@@ -104,7 +130,15 @@ fn is_committed(cluster: &Cluster, to: &Region, epoch: u64, by_hand: bool, ackno
         }
         assert!(!acknowledged, "epoch {epoch} was acknowledged and is lost");
         if by_hand {
-            let again = cluster.ctl(&["switch", "start", "app", "--to", to.name(), "--expected-epoch", &before]);
+            let again = cluster.ctl(&[
+                "switch",
+                "start",
+                "app",
+                "--to",
+                to.name(),
+                "--expected-epoch",
+                &before,
+            ]);
             assert!([0, 3, 5, 6].contains(&again.exit), "{again:?}");
         }
         None

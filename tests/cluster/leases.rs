@@ -43,15 +43,28 @@ impl Database {
     }
 
     fn run(&self, statement: &str) -> String {
-        let output = Command::new("sqlite3").args(["-cmd", ".timeout 5000"]).arg(&self.0).arg(statement).output();
+        let output = Command::new("sqlite3")
+            .args(["-cmd", ".timeout 5000"])
+            .arg(&self.0)
+            .arg(statement)
+            .output();
         let output = output.expect("sqlite3 to run");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("UTF-8").trim().to_owned()
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8(output.stdout)
+            .expect("UTF-8")
+            .trim()
+            .to_owned()
     }
 
     /// When a region's jobs began, first and last; `None`: none did.
     fn runs(&self, region: &str) -> Option<(f64, f64)> {
-        let row = self.run(&format!("select min(at), max(at) from runs where region = '{region}'"));
+        let row = self.run(&format!(
+            "select min(at), max(at) from runs where region = '{region}'"
+        ));
         let (first, last) = row.split_once('|')?;
         Some((first.parse().ok()?, last.parse().ok()?))
     }
@@ -79,8 +92,15 @@ impl Worker {
         app::artisan(application, &["test:dispatch", "--endless"], &env);
         let output = fs::File::create(application.join(format!("{region}.log"))).expect("a file");
         let mut worker = Command::new("php");
-        worker.args(["artisan", "queue:work", "--sleep=1"]).current_dir(application).envs(env);
-        worker.stdin(Stdio::null()).stdout(output).stderr(Stdio::null()).process_group(0);
+        worker
+            .args(["artisan", "queue:work", "--sleep=1"])
+            .current_dir(application)
+            .envs(env);
+        worker
+            .stdin(Stdio::null())
+            .stdout(output)
+            .stderr(Stdio::null())
+            .process_group(0);
         Self(worker.spawn().expect("php to run"))
     }
 }
@@ -99,14 +119,23 @@ async fn workers_of_two_regions_never_hold_the_lease_at_once() {
     if !php_is_there() || !available("sqlite3", "sqlite3") {
         return;
     }
-    let Some(world) = World::start().await else { return };
+    let Some(world) = World::start().await else {
+        return;
+    };
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let directory = tempfile::Builder::new().prefix("quorate-workers-").tempdir().expect("a directory");
+    let directory = tempfile::Builder::new()
+        .prefix("quorate-workers-")
+        .tempdir()
+        .expect("a directory");
     app::make(directory.path());
-    let log = Database::make(directory.path().join("runs.sqlite"), "create table runs (region text, at real)");
+    let log = Database::make(
+        directory.path().join("runs.sqlite"),
+        "create table runs (region text, at real)",
+    );
     let leader = u8::try_from(world.cluster.leader()).expect("a small number");
     let distant = World::others(leader).next().expect("two others");
-    let [near_west, near_east] = [leader, distant].map(|site| format!("http://{}:7780", world.net.site(site)));
+    let [near_west, near_east] =
+        [leader, distant].map(|site| format!("http://{}:7780", world.net.site(site)));
     let _west = Worker::start(directory.path(), "west", &near_west, &log);
     let _east = Worker::start(directory.path(), "east", &near_east, &log);
     until("jobs run in west", PATIENCE, || log.runs("west"));
@@ -114,20 +143,45 @@ async fn workers_of_two_regions_never_hold_the_lease_at_once() {
     let (status, answer) = ask(&near_east, "east", "active");
     assert_eq!((status, &answer["why"]), (503, &"west is active".into()));
     let (status, answer) = ask(&near_east, "north", "lease");
-    assert_eq!((status, &answer["why"]), (404, &"app has no region \"north\"; its regions are: west, east".into()));
+    assert_eq!(
+        (status, &answer["why"]),
+        (
+            404,
+            &"app has no region \"north\"; its regions are: west, east".into()
+        )
+    );
 
     World::others(leader).for_each(|other| world.net.cut_between(leader, other));
     world.regions.west.set(Health::BlackHole);
     until("jobs run in east", PATIENCE, || log.runs("east"));
     // Without a quorum nobody gets a lease, but traffic goes on.
     let (status, answer) = ask(&near_west, "west", "lease");
-    assert_eq!((status, &answer["is_known"]), (503, &false.into()), "{answer}");
+    assert_eq!(
+        (status, &answer["is_known"]),
+        (503, &false.into()),
+        "{answer}"
+    );
     let (status, answer) = ask(&near_west, "west", "active");
-    assert!(status == 200 && answer["age_ms"].as_u64() > Some(10_000), "{answer}");
+    assert!(
+        status == 200 && answer["age_ms"].as_u64() > Some(10_000),
+        "{answer}"
+    );
 
     world.net.heal(leader, Cut::Sites);
-    until("west's node knows that east is active", SOON, || (ask(&near_west, "west", "active").0 == 503).then_some(()));
-    let ((_, last), (first, _)) = (log.runs("west").expect("jobs"), log.runs("east").expect("jobs"));
-    println!("MEASURED from the end of west's last lease to the first job in east: {:.1} s", first - last - LEASE);
-    assert!(first >= last + LEASE - ANSWER, "both regions had the lease for {:.1} s", last + LEASE - first);
+    until("west's node knows that east is active", SOON, || {
+        (ask(&near_west, "west", "active").0 == 503).then_some(())
+    });
+    let ((_, last), (first, _)) = (
+        log.runs("west").expect("jobs"),
+        log.runs("east").expect("jobs"),
+    );
+    println!(
+        "MEASURED from the end of west's last lease to the first job in east: {:.1} s",
+        first - last - LEASE
+    );
+    assert!(
+        first >= last + LEASE - ANSWER,
+        "both regions had the lease for {:.1} s",
+        last + LEASE - first
+    );
 }

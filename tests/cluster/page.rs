@@ -11,13 +11,17 @@ use crate::page::Viewer;
 
 fn status(node: &Node, headers: &str) -> String {
     let mut answer = String::new();
-    node.get("/", headers).read_to_string(&mut answer).expect("an answer");
+    node.get("/", headers)
+        .read_to_string(&mut answer)
+        .expect("an answer");
     answer.lines().next().unwrap_or_default().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let mut cluster = Cluster::on(&server);
     cluster.apply(&regions.service(POLICY));
@@ -25,14 +29,22 @@ async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
     assert!(status(&cluster.nodes[0], "").contains(" 200 "));
 
     let mut viewer = Viewer::new(cluster.node(alone).get("/events", ""));
-    viewer.until("service/app", |app| app["headline"] == "west is active and up." && app["is_protected"] == true);
+    viewer.until("service/app", |app| {
+        app["headline"] == "west is active and up." && app["is_protected"] == true
+    });
     // Every site sends its last checks.
     for site in ["paris", "frankfurt", "dublin"] {
-        viewer.until("checks/app", |checks| checks["east"][site][0][0].as_i64() > Some(0));
+        viewer.until("checks/app", |checks| {
+            checks["east"][site][0][0].as_i64() > Some(0)
+        });
     }
     regions.west.set(Health::Closed);
-    viewer.until("service/app", |app| app["headline"] == "east is active and up.");
-    viewer.until("timeline", |events| events.to_string().contains("failover app: west -> east"));
+    viewer.until("service/app", |app| {
+        app["headline"] == "east is active and up."
+    });
+    viewer.until("timeline", |events| {
+        events.to_string().contains("failover app: west -> east")
+    });
 
     let others = || cluster.nodes.iter().filter(|node| node.id != alone);
     others().for_each(Node::stop);
@@ -51,7 +63,9 @@ async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
     };
     let mut restarted = |headers: &str| {
         cluster.node(alone).kill();
-        cluster.node(alone).start_with(&[("E2E_PAGE", "correct horse")]);
+        cluster
+            .node(alone)
+            .start_with(&[("E2E_PAGE", "correct horse")]);
         cluster.leader();
         status(cluster.node(alone), headers)
     };
@@ -60,5 +74,11 @@ async fn the_page_shows_a_failover_and_the_loss_of_the_quorum() {
     configure("[probes]", "http_password_env = 'E2E_PAGE'\n[probes]");
     assert!(restarted("").contains(" 401 "));
     let password = BASE64.encode(b"ada:correct horse");
-    assert!(status(cluster.node(alone), &format!("Authorization: Basic {password}\r\n")).contains(" 200 "));
+    assert!(
+        status(
+            cluster.node(alone),
+            &format!("Authorization: Basic {password}\r\n")
+        )
+        .contains(" 200 ")
+    );
 }

@@ -8,20 +8,33 @@ use crate::common::dns_server::DnsServer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_reads_what_was_written_and_admits_when_it_cannot() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
     let regions = Regions::start().await;
     let cluster = Cluster::on(&server);
     cluster.apply(&regions.service(POLICY));
 
     // Every node shows at once what another one acknowledged.
-    for (round, (writer, to)) in [(1, "east"), (2, "west"), (3, "east")].into_iter().enumerate() {
-        let started = cluster.at(writer, &["switch", "start", "app", "--to", to]).ok();
+    for (round, (writer, to)) in [(1, "east"), (2, "west"), (3, "east")]
+        .into_iter()
+        .enumerate()
+    {
+        let started = cluster
+            .at(writer, &["switch", "start", "app", "--to", to])
+            .ok();
         let epoch = started["epoch"].as_u64().unwrap();
         assert_eq!(epoch, round as u64 + 2);
         for reader in 1..=3 {
             let read = cluster.at(reader, &["verdict", "get", "app"]).ok();
-            assert_eq!((&read["verdict"]["epoch"], &read["read"]["answered_by"]), (&epoch.into(), &reader.into()));
-            assert!(read["read"]["age_ms"].is_null(), "a linearizable read has no age: {read}");
+            assert_eq!(
+                (&read["verdict"]["epoch"], &read["read"]["answered_by"]),
+                (&epoch.into(), &reader.into())
+            );
+            assert!(
+                read["read"]["age_ms"].is_null(),
+                "a linearizable read has no age: {read}"
+            );
         }
         cluster.serves(to, epoch);
     }
@@ -32,7 +45,9 @@ async fn every_node_reads_what_was_written_and_admits_when_it_cannot() {
         let others = || cluster.nodes.iter().filter(|node| node.id != alone);
         others().for_each(crate::common::cluster::Node::stop);
         until("a stale read tells a growing age", SOON, || {
-            let stale = cluster.at(alone, &["--consistency", "stale", "verdict", "get", "app"]).ok();
+            let stale = cluster
+                .at(alone, &["--consistency", "stale", "verdict", "get", "app"])
+                .ok();
             assert_eq!(stale["verdict"]["epoch"], 4);
             (stale["read"]["age_ms"].as_u64()? > 1500).then_some(())
         });
@@ -46,10 +61,15 @@ async fn every_node_reads_what_was_written_and_admits_when_it_cannot() {
                 took.as_millis()
             );
             assert!(took < Duration::from_secs(10), "{took:?}: {error}");
-            assert!(!error["message"].as_str().unwrap_or_default().is_empty(), "{error}");
+            assert!(
+                !error["message"].as_str().unwrap_or_default().is_empty(),
+                "{error}"
+            );
         }
         others().for_each(crate::common::cluster::Node::resume);
-        until("the cluster goes on", SOON, || (cluster.at(alone, &["verdict", "get", "app"]).exit == 0).then_some(()));
+        until("the cluster goes on", SOON, || {
+            (cluster.at(alone, &["verdict", "get", "app"]).exit == 0).then_some(())
+        });
     }
     cluster.check_switches(&["adopt", "manual", "manual", "manual"]);
     cluster.check_hashes();

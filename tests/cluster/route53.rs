@@ -11,7 +11,9 @@ use quorate::secret::Secret;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::stage::{Health, POLICY, Regions, Watch};
-use crate::common::cluster::{CLUSTER, Cluster, EAST, FENCE, PROVIDER, Place, RECORD, SOON, WEST, ZONE, until};
+use crate::common::cluster::{
+    CLUSTER, Cluster, EAST, FENCE, PROVIDER, Place, RECORD, SOON, WEST, ZONE, until,
+};
 use crate::common::dns_server;
 use crate::common::fake_ovh::FakeOvh;
 use crate::common::fault_proxy::{Fault, FaultProxy};
@@ -47,9 +49,12 @@ async fn at_route53_with_eight_others_racing_for_the_same_record() {
     if !dns_server::available("dig", "bind9-dnsutils") {
         return;
     }
-    let Some(server) = Ministack::start() else { return };
+    let Some(server) = Ministack::start() else {
+        return;
+    };
     let zone = Zone::create(server.address(), ZONE).await;
-    zone.change(&[("CREATE", set(RECORD, "A", 30, &[WEST], ""))]).await;
+    zone.change(&[("CREATE", set(RECORD, "A", 30, &[WEST], ""))])
+        .await;
     let proxy = FaultProxy::start(server.address()).await;
     let (shown, _showing) = nameserver(zone.clone()).await;
     let regions = Regions::start().await;
@@ -61,12 +66,23 @@ async fn at_route53_with_eight_others_racing_for_the_same_record() {
     let cluster = Cluster::start(vec![Place::local(provider); 3]);
     cluster.apply(&regions.service(POLICY));
     cluster.serves("west", 1);
-    assert_eq!(zone.values(FENCE, "TXT").await, [format!("v=1 cluster={CLUSTER} epoch=1")]);
+    assert_eq!(
+        zone.values(FENCE, "TXT").await,
+        [format!("v=1 cluster={CLUSTER} epoch=1")]
+    );
 
     // Eight others have read the record, and each has a batch for the next epoch.
-    let keys = Keys { id: Secret::new(KEY), secret: Secret::new(KEY), token: None };
+    let keys = Keys {
+        id: Secret::new(KEY),
+        secret: Secret::new(KEY),
+        token: None,
+    };
     let racer = Route53::new(&Route53Config {
-        aws: Settings { endpoint_url: Some(server.url()), keys: Some(keys), ..Settings::default() },
+        aws: Settings {
+            endpoint_url: Some(server.url()),
+            keys: Some(keys),
+            ..Settings::default()
+        },
         hosted_zones: [].into(),
         set_identifier: None,
         timeout: quorate::providers::CALL_TIMEOUT,
@@ -80,9 +96,20 @@ async fn at_route53_with_eight_others_racing_for_the_same_record() {
         ttl: 30,
     };
     let expected = racer.read(&record).await.unwrap();
-    let rrset = RrSet { ttl: 30, values: [RecordValue::parse(RecordType::A, EAST).unwrap()].into() };
-    let fence = Fence { cluster: CLUSTER.parse().unwrap(), epoch: Epoch(2) };
-    let change = Arc::new(ConditionalWrite { record, expected, rrset, fence });
+    let rrset = RrSet {
+        ttl: 30,
+        values: [RecordValue::parse(RecordType::A, EAST).unwrap()].into(),
+    };
+    let fence = Fence {
+        cluster: CLUSTER.parse().unwrap(),
+        epoch: Epoch(2),
+    };
+    let change = Arc::new(ConditionalWrite {
+        record,
+        expected,
+        rrset,
+        fence,
+    });
 
     // The leader's own batch is held back, so that all nine arrive together.
     let watch = Watch::begin(shown.dns);
@@ -108,13 +135,26 @@ async fn at_route53_with_eight_others_racing_for_the_same_record() {
         if leader == 1 { "won" } else { "found it done" },
         moved.duration_since(died).as_millis()
     );
-    assert_eq!(won + leader, 1, "one batch of nine is made: {receipts} {results:?}");
+    assert_eq!(
+        won + leader,
+        1,
+        "one batch of nine is made: {receipts} {results:?}"
+    );
     assert_eq!(zone.values(RECORD, "A").await, [EAST]);
-    assert_eq!(zone.values(FENCE, "TXT").await, [format!("v=1 cluster={CLUSTER} epoch=2")]);
+    assert_eq!(
+        zone.values(FENCE, "TXT").await,
+        [format!("v=1 cluster={CLUSTER} epoch=2")]
+    );
 
     // Late batches with an old reading change nothing.
     let late = join_all((0..RACERS).map(|_| racer.write(&change))).await;
-    assert!(late.iter().all(|result| matches!(result, Err(ProviderError::Stale(_)))), "{late:?}");
+    assert!(
+        late.iter()
+            .all(|result| matches!(result, Err(ProviderError::Stale(_)))),
+        "{late:?}"
+    );
     assert_eq!(watch.end(), [WEST, EAST]);
-    until("the trouble is over", SOON, || cluster.app()?["stalled"].is_null().then_some(()));
+    until("the trouble is over", SOON, || {
+        cluster.app()?["stalled"].is_null().then_some(())
+    });
 }

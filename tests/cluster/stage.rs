@@ -13,12 +13,19 @@ use crate::common::cluster::{EAST, PROVIDER, RECORD, WEST, ZONE, until};
 /// The interval between two probes of a site.
 pub const INTERVAL: Duration = Duration::from_millis(500);
 /// A policy that makes tests short: `fall` and `rise` 2, and a region that came back may take over soon.
-pub const POLICY: &str = "fall = 2\nrise = 2\nsteady = '100ms'\nreconcile = '5s'\nopinion_ttl = '4s'\n";
+pub const POLICY: &str =
+    "fall = 2\nrise = 2\nsteady = '100ms'\nreconcile = '5s'\nopinion_ttl = '4s'\n";
 
 /// The default policy and the default probes. Only outages that take long show a difference.
 pub fn with_defaults(service: &str) -> String {
     let (service, _) = service.split_once("[policy]").expect("a policy");
-    service.replace(&format!("interval = '{}ms', timeout = '300ms', ", INTERVAL.as_millis()), "")
+    service.replace(
+        &format!(
+            "interval = '{}ms', timeout = '300ms', ",
+            INTERVAL.as_millis()
+        ),
+        "",
+    )
 }
 
 /// The service's two regions, `west` preferred.
@@ -35,7 +42,10 @@ impl Regions {
     /// On an address that nodes in other namespaces reach.
     pub async fn on(ip: Ipv4Addr) -> Self {
         let region = async |name| Region::start(name, ip).await.expect("a region");
-        Self { west: region("west").await, east: region("east").await }
+        Self {
+            west: region("west").await,
+            east: region("east").await,
+        }
     }
 
     /// A service file with this policy.
@@ -91,7 +101,10 @@ impl Watch {
                 std::thread::sleep(Duration::from_millis(20));
             }
         });
-        Self { seen, thread: Some(thread) }
+        Self {
+            seen,
+            thread: Some(thread),
+        }
     }
 
     /// Waits until the record answers this value alone; returns since when it does.
@@ -99,7 +112,10 @@ impl Watch {
     pub fn until(&self, value: &str, within: Duration) -> Instant {
         until(&format!("{RECORD} answers {value}"), within, || {
             let seen = lock(&self.seen);
-            seen.changes.last().filter(|(_, answer)| *answer == [value]).map(|(at, _)| *at)
+            seen.changes
+                .last()
+                .filter(|(_, answer)| *answer == [value])
+                .map(|(at, _)| *at)
         })
     }
 
@@ -110,7 +126,10 @@ impl Watch {
         let seen = lock(&self.seen);
         assert!(seen.answers > 0, "the server never answered");
         let one = |(_, answer): &(Instant, Vec<String>)| {
-            assert!(*answer == [WEST] || *answer == [EAST], "the record was {answer:?}: empty, or no region's (5)");
+            assert!(
+                *answer == [WEST] || *answer == [EAST],
+                "the record was {answer:?}: empty, or no region's (5)"
+            );
             answer[0].clone()
         };
         seen.changes.iter().map(one).collect()
@@ -137,7 +156,15 @@ fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
 /// What `dig` finds, sorted; `None` when no server answered at all.
 pub fn ask(server: SocketAddr, name: &str, rtype: &str) -> Option<Vec<String>> {
     let output = Command::new("dig")
-        .args(["+noall", "+comments", "+answer", "+norecurse", "+tries=1", "+time=2", &format!("@{}", server.ip())])
+        .args([
+            "+noall",
+            "+comments",
+            "+answer",
+            "+norecurse",
+            "+tries=1",
+            "+time=2",
+            &format!("@{}", server.ip()),
+        ])
         .args(["-p", &server.port().to_string(), name, rtype])
         .output()
         .expect("dig to run");
@@ -146,9 +173,13 @@ pub fn ask(server: SocketAddr, name: &str, rtype: &str) -> Option<Vec<String>> {
     if !text.contains(";; flags: qr") {
         return None;
     }
-    let answers = text.lines().filter(|line| !line.starts_with(';') && !line.is_empty());
-    let mut values: Vec<String> =
-        answers.filter_map(|line| line.split_whitespace().nth(4)).map(str::to_owned).collect();
+    let answers = text
+        .lines()
+        .filter(|line| !line.starts_with(';') && !line.is_empty());
+    let mut values: Vec<String> = answers
+        .filter_map(|line| line.split_whitespace().nth(4))
+        .map(str::to_owned)
+        .collect();
     values.sort();
     Some(values)
 }

@@ -14,15 +14,32 @@ pub struct Ran {
 impl Ran {
     /// How many violations the last line counts.
     pub fn violations(&self) -> Option<u64> {
-        let last = self.said.lines().rev().find(|line| line.starts_with("{:violations "))?;
-        last.trim_start_matches("{:violations ").split([',', '}']).next()?.parse().ok()
+        let last = self
+            .said
+            .lines()
+            .rev()
+            .find(|line| line.starts_with("{:violations "))?;
+        last.trim_start_matches("{:violations ")
+            .split([',', '}'])
+            .next()?
+            .parse()
+            .ok()
     }
 
     /// The invariants that were broken, as the checkers write them: `6`, `:linearizability`.
     pub fn invariants(&self) -> Vec<String> {
-        let last = self.said.lines().rev().find_map(|line| line.split_once(":invariants ["));
-        last.map(|(_, list)| list.trim_end_matches("]}").split_whitespace().map(str::to_owned).collect())
-            .unwrap_or_default()
+        let last = self
+            .said
+            .lines()
+            .rev()
+            .find_map(|line| line.split_once(":invariants ["));
+        last.map(|(_, list)| {
+            list.trim_end_matches("]}")
+                .split_whitespace()
+                .map(str::to_owned)
+                .collect()
+        })
+        .unwrap_or_default()
     }
 }
 
@@ -33,7 +50,8 @@ pub fn run_checkers(args: &[&str]) -> Option<Ran> {
 
 /// Runs the `-main` of a namespace below `jepsen/src` or `jepsen/test`.
 pub fn run_main(namespace: &str, args: &[&str]) -> Option<Ran> {
-    let jar = std::env::var("CLOJURE_JAR").unwrap_or_else(|_| "/usr/share/java/clojure.jar".to_owned());
+    let jar =
+        std::env::var("CLOJURE_JAR").unwrap_or_else(|_| "/usr/share/java/clojure.jar".to_owned());
     if !Path::new(&jar).exists() {
         let needed = format!("{jar} is missing: apt-get install clojure");
         crate::common::skip(&needed);
@@ -44,6 +62,10 @@ pub fn run_main(namespace: &str, args: &[&str]) -> Option<Ran> {
         .env("CLOJURE_MAIN", namespace)
         .output()
         .expect("the checkers to run");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    Some(Ran { exit: output.status.code().unwrap_or(-1), said })
+    let said = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    Some(Ran {
+        exit: output.status.code().unwrap_or(-1),
+        said,
+    })
 }

@@ -178,14 +178,22 @@ impl Answer {
     /// The answer of a command that must have succeeded.
     #[track_caller]
     pub fn ok(self) -> Value {
-        assert_eq!(self.exit, 0, "quoratectl failed: {} {}", self.json, self.stderr);
+        assert_eq!(
+            self.exit, 0,
+            "quoratectl failed: {} {}",
+            self.json, self.stderr
+        );
         self.json
     }
 
     /// The error of a command that must have failed with this exit code.
     #[track_caller]
     pub fn refused(self, exit: i32) -> Value {
-        assert_eq!(self.exit, exit, "another exit code was expected: {} {}", self.json, self.stderr);
+        assert_eq!(
+            self.exit, exit,
+            "another exit code was expected: {} {}",
+            self.json, self.stderr
+        );
         self.json["error"].clone()
     }
 }
@@ -198,7 +206,10 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {within:?} in vain for this: {what}");
+        assert!(
+            Instant::now() < deadline,
+            "waited {within:?} in vain for this: {what}"
+        );
         std::thread::sleep(Duration::from_millis(40));
     }
 }
@@ -220,22 +231,58 @@ pub fn run_quoratectl(program: &Path, args: &[&str]) -> Answer {
         .stdin(Stdio::null())
         .output()
         .expect("quoratectl to run");
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let said = if output.status.success() || !out.trim().is_empty() { &out } else { &err };
+    let (out, err) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
+    let said = if output.status.success() || !out.trim().is_empty() {
+        &out
+    } else {
+        &err
+    };
     let json = serde_json::from_str(said).unwrap_or(Value::String(said.trim().to_owned()));
-    Answer { exit: output.status.code().unwrap_or(-1), json, stderr: err.into_owned(), took: began.elapsed() }
+    Answer {
+        exit: output.status.code().unwrap_or(-1),
+        json,
+        stderr: err.into_owned(),
+        took: began.elapsed(),
+    }
 }
 
 /// Makes a CA in `dir`.
 pub fn make_ca(dir: &Path, cluster: &str) {
-    quoratectl(&["pki", "init", path(dir), "--cluster", cluster, "--days", "2"]).ok();
+    quoratectl(&[
+        "pki",
+        "init",
+        path(dir),
+        "--cluster",
+        cluster,
+        "--days",
+        "2",
+    ])
+    .ok();
 }
 
 /// Issues a person's certificate from the CA in `dir`.
 pub fn make_person(dir: &Path, name: &str, role: &str) -> Person {
-    let issued = quoratectl(&["pki", "issue", path(dir), "--person", name, "--role", role, "--days", "1"]).ok();
+    let issued = quoratectl(&[
+        "pki",
+        "issue",
+        path(dir),
+        "--person",
+        name,
+        "--role",
+        role,
+        "--days",
+        "1",
+    ])
+    .ok();
     let of = |key: &str| PathBuf::from(issued[key].as_str().expect("a path"));
-    Person { ca: dir.join("ca.crt"), certificate: of("certificate"), key: of("key") }
+    Person {
+        ca: dir.join("ca.crt"),
+        certificate: of("certificate"),
+        key: of("key"),
+    }
 }
 
 /// Writes a file that only its owner can read.
@@ -252,11 +299,19 @@ impl Cluster {
     /// A node for each place, with certificate, configuration and store. None of them runs.
     pub fn prepare(places: Vec<Place>) -> Self {
         let seat = Seat::take();
-        let dir = tempfile::Builder::new().prefix("quorate-e2e-").tempdir().expect("a temporary directory");
+        let dir = tempfile::Builder::new()
+            .prefix("quorate-e2e-")
+            .tempdir()
+            .expect("a temporary directory");
         let pki = dir.path().join("pki");
         make_ca(&pki, CLUSTER);
         let admin = make_person(&pki, "e2e", "admin");
-        let mut cluster = Self { nodes: vec![], admin, dir, _seat: seat };
+        let mut cluster = Self {
+            nodes: vec![],
+            admin,
+            dir,
+            _seat: seat,
+        };
         for place in places {
             cluster.add_node(place);
         }
@@ -277,12 +332,20 @@ impl Cluster {
         let members: Vec<String> = self.nodes.iter().map(Node::as_member).collect();
         let mut args = vec!["member", "init"];
         args.extend(members.iter().map(String::as_str));
-        until("the first node forms the cluster", SOON, || (self.at(1, &args).exit == 0).then_some(()));
+        until("the first node forms the cluster", SOON, || {
+            (self.at(1, &args).exit == 0).then_some(())
+        });
     }
 
     /// Three nodes on loopback that update `server`.
     pub fn on(server: &DnsServer) -> Self {
-        Self::start(vec![Place::local(rfc2136(server.address(), server.address())); 3])
+        Self::start(vec![
+            Place::local(rfc2136(
+                server.address(),
+                server.address()
+            ));
+            3
+        ])
     }
 
     /// Makes a node's certificate, configuration and store; starts nothing.
@@ -290,21 +353,61 @@ impl Cluster {
         let id = self.nodes.len() as u64 + 1;
         let pki = self.pki();
         let ip = place.ip.to_string();
-        let names: &[&str] = if place.has_https { &["--name", &ip] } else { &[] };
-        quoratectl(&[&["pki", "issue", path(&pki), "--node-id", &id.to_string(), "--days", "1"], names].concat()).ok();
+        let names: &[&str] = if place.has_https {
+            &["--name", &ip]
+        } else {
+            &[]
+        };
+        quoratectl(
+            &[
+                &[
+                    "pki",
+                    "issue",
+                    path(&pki),
+                    "--node-id",
+                    &id.to_string(),
+                    "--days",
+                    "1",
+                ],
+                names,
+            ]
+            .concat(),
+        )
+        .ok();
         let home = self.dir.path().join(format!("node-{id}"));
         fs::create_dir(&home).expect("a directory");
-        for file in ["ca.crt", &format!("node-{id}.crt"), &format!("node-{id}.key")] {
+        for file in [
+            "ca.crt",
+            &format!("node-{id}.crt"),
+            &format!("node-{id}.key"),
+        ] {
             fs::copy(pki.join(file), home.join(file)).expect("a copy for the node");
         }
         // In a namespace of its own a node has all ports to itself.
-        let port = |fixed| if place.netns.is_some() { fixed } else { dns_server::free_port_on(place.ip) };
+        let port = |fixed| {
+            if place.netns.is_some() {
+                fixed
+            } else {
+                dns_server::free_port_on(place.ip)
+            }
+        };
         let (grpc, http) = ((place.ip, port(7700)).into(), (place.ip, port(7780)).into());
         let site = SITES[self.nodes.len() % SITES.len()];
-        let slow = || block_in_place(|| Handle::current().block_on(Link::slow(grpc, place.latency)));
+        let slow =
+            || block_in_place(|| Handle::current().block_on(Link::slow(grpc, place.latency)));
         let link = (!place.latency.is_zero()).then(slow);
         let program = env!("CARGO_BIN_EXE_quorated");
-        let node = Node { id, site, grpc, http, program, place, link, home, child: None };
+        let node = Node {
+            id,
+            site,
+            grpc,
+            http,
+            program,
+            place,
+            link,
+            home,
+            child: None,
+        };
         node.configure();
         let made = node.quorated("init");
         assert!(made.0, "quorated init failed: {}", made.1);
@@ -324,7 +427,10 @@ impl Cluster {
 
     /// The node of this number.
     pub fn node(&mut self, id: u64) -> &mut Node {
-        self.nodes.iter_mut().find(|node| node.id == id).expect("the node")
+        self.nodes
+            .iter_mut()
+            .find(|node| node.id == id)
+            .expect("the node")
     }
 
     /// Asks whichever node answers, as the admin.
@@ -334,19 +440,35 @@ impl Cluster {
 
     /// The same with the `quoratectl` of any release.
     pub fn ctl_of(&self, program: &Path, args: &[&str]) -> Answer {
-        let nodes: Vec<String> = self.nodes.iter().filter(|n| n.child.is_some()).map(|n| n.grpc.to_string()).collect();
-        run_quoratectl(program, &[&self.admin.connection(&nodes.join(",")), args].concat())
+        let nodes: Vec<String> = self
+            .nodes
+            .iter()
+            .filter(|n| n.child.is_some())
+            .map(|n| n.grpc.to_string())
+            .collect();
+        run_quoratectl(
+            program,
+            &[&self.admin.connection(&nodes.join(",")), args].concat(),
+        )
     }
 
     /// Asks this node only, as the admin.
     pub fn at(&self, id: u64, args: &[&str]) -> Answer {
-        let node = self.nodes.iter().find(|node| node.id == id).expect("the node");
+        let node = self
+            .nodes
+            .iter()
+            .find(|node| node.id == id)
+            .expect("the node");
         self.admin.ctl(&node.grpc.to_string(), args)
     }
 
     /// The same, to be asked from another thread.
     pub fn asker(&self, id: u64) -> impl FnOnce(&[&str]) -> Answer + Send + 'static {
-        let node = self.nodes.iter().find(|node| node.id == id).expect("the node");
+        let node = self
+            .nodes
+            .iter()
+            .find(|node| node.id == id)
+            .expect("the node");
         let (admin, address) = (self.admin.clone(), node.grpc.to_string());
         move |args| admin.ctl(&address, args)
     }
@@ -359,7 +481,8 @@ impl Cluster {
             let leader = seen.first()?["leader"].as_u64()?;
             let agree = seen.iter().all(|of| of["leader"].as_u64() == Some(leader));
             let running = self.nodes.iter().filter(|node| node.runs()).count();
-            (agree && seen.len() == running && self.at(leader, &["verdict", "list"]).exit == 0).then_some(leader)
+            (agree && seen.len() == running && self.at(leader, &["verdict", "list"]).exit == 0)
+                .then_some(leader)
         })
     }
 
@@ -367,12 +490,24 @@ impl Cluster {
     pub fn seen(&self) -> Vec<Value> {
         // All at once, so that they have a chance to be seen at one index.
         let answers: Vec<Answer> = std::thread::scope(|scope| {
-            let running: Vec<_> = self.nodes.iter().filter(|node| node.runs()).map(|node| node.id).collect();
+            let running: Vec<_> = self
+                .nodes
+                .iter()
+                .filter(|node| node.runs())
+                .map(|node| node.id)
+                .collect();
             let ask = |id| scope.spawn(move || self.at(id, &["--timeout", "2s", "member", "list"]));
             let asked: Vec<_> = running.into_iter().map(ask).collect();
-            asked.into_iter().map(|thread| thread.join().expect("no panic")).collect()
+            asked
+                .into_iter()
+                .map(|thread| thread.join().expect("no panic"))
+                .collect()
         });
-        answers.into_iter().filter(|answer| answer.exit == 0).map(|answer| answer.json).collect()
+        answers
+            .into_iter()
+            .filter(|answer| answer.exit == 0)
+            .map(|answer| answer.json)
+            .collect()
     }
 
     /// Waits until one node was seen at the same index as each other node that runs, and checks that their states are equal
@@ -380,21 +515,29 @@ impl Cluster {
     #[track_caller]
     pub fn check_hashes(&self) -> u64 {
         let running = self.nodes.iter().filter(|node| node.runs()).count();
-        let mut at = std::collections::BTreeMap::<u64, std::collections::BTreeMap<u64, String>>::new();
+        let mut at =
+            std::collections::BTreeMap::<u64, std::collections::BTreeMap<u64, String>>::new();
         until("all nodes tell their state at one index", SOON, || {
             for of in self.seen() {
                 let (index, node) = (of["applied_index"].as_u64()?, of["answered_by"].as_u64()?);
-                at.entry(index).or_default().insert(node, of["state_hash"].as_str()?.to_owned());
+                at.entry(index)
+                    .or_default()
+                    .insert(node, of["state_hash"].as_str()?.to_owned());
             }
             for (index, hashes) in &at {
                 let mut all = hashes.values();
                 let first = all.next();
-                assert!(all.all(|hash| Some(hash) == first), "states differ at index {index}: {hashes:?}");
+                assert!(
+                    all.all(|hash| Some(hash) == first),
+                    "states differ at index {index}: {hashes:?}"
+                );
             }
             // On a busy machine the log moves on while the nodes are asked, so all of them may never meet at one index.
             self.nodes.iter().find_map(|witness| {
                 let mut met = std::collections::BTreeSet::new();
-                let mut meetings = at.iter().filter(|(_, hashes)| hashes.contains_key(&witness.id));
+                let mut meetings = at
+                    .iter()
+                    .filter(|(_, hashes)| hashes.contains_key(&witness.id));
                 let last = meetings.find(|(_, hashes)| {
                     met.extend(hashes.keys().copied());
                     met.len() == running
@@ -414,23 +557,33 @@ impl Cluster {
             assert!([0, 5, 6].contains(&answer.exit), "{answer:?}");
             (answer.exit == 0).then_some(())
         });
-        until("the service is adopted and its regions are up", SOON, || {
-            let app = self.app()?;
-            let regions = app["regions"].as_array()?;
-            (app["phase"] == "serving" && regions.iter().all(|region| region["verdict"] == "up")).then_some(())
-        });
+        until(
+            "the service is adopted and its regions are up",
+            SOON,
+            || {
+                let app = self.app()?;
+                let regions = app["regions"].as_array()?;
+                (app["phase"] == "serving"
+                    && regions.iter().all(|region| region["verdict"] == "up"))
+                .then_some(())
+            },
+        );
     }
 
     /// The certificate and key of a node, for somebody who stole them.
     pub fn node_tls(&self, id: u64) -> PeerTls {
         let pki = self.pki();
-        let (certificate, key) = (pki.join(format!("node-{id}.crt")), pki.join(format!("node-{id}.key")));
+        let (certificate, key) = (
+            pki.join(format!("node-{id}.crt")),
+            pki.join(format!("node-{id}.key")),
+        );
         PeerTls::load(&pki.join("ca.crt"), &certificate, &key).expect("the node's certificate")
     }
 
     /// The certificate of the admin, for calls without `quoratectl`.
     pub fn admin_tls(&self) -> PeerTls {
-        PeerTls::load(&self.admin.ca, &self.admin.certificate, &self.admin.key).expect("the admin's certificate")
+        PeerTls::load(&self.admin.ca, &self.admin.certificate, &self.admin.key)
+            .expect("the admin's certificate")
     }
 
     /// Writes a file.
@@ -449,11 +602,21 @@ impl Cluster {
     /// Waits until the service serves this region under this epoch.
     #[track_caller]
     pub fn serves(&self, region: &str, epoch: u64) {
-        until(&format!("app serves {region} under epoch {epoch}"), SOON, || {
-            let app = self.app()?;
-            assert!(app["epoch"].as_u64()? <= epoch, "one switch too many: {app}");
-            (app["phase"] == "serving" && app["active_region"] == region && app["epoch"] == epoch).then_some(())
-        });
+        until(
+            &format!("app serves {region} under epoch {epoch}"),
+            SOON,
+            || {
+                let app = self.app()?;
+                assert!(
+                    app["epoch"].as_u64()? <= epoch,
+                    "one switch too many: {app}"
+                );
+                (app["phase"] == "serving"
+                    && app["active_region"] == region
+                    && app["epoch"] == epoch)
+                    .then_some(())
+            },
+        );
     }
 
     /// The switches of the service, the oldest first.
@@ -462,7 +625,10 @@ impl Cluster {
         let answer = until("the switches can be read", SOON, || {
             Some(self.ctl(&["switch", "list", "app"])).filter(|answer| answer.exit == 0)
         });
-        let mut switches = answer.json["switches"].as_array().expect("switches").clone();
+        let mut switches = answer.json["switches"]
+            .as_array()
+            .expect("switches")
+            .clone();
         switches.sort_by_key(|switch| switch["epoch"].as_u64());
         switches
     }
@@ -471,16 +637,32 @@ impl Cluster {
     #[track_caller]
     pub fn check_switches(&self, causes: &[&str]) {
         let switches = self.switches();
-        let epochs: Vec<_> = switches.iter().map(|switch| switch["epoch"].as_u64().unwrap()).collect();
-        assert_eq!(epochs, (1..=switches.len() as u64).collect::<Vec<_>>(), "epochs rise by one: {switches:?}");
-        let found: Vec<_> = switches.iter().map(|switch| switch["cause"].as_str().unwrap()).collect();
+        let epochs: Vec<_> = switches
+            .iter()
+            .map(|switch| switch["epoch"].as_u64().unwrap())
+            .collect();
+        assert_eq!(
+            epochs,
+            (1..=switches.len() as u64).collect::<Vec<_>>(),
+            "epochs rise by one: {switches:?}"
+        );
+        let found: Vec<_> = switches
+            .iter()
+            .map(|switch| switch["cause"].as_str().unwrap())
+            .collect();
         assert_eq!(found, causes, "{switches:?}");
     }
 
     /// Prints the nodes' logs.
     fn tell_logs(&self) {
         for node in &self.nodes {
-            eprintln!("--- node {} ({}, {}), the end of its log:\n{}", node.id, node.site, node.grpc, node.log_tail());
+            eprintln!(
+                "--- node {} ({}, {}), the end of its log:\n{}",
+                node.id,
+                node.site,
+                node.grpc,
+                node.log_tail()
+            );
         }
     }
 }
@@ -503,7 +685,16 @@ impl Person {
     }
 
     fn connection<'a>(&'a self, nodes: &'a str) -> [&'a str; 8] {
-        ["--node", nodes, "--ca", path(&self.ca), "--cert", path(&self.certificate), "--key", path(&self.key)]
+        [
+            "--node",
+            nodes,
+            "--ca",
+            path(&self.ca),
+            "--cert",
+            path(&self.certificate),
+            "--key",
+            path(&self.key),
+        ]
     }
 }
 
@@ -515,7 +706,13 @@ impl Node {
     }
 
     fn configure(&self) {
-        let (id, site, grpc, http, home) = (self.id, self.site, self.grpc, self.http, self.home.display());
+        let (id, site, grpc, http, home) = (
+            self.id,
+            self.site,
+            self.grpc,
+            self.http,
+            self.home.display(),
+        );
         let mut https = String::new();
         if self.place.has_https {
             write_secret(&self.home.join("tokens"), HTTP_TOKEN);
@@ -544,7 +741,11 @@ impl Node {
             words = [&["ip", "netns", "exec", netns.as_str()], &words[..]].concat();
         }
         let mut command = Command::new(words[0]);
-        command.envs(CREDENTIALS).args(&words[1..]).arg(self.home.join("node.toml")).stdin(Stdio::null());
+        command
+            .envs(CREDENTIALS)
+            .args(&words[1..])
+            .arg(self.home.join("node.toml"))
+            .stdin(Stdio::null());
         command.envs(self.place.environment.clone());
         if let Some((library, offset)) = self.place.clock {
             dns_server::set_clock(&mut command, library, offset);
@@ -567,10 +768,16 @@ impl Node {
 
     /// Starts it with more variables in its environment.
     pub fn start_with(&mut self, environment: &[(&str, &str)]) {
-        let log = fs::File::options().create(true).append(true).open(self.home.join("log")).expect("the log");
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.home.join("log"))
+            .expect("the log");
         let mut command = self.command("run");
         command.envs(environment.iter().copied());
-        command.stdout(log.try_clone().expect("a second handle")).stderr(log);
+        command
+            .stdout(log.try_clone().expect("a second handle"))
+            .stderr(log);
         self.child = Some(command.spawn().expect("the node to start"));
     }
 
@@ -578,8 +785,15 @@ impl Node {
     pub fn start_with_open_file(&mut self) {
         let node = self.command("run");
         let mut shell = Command::new("sh");
-        shell.args(["-c", "exec 9< /dev/null \"$@\"", "sh"]).arg(node.get_program()).args(node.get_args());
-        shell.envs(CREDENTIALS).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        shell
+            .args(["-c", "exec 9< /dev/null \"$@\"", "sh"])
+            .arg(node.get_program())
+            .args(node.get_args());
+        shell
+            .envs(CREDENTIALS)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
         self.child = Some(shell.spawn().expect("the node to start"));
     }
 
@@ -595,7 +809,9 @@ impl Node {
 
     /// Its process has ended without being killed.
     pub fn ended(&mut self) -> Option<std::process::ExitStatus> {
-        self.child.as_mut().and_then(|child| child.try_wait().expect("a child to ask"))
+        self.child
+            .as_mut()
+            .and_then(|child| child.try_wait().expect("a child to ask"))
     }
 
     /// Kills it as `kill -9` does and waits until it is gone.
@@ -611,7 +827,9 @@ impl Node {
     #[track_caller]
     pub fn terminate(&mut self) {
         self.signal(Signal::SIGTERM);
-        until("the node stops in order", SOON, || self.ended().filter(std::process::ExitStatus::success));
+        until("the node stops in order", SOON, || {
+            self.ended().filter(std::process::ExitStatus::success)
+        });
         self.child = None;
     }
 
@@ -627,7 +845,8 @@ impl Node {
 
     fn signal(&self, signal: Signal) {
         let pid = self.child.as_ref().expect("it runs").id();
-        kill(Pid::from_raw(pid.try_into().expect("a pid")), signal).expect("to signal our own child");
+        kill(Pid::from_raw(pid.try_into().expect("a pid")), signal)
+            .expect("to signal our own child");
     }
 
     /// SIGHUP: it reads its certificates and credentials again.
@@ -654,15 +873,22 @@ impl Node {
     /// Its metrics.
     pub fn metrics(&self) -> String {
         let mut answer = String::new();
-        self.get("/metrics", "").read_to_string(&mut answer).expect("the metrics");
+        self.get("/metrics", "")
+            .read_to_string(&mut answer)
+            .expect("the metrics");
         answer
     }
 
     /// Its answer to an HTTP request with these headers, as it arrives.
     pub fn get(&self, path: &str, headers: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.http).expect("the node's HTTP server");
-        let request = format!("GET {path} HTTP/1.0\r\nHost: {}\r\n{headers}\r\n", self.http);
-        stream.write_all(request.as_bytes()).expect("to send a request");
+        let request = format!(
+            "GET {path} HTTP/1.0\r\nHost: {}\r\n{headers}\r\n",
+            self.http
+        );
+        stream
+            .write_all(request.as_bytes())
+            .expect("to send a request");
         stream
     }
 
@@ -674,7 +900,10 @@ impl Node {
     fn log_tail(&self) -> String {
         let log = self.log();
         // What openraft says of every call to a node that is gone would fill the screen.
-        let lines: Vec<_> = log.lines().filter(|line| !line.contains("openraft::")).collect();
+        let lines: Vec<_> = log
+            .lines()
+            .filter(|line| !line.contains("openraft::"))
+            .collect();
         lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n")
     }
 }

@@ -67,17 +67,30 @@ impl DnsFaultProxy {
                 tokio::spawn(serve(client, Arc::clone(&accepting)));
             }
         });
-        Self { address, shared, task }
+        Self {
+            address,
+            shared,
+            task,
+        }
     }
 
     /// Makes the next query, or the next UPDATE, go wrong.
     pub fn fail_next(&self, update: bool, fault: Fault) {
-        self.shared.faults.lock().expect("no panic under the lock").push_back((update, fault));
+        self.shared
+            .faults
+            .lock()
+            .expect("no panic under the lock")
+            .push_back((update, fault));
     }
 
     /// Forgets the faults that nobody met, and says how many there were.
     pub fn disarm(&self) -> usize {
-        self.shared.faults.lock().expect("no panic under the lock").drain(..).count()
+        self.shared
+            .faults
+            .lock()
+            .expect("no panic under the lock")
+            .drain(..)
+            .count()
     }
 
     /// How many UPDATEs came since the last time.
@@ -87,7 +100,12 @@ impl DnsFaultProxy {
 
     /// Waits until a message is held.
     pub async fn caught(&self) {
-        self.shared.caught.acquire().await.expect("it is open").forget();
+        self.shared
+            .caught
+            .acquire()
+            .await
+            .expect("it is open")
+            .forget();
     }
 
     /// Lets the held message go on.
@@ -118,12 +136,18 @@ async fn serve(client: TcpStream, shared: Arc<Shared>) {
         }
         let fault = {
             let mut faults = shared.faults.lock().expect("no panic under the lock");
-            let position = faults.iter().position(|(of_update, _)| *of_update == update);
-            position.and_then(|position| faults.remove(position)).map(|(_, fault)| fault)
+            let position = faults
+                .iter()
+                .position(|(of_update, _)| *of_update == update);
+            position
+                .and_then(|position| faults.remove(position))
+                .map(|(_, fault)| fault)
         };
         let carried_out = match fault {
             None | Some(Fault::Garbage) => true,
-            Some(Fault::Empty { applied } | Fault::Drop { applied } | Fault::Hang { applied }) => applied,
+            Some(Fault::Empty { applied } | Fault::Drop { applied } | Fault::Hang { applied }) => {
+                applied
+            }
             Some(Fault::Rcode(_) | Fault::Hold) => false,
         };
         if matches!(fault, Some(Fault::Hold)) {
@@ -135,13 +159,19 @@ async fn serve(client: TcpStream, shared: Arc<Shared>) {
                 late.released.acquire().await.expect("it is open").forget();
                 dns_frame::deliver(late.upstream, &held).await
             });
-            let Ok(Some(answer)) = delivery.await else { return };
+            let Ok(Some(answer)) = delivery.await else {
+                return;
+            };
             if dns_frame::write(&mut client, &answer).await.is_err() {
                 return;
             }
             continue;
         }
-        let real = if carried_out { dns_frame::deliver(shared.upstream, &message).await } else { None };
+        let real = if carried_out {
+            dns_frame::deliver(shared.upstream, &message).await
+        } else {
+            None
+        };
         let answer = match fault {
             None => real,
             Some(Fault::Rcode(rcode)) => Some(bare_answer(&message, rcode)),

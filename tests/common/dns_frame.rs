@@ -15,7 +15,10 @@ pub async fn read(stream: &mut TcpStream) -> Option<Vec<u8>> {
 
 /// Sends a message.
 pub async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
-    let mut frame = u16::try_from(message.len()).expect("a DNS message").to_be_bytes().to_vec();
+    let mut frame = u16::try_from(message.len())
+        .expect("a DNS message")
+        .to_be_bytes()
+        .to_vec();
     frame.extend_from_slice(message);
     stream.write_all(&frame).await
 }

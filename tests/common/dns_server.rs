@@ -27,8 +27,10 @@ pub const FENCELESS_KEY: &str = "fenceless-key";
 /// A key that may change anything in the zone.
 pub const ZONE_KEY: &str = "zone-key";
 /// Where Debian has libfaketime.
-const FAKETIME: [&str; 2] =
-    ["/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1", "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1"];
+const FAKETIME: [&str; 2] = [
+    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
+    "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
+];
 const KEYS: [(&str, &str); 5] = [
     (KEY_NAME, "hmac-sha256"),
     (KEY_512, "hmac-sha512"),
@@ -74,7 +76,9 @@ impl Drop for DnsServer {
 /// Whether the program is there; when it is not, says so and, under `QUORATE_NO_SKIP=1`, fails.
 pub fn available(program: &str, package: &str) -> bool {
     let paths = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
-    let found = paths.split(':').any(|dir| Path::new(dir).join(program).is_file());
+    let found = paths
+        .split(':')
+        .any(|dir| Path::new(dir).join(program).is_file());
     if !found {
         let needed = format!("`{program}` is missing: apt-get install {package}");
         crate::common::skip(&needed);
@@ -107,8 +111,12 @@ impl DnsServer {
             Kind::Bind => available("named", "bind9"),
             Kind::Knot => available("knotd", "knot"),
         };
-        let grants = Grants { policy: Some(policy), ..Grants::default() };
-        (here && available("dig", "bind9-dnsutils")).then(|| Self::start_with(kind, Ipv4Addr::LOCALHOST, zone, grants))
+        let grants = Grants {
+            policy: Some(policy),
+            ..Grants::default()
+        };
+        (here && available("dig", "bind9-dnsutils"))
+            .then(|| Self::start_with(kind, Ipv4Addr::LOCALHOST, zone, grants))
     }
 
     /// Starts Knot with a clock that is off by so many seconds; `None` where libfaketime is missing and skipping is
@@ -116,25 +124,50 @@ impl DnsServer {
     pub fn knot_at(zone: &str, hosts: &[&str], offset: i64) -> Option<Self> {
         let here = available("knotd", "knot") && available("dig", "bind9-dnsutils");
         let clock = Some((faketime()?, offset));
-        let grants = Grants { hosts, clock, ..Grants::default() };
+        let grants = Grants {
+            hosts,
+            clock,
+            ..Grants::default()
+        };
         here.then(|| Self::start_with(Kind::Knot, Ipv4Addr::LOCALHOST, zone, grants))
     }
 
     fn start(kind: Kind, ip: Ipv4Addr, zone: &str, hosts: &[&str]) -> Self {
-        Self::start_with(kind, ip, zone, Grants { hosts, ..Grants::default() })
+        Self::start_with(
+            kind,
+            ip,
+            zone,
+            Grants {
+                hosts,
+                ..Grants::default()
+            },
+        )
     }
 
     fn start_with(kind: Kind, ip: Ipv4Addr, zone: &str, grants: Grants<'_>) -> Self {
         // A port that was free a moment ago may be taken by now: then another one is tried.
         for _ in 0..5 {
             let port = free_port_on(ip);
-            let dir = tempfile::Builder::new().prefix("quorate-dns-").tempdir().expect("a temporary directory");
+            let dir = tempfile::Builder::new()
+                .prefix("quorate-dns-")
+                .tempdir()
+                .expect("a temporary directory");
             let child = launch(kind, dir.path(), (ip, port).into(), zone, grants);
-            let mut server = Self { kind, port, ip, child, dir };
+            let mut server = Self {
+                kind,
+                port,
+                ip,
+                child,
+                dir,
+            };
             if server.wait_until_it_answers(zone) {
                 return server;
             }
-            eprintln!("{} did not start on port {port}:\n{}", kind.program(), server.log());
+            eprintln!(
+                "{} did not start on port {port}:\n{}",
+                kind.program(),
+                server.log()
+            );
         }
         panic!("{} did not start", kind.program());
     }
@@ -162,11 +195,16 @@ impl DnsServer {
     pub fn stand_still(&self) {
         self.signal(nix::sys::signal::Signal::SIGSTOP);
         let has_stopped = |thread: std::io::Result<fs::DirEntry>| {
-            let status = thread.and_then(|thread| fs::read_to_string(thread.path().join("status"))).unwrap_or_default();
+            let status = thread
+                .and_then(|thread| fs::read_to_string(thread.path().join("status")))
+                .unwrap_or_default();
             status.contains("State:\tT")
         };
         let threads = format!("/proc/{}/task", self.child.id());
-        while !fs::read_dir(&threads).expect("its threads").all(has_stopped) {
+        while !fs::read_dir(&threads)
+            .expect("its threads")
+            .all(has_stopped)
+        {
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -202,7 +240,10 @@ pub fn dig(server: SocketAddr, name: &str, rtype: &str) -> Vec<String> {
         if let Some(lines) = dig_once(server, name, rtype) {
             return lines;
         }
-        assert!(Instant::now() < deadline, "{server} does not answer for {name} {rtype}");
+        assert!(
+            Instant::now() < deadline,
+            "{server} does not answer for {name} {rtype}"
+        );
     }
 }
 
@@ -216,7 +257,14 @@ fn dig_once(server: SocketAddr, name: &str, rtype: &str) -> Option<Vec<String>> 
     /// The exit code of `dig` for "no reply from server" (dig(1)).
     const NO_REPLY: i32 = 9;
     let output = Command::new("dig")
-        .args(["+short", "+norecurse", "+tries=1", "+time=2", &format!("@{}", server.ip()), "-p"])
+        .args([
+            "+short",
+            "+norecurse",
+            "+tries=1",
+            "+time=2",
+            &format!("@{}", server.ip()),
+            "-p",
+        ])
         .args([&server.port().to_string(), name, rtype])
         .output()
         .expect("dig to run");
@@ -224,8 +272,11 @@ fn dig_once(server: SocketAddr, name: &str, rtype: &str) -> Option<Vec<String>> 
         return None;
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    let mut lines: Vec<String> =
-        text.lines().filter(|line| !line.starts_with(';') && !line.is_empty()).map(str::to_owned).collect();
+    let mut lines: Vec<String> = text
+        .lines()
+        .filter(|line| !line.starts_with(';') && !line.is_empty())
+        .map(str::to_owned)
+        .collect();
     lines.sort();
     Some(lines)
 }
@@ -240,7 +291,10 @@ pub fn free_port() -> u16 {
 pub fn free_port_on(ip: Ipv4Addr) -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in 0..1000 {
-        let offset = std::process::id().wrapping_mul(97).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
+        let offset = std::process::id()
+            .wrapping_mul(97)
+            .wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))
+            % 12_000;
         let port = 20_000 + u16::try_from(offset).expect("below 12,000");
         if TcpListener::bind((ip, port)).is_ok() && UdpSocket::bind((ip, port)).is_ok() {
             return port;
@@ -280,7 +334,9 @@ pub fn faketime() -> Option<&'static str> {
 
 /// Starts the program with a clock that is off by so many seconds.
 pub fn set_clock(command: &mut Command, library: &str, offset: i64) {
-    command.env("LD_PRELOAD", library).env("FAKETIME", format!("{offset:+}s"));
+    command
+        .env("LD_PRELOAD", library)
+        .env("FAKETIME", format!("{offset:+}s"));
     command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
 }
 
@@ -298,7 +354,10 @@ fn launch(kind: Kind, dir: &Path, address: SocketAddr, zone: &str, grants: Grant
         Kind::Bind => Command::new("named"),
         Kind::Knot => Command::new("knotd"),
     };
-    command.env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin");
+    command.env(
+        "PATH",
+        std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin",
+    );
     if let Some((library, offset)) = grants.clock {
         set_clock(&mut command, library, offset);
     }
@@ -318,7 +377,9 @@ fn bind_conf(dir: &str, address: SocketAddr, zone: &str, granted: Grants<'_>) ->
     let hosts = granted.hosts;
     let (ip, port) = (address.ip(), address.port());
     let keys: String = KEYS
-        .map(|(name, algorithm)| format!("key \"{name}\" {{ algorithm {algorithm}; secret \"{SECRET}\"; }};\n"))
+        .map(|(name, algorithm)| {
+            format!("key \"{name}\" {{ algorithm {algorithm}; secret \"{SECRET}\"; }};\n")
+        })
         .concat();
     let grants: Vec<String> = hosts
         .iter()
@@ -327,10 +388,15 @@ fn bind_conf(dir: &str, address: SocketAddr, zone: &str, granted: Grants<'_>) ->
             format!("grant {key} name {host}.{zone}. A AAAA CNAME; grant {key} name _quorate.{host}.{zone}. TXT; ")
         })
         .collect();
-    let fenceless = hosts.iter().map(|host| format!("grant {FENCELESS_KEY} name {host}.{zone}. A AAAA CNAME; "));
+    let fenceless = hosts
+        .iter()
+        .map(|host| format!("grant {FENCELESS_KEY} name {host}.{zone}. A AAAA CNAME; "));
     let all = format!("grant {ZONE_KEY} zonesub A AAAA CNAME TXT; ");
     let own: Vec<String> = grants.into_iter().chain(fenceless).chain([all]).collect();
-    let policy = granted.policy.map_or_else(|| format!("update-policy {{ {} }};", own.concat()), str::to_owned);
+    let policy = granted.policy.map_or_else(
+        || format!("update-policy {{ {} }};", own.concat()),
+        str::to_owned,
+    );
     format!(
         "options {{ directory \"{dir}\"; listen-on port {port} {{ {ip}; }}; listen-on-v6 {{ none; }};\n\
          pid-file \"{dir}/pid\"; session-keyfile \"{dir}/session.key\"; managed-keys-directory \"{dir}\";\n\
@@ -344,9 +410,14 @@ fn knot_conf(dir: &str, address: SocketAddr, zone: &str, granted: Grants<'_>) ->
     let hosts = granted.hosts;
     let (ip, port) = (address.ip(), address.port());
     let keys: String = KEYS
-        .map(|(name, algorithm)| format!("  - id: {name}\n    algorithm: {algorithm}\n    secret: {SECRET}\n"))
+        .map(|(name, algorithm)| {
+            format!("  - id: {name}\n    algorithm: {algorithm}\n    secret: {SECRET}\n")
+        })
         .concat();
-    let names: Vec<String> = hosts.iter().flat_map(|host| [(*host).to_owned(), format!("_quorate.{host}")]).collect();
+    let names: Vec<String> = hosts
+        .iter()
+        .flat_map(|host| [(*host).to_owned(), format!("_quorate.{host}")])
+        .collect();
     let rule = |id: &str, keys: &str, names: &str, types: &str| {
         format!(
             "  - id: {id}\n    key: [{keys}]\n    action: update\n    update-owner: name\n    update-owner-match: equal\n    \
@@ -355,10 +426,24 @@ fn knot_conf(dir: &str, address: SocketAddr, zone: &str, granted: Grants<'_>) ->
     };
     let own = format!(
         "acl:\n{}{}  - id: all\n    key: {ZONE_KEY}\n    action: update\n",
-        rule("quorate", &format!("{KEY_NAME}, {KEY_512}"), &names.join(", "), "A, AAAA, CNAME, TXT"),
-        rule("fenceless", FENCELESS_KEY, &hosts.join(", "), "A, AAAA, CNAME"),
+        rule(
+            "quorate",
+            &format!("{KEY_NAME}, {KEY_512}"),
+            &names.join(", "),
+            "A, AAAA, CNAME, TXT"
+        ),
+        rule(
+            "fenceless",
+            FENCELESS_KEY,
+            &hosts.join(", "),
+            "A, AAAA, CNAME"
+        ),
     );
-    let (acl, rules) = granted.policy.map_or((own.as_str(), "quorate, fenceless, all"), |policy| (policy, "quorate"));
+    let (acl, rules) = granted
+        .policy
+        .map_or((own.as_str(), "quorate, fenceless, all"), |policy| {
+            (policy, "quorate")
+        });
     format!(
         "server:\n    rundir: \"{dir}\"\n    listen: {ip}@{port}\n    udp-workers: 1\n    tcp-workers: 2\n    background-workers: 1\n\
          log:\n  - target: stderr\n    any: info\n\

@@ -83,15 +83,27 @@ impl FakeAccelerator {
             endpoint: format!("eipalloc-{i:017x}"),
             weight: 128,
         };
-        let groups =
-            |listener: &str, first| (0..3).map(|i| group(listener, i, if i == 0 { first } else { 0.0 })).collect();
-        let mut accelerators: BTreeMap<_, _> = (0..OTHERS).map(|i| (arn(&format!("0000000{i}-0000")), 0)).collect();
+        let groups = |listener: &str, first| {
+            (0..3)
+                .map(|i| group(listener, i, if i == 0 { first } else { 0.0 }))
+                .collect()
+        };
+        let mut accelerators: BTreeMap<_, _> = (0..OTHERS)
+            .map(|i| (arn(&format!("0000000{i}-0000")), 0))
+            .collect();
         accelerators.insert(arn(ACCELERATOR), 0);
         let listeners = [(LISTENER, 100.0), (IDLE, 0.0)];
         let state = Arc::new(Mutex::new(State {
             accelerators,
-            listeners: listeners.into_iter().map(|(id, first)| (listener_arn(id), groups(id, first))).collect(),
-            tags: [(arn(ACCELERATOR), [("team".to_owned(), "web".to_owned())].into())].into(),
+            listeners: listeners
+                .into_iter()
+                .map(|(id, first)| (listener_arn(id), groups(id, first)))
+                .collect(),
+            tags: [(
+                arn(ACCELERATOR),
+                [("team".to_owned(), "web".to_owned())].into(),
+            )]
+            .into(),
             denied: BTreeSet::new(),
             key: "active",
             deploying: 2,
@@ -104,9 +116,10 @@ impl FakeAccelerator {
             match answer(call, &mut state) {
                 Ok(Some(body)) => reply(200, &body.to_string()),
                 Ok(None) => reply(200, ""),
-                Err((status, exception, message)) => {
-                    reply(status, &json!({ "__type": exception, "Message": message }).to_string())
-                }
+                Err((status, exception, message)) => reply(
+                    status,
+                    &json!({ "__type": exception, "Message": message }).to_string(),
+                ),
             }
         })
         .await;
@@ -137,8 +150,15 @@ impl FakeAccelerator {
     /// Turns a dial as a person does in the console.
     pub fn turn(&self, region: &str, dial: f64) {
         let mut state = self.state();
-        let groups = state.listeners.get_mut(&listener_arn(LISTENER)).expect("the listener");
-        groups.iter_mut().find(|group| group.region == region).expect("the group").dial = dial;
+        let groups = state
+            .listeners
+            .get_mut(&listener_arn(LISTENER))
+            .expect("the listener");
+        groups
+            .iter_mut()
+            .find(|group| group.region == region)
+            .expect("the group")
+            .dial = dial;
     }
 
     /// A tag of the accelerator.
@@ -177,7 +197,9 @@ impl FakeAccelerator {
 }
 
 fn open(state: &State) -> Vec<String> {
-    let groups = state.listeners[&listener_arn(LISTENER)].iter().filter(|group| group.dial > 0.0);
+    let groups = state.listeners[&listener_arn(LISTENER)]
+        .iter()
+        .filter(|group| group.dial > 0.0);
     let member = |group: &FakeGroup| match group.dial {
         dial if dial >= 100.0 => group.region.clone(),
         dial => format!("{}@{dial}", group.region),
@@ -190,9 +212,16 @@ fn open(state: &State) -> Vec<String> {
 fn reply(status: u16, body: &str) -> Reply {
     let headers = vec![
         ("content-type", "application/x-amz-json-1.1".to_owned()),
-        ("x-amzn-requestid", "00000000-fake-4000-8000-000000000000".to_owned()),
+        (
+            "x-amzn-requestid",
+            "00000000-fake-4000-8000-000000000000".to_owned(),
+        ),
     ];
-    Reply { status, headers, body: body.to_owned() }
+    Reply {
+        status,
+        headers,
+        body: body.to_owned(),
+    }
 }
 
 /// Checks the credentials, then the call.
@@ -201,19 +230,42 @@ fn answer(call: &Call, state: &mut State) -> Result<Option<Value>, Refusal> {
     let Some(operation) = call.header("x-amz-target").strip_prefix(TARGET) else {
         return refuse("UnknownOperationException", "no such target");
     };
-    if call.method != "POST" || call.path != "/" || call.header("content-type") != "application/x-amz-json-1.1" {
-        return refuse("SerializationException", "this is not the JSON 1.1 protocol");
+    if call.method != "POST"
+        || call.path != "/"
+        || call.header("content-type") != "application/x-amz-json-1.1"
+    {
+        return refuse(
+            "SerializationException",
+            "this is not the JSON 1.1 protocol",
+        );
     }
-    let credential = call.header("authorization").split_once("Credential=").map_or("", |(_, rest)| rest);
-    let mut scope = credential.split([',', ' ']).next().unwrap_or_default().split('/');
+    let credential = call
+        .header("authorization")
+        .split_once("Credential=")
+        .map_or("", |(_, rest)| rest);
+    let mut scope = credential
+        .split([',', ' '])
+        .next()
+        .unwrap_or_default()
+        .split('/');
     let (key, _, region, service) = (scope.next(), scope.next(), scope.next(), scope.next());
     if (region, service) != (Some("us-west-2"), Some("globalaccelerator")) {
-        return refuse("InvalidSignatureException", "Credential should be scoped to a valid region and service.");
+        return refuse(
+            "InvalidSignatureException",
+            "Credential should be scoped to a valid region and service.",
+        );
     }
     match (key, state.key) {
         (Some(KEY), "active") => {}
-        (Some(KEY), "expired") => return refuse("ExpiredTokenException", "The security token is expired"),
-        _ => return refuse("UnrecognizedClientException", "The security token included in the request is invalid."),
+        (Some(KEY), "expired") => {
+            return refuse("ExpiredTokenException", "The security token is expired");
+        }
+        _ => {
+            return refuse(
+                "UnrecognizedClientException",
+                "The security token included in the request is invalid.",
+            );
+        }
     }
     if state.denied.contains(operation) {
         let message = format!("User is not authorized to perform: globalaccelerator:{operation}");
@@ -224,7 +276,11 @@ fn answer(call: &Call, state: &mut State) -> Result<Option<Value>, Refusal> {
     };
     match operation {
         "ListAccelerators" => {
-            let all: Vec<_> = state.accelerators.iter().map(|(arn, pending)| accelerator(arn, *pending)).collect();
+            let all: Vec<_> = state
+                .accelerators
+                .iter()
+                .map(|(arn, pending)| accelerator(arn, *pending))
+                .collect();
             page(&body, state.page, "Accelerators", all).map(Some)
         }
         "DescribeAccelerator" => describe(&body, state).map(Some),
@@ -233,12 +289,21 @@ fn answer(call: &Call, state: &mut State) -> Result<Option<Value>, Refusal> {
             let Some(groups) = state.listeners.get(listener) else {
                 return refuse("ListenerNotFoundException", listener);
             };
-            page(&body, state.page, "EndpointGroups", groups.iter().map(endpoint_group).collect()).map(Some)
+            page(
+                &body,
+                state.page,
+                "EndpointGroups",
+                groups.iter().map(endpoint_group).collect(),
+            )
+            .map(Some)
         }
         "UpdateEndpointGroup" => update(&body, state).map(Some),
         "ListTagsForResource" => {
             let tags = state.tags.get(known(text(&body, "ResourceArn")?, state)?);
-            let tags = tags.into_iter().flatten().map(|(key, value)| json!({ "Key": key, "Value": value }));
+            let tags = tags
+                .into_iter()
+                .flatten()
+                .map(|(key, value)| json!({ "Key": key, "Value": value }));
             Ok(Some(json!({ "Tags": tags.collect::<Vec<_>>() })))
         }
         "TagResource" => tag(&body, state).map(|()| None),
@@ -256,17 +321,28 @@ fn text<'b>(body: &'b Value, key: &str) -> Result<&'b str, Refusal> {
 /// Only accelerators have tags.
 fn known<'a>(arn: &'a str, state: &State) -> Result<&'a str, Refusal> {
     let there = state.accelerators.contains_key(arn);
-    if there { Ok(arn) } else { Err((400, "AcceleratorNotFoundException", arn.to_owned())) }
+    if there {
+        Ok(arn)
+    } else {
+        Err((400, "AcceleratorNotFoundException", arn.to_owned()))
+    }
 }
 
 fn page(body: &Value, most: usize, key: &str, all: Vec<Value>) -> Result<Value, Refusal> {
     let asked = body["MaxResults"].as_u64().unwrap_or(10);
     if !(1..=100).contains(&asked) {
-        return Err((400, "ValidationException", "MaxResults must be 1 to 100".to_owned()));
+        return Err((
+            400,
+            "ValidationException",
+            "MaxResults must be 1 to 100".to_owned(),
+        ));
     }
     let from = match body["NextToken"].as_str() {
         None => 0,
-        Some(token) => match token.strip_prefix("from-").and_then(|from| from.parse().ok()) {
+        Some(token) => match token
+            .strip_prefix("from-")
+            .and_then(|from| from.parse().ok())
+        {
             Some(from) => from,
             None => return Err((400, "InvalidNextTokenException", token.to_owned())),
         },
@@ -308,18 +384,32 @@ fn endpoint_group(group: &FakeGroup) -> Value {
 /// Changes only the fields in the request.
 fn update(body: &Value, state: &mut State) -> Result<Value, Refusal> {
     let arn = text(body, "EndpointGroupArn")?;
-    let group = state.listeners.values_mut().flatten().find(|group| group.arn == arn);
-    let Some(group) = group else { return Err((400, "EndpointGroupNotFoundException", arn.to_owned())) };
+    let group = state
+        .listeners
+        .values_mut()
+        .flatten()
+        .find(|group| group.arn == arn);
+    let Some(group) = group else {
+        return Err((400, "EndpointGroupNotFoundException", arn.to_owned()));
+    };
     if !body["TrafficDialPercentage"].is_null() {
-        let dial = body["TrafficDialPercentage"].as_f64().filter(|dial| (0.0..=100.0).contains(dial));
-        group.dial = dial.ok_or((400, "InvalidArgumentException", "a dial is 0 to 100".to_owned()))?;
+        let dial = body["TrafficDialPercentage"]
+            .as_f64()
+            .filter(|dial| (0.0..=100.0).contains(dial));
+        group.dial = dial.ok_or((
+            400,
+            "InvalidArgumentException",
+            "a dial is 0 to 100".to_owned(),
+        ))?;
     }
     if let Some(port) = body["HealthCheckPort"].as_u64() {
         group.port = port;
     }
     let answer = json!({ "EndpointGroup": endpoint_group(group) });
     let accelerator = arn.split("/listener/").next().unwrap_or_default();
-    state.accelerators.insert(accelerator.to_owned(), state.deploying);
+    state
+        .accelerators
+        .insert(accelerator.to_owned(), state.deploying);
     let open = open(state);
     state.history.push(open);
     Ok(answer)
@@ -328,15 +418,27 @@ fn update(body: &Value, state: &mut State) -> Result<Value, Refusal> {
 fn tag(body: &Value, state: &mut State) -> Result<(), Refusal> {
     let arn = known(text(body, "ResourceArn")?, state)?;
     let mut new = BTreeMap::new();
-    for tag in body["Tags"].as_array().ok_or((400, "ValidationException", "Tags is missing".to_owned()))? {
+    for tag in
+        body["Tags"]
+            .as_array()
+            .ok_or((400, "ValidationException", "Tags is missing".to_owned()))?
+    {
         let (key, value) = (text(tag, "Key")?, tag["Value"].as_str().unwrap_or_default());
         let word = |c: char| c.is_alphanumeric() || " _.:/=+-@".contains(c);
         if key.len() > 128 || value.len() > 256 || !(key.chars().chain(value.chars()).all(word)) {
-            return Err((400, "InvalidArgumentException", format!("{key}={value} is no tag")));
+            return Err((
+                400,
+                "InvalidArgumentException",
+                format!("{key}={value} is no tag"),
+            ));
         }
         new.insert(key.to_owned(), value.to_owned());
     }
     let tags = state.tags.entry(arn.to_owned()).or_default();
     tags.extend(new);
-    if tags.len() > 50 { Err((400, "LimitExceededException", "50 tags".to_owned())) } else { Ok(()) }
+    if tags.len() > 50 {
+        Err((400, "LimitExceededException", "50 tags".to_owned()))
+    } else {
+        Ok(())
+    }
 }

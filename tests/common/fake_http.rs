@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::{HeaderMap, Request, Response, body::Incoming, server::conn::http1, service::service_fn};
+use hyper::{
+    HeaderMap, Request, Response, body::Incoming, server::conn::http1, service::service_fn,
+};
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, task::JoinHandle};
 
@@ -24,14 +26,19 @@ pub struct Call {
 impl Call {
     /// A header's text; empty when there is none.
     pub fn header(&self, name: &str) -> &str {
-        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+        self.headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
     }
 
     /// A value of the query, decoded.
     pub fn query(&self, key: &str) -> Option<String> {
         let url = format!("http://x/?{}", self.query);
         let url: reqwest::Url = url.parse().ok()?;
-        url.query_pairs().find(|(name, _)| name == key).map(|(_, value)| value.into_owned())
+        url.query_pairs()
+            .find(|(name, _)| name == key)
+            .map(|(_, value)| value.into_owned())
     }
 
     pub fn json(&self) -> serde_json::Value {
@@ -49,7 +56,11 @@ pub struct Reply {
 
 impl Reply {
     pub fn json(status: u16, body: &serde_json::Value) -> Self {
-        Self { status, headers: vec![("content-type", "application/json".to_owned())], body: body.to_string() }
+        Self {
+            status,
+            headers: vec![("content-type", "application/json".to_owned())],
+            body: body.to_string(),
+        }
     }
 }
 
@@ -98,12 +109,20 @@ impl FakeHttp {
         let address = listener.local_addr().expect("its address");
         let book = Arc::new(Mutex::new(Book::default()));
         let task = tokio::spawn(serve(listener, Arc::new(handler), Arc::clone(&book)));
-        Self { address, book, task }
+        Self {
+            address,
+            book,
+            task,
+        }
     }
 
     /// Makes the next call whose method and path match (`*`: any method; the path by a part of it) go wrong, once.
     pub fn fail_next(&self, method: &str, path: &str, fault: Fault) {
-        self.book.lock().expect("no panic under the lock").faults.push((method.to_owned(), path.to_owned(), fault));
+        self.book
+            .lock()
+            .expect("no panic under the lock")
+            .faults
+            .push((method.to_owned(), path.to_owned(), fault));
     }
 
     /// Every call since the last time: `PUT /domain/zone/…`.
@@ -116,9 +135,12 @@ async fn serve(listener: TcpListener, handler: Handler, book: Arc<Mutex<Book>>) 
     while let Ok((stream, _)) = listener.accept().await {
         let (handler, book) = (Arc::clone(&handler), Arc::clone(&book));
         tokio::spawn(async move {
-            let service = service_fn(move |request| handle(request, Arc::clone(&handler), Arc::clone(&book)));
+            let service =
+                service_fn(move |request| handle(request, Arc::clone(&handler), Arc::clone(&book)));
             // An error here is a connection that a fault closed, or a client that went away.
-            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+            let _ = http1::Builder::new()
+                .serve_connection(TokioIo::new(stream), service)
+                .await;
         });
     }
 }
@@ -134,7 +156,12 @@ async fn handle(
         path: parts.uri.path().to_owned(),
         query: parts.uri.query().unwrap_or_default().to_owned(),
         headers: parts.headers,
-        body: body.collect().await.map_err(io::Error::other)?.to_bytes().to_vec(),
+        body: body
+            .collect()
+            .await
+            .map_err(io::Error::other)?
+            .to_bytes()
+            .to_vec(),
     };
     let fault = {
         let mut book = book.lock().expect("no panic under the lock");
@@ -142,7 +169,10 @@ async fn handle(
         let matches = |(method, part, _): &(String, String, Fault)| {
             (method == "*" || *method == call.method) && call.path.contains(part.as_str())
         };
-        book.faults.iter().position(matches).map(|position| book.faults.remove(position).2)
+        book.faults
+            .iter()
+            .position(matches)
+            .map(|position| book.faults.remove(position).2)
     };
     let carry_out = |applied: bool| {
         if applied {
@@ -150,7 +180,11 @@ async fn handle(
         }
     };
     let page = |status, body: String| {
-        let reply = Reply { status, headers: vec![("content-type", "text/html".to_owned())], body };
+        let reply = Reply {
+            status,
+            headers: vec![("content-type", "text/html".to_owned())],
+            body,
+        };
         Ok(respond(reply))
     };
     match fault {
@@ -190,23 +224,48 @@ fn respond(reply: Reply) -> Response<Full<Bytes>> {
 /// Hands a call on to a real server, on a connection of its own that the server is asked to close.
 pub fn forward(to: SocketAddr, call: &Call) -> Reply {
     let mut stream = TcpStream::connect(to).expect("the server");
-    let query = if call.query.is_empty() { String::new() } else { format!("?{}", call.query) };
-    let mut request =
-        format!("{} {}{query} HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: close\r\n", call.method, call.path);
-    for (name, value) in call.headers.iter().filter(|(name, _)| *name != "host" && *name != "connection") {
+    let query = if call.query.is_empty() {
+        String::new()
+    } else {
+        format!("?{}", call.query)
+    };
+    let mut request = format!(
+        "{} {}{query} HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: close\r\n",
+        call.method, call.path
+    );
+    for (name, value) in call
+        .headers
+        .iter()
+        .filter(|(name, _)| *name != "host" && *name != "connection")
+    {
         request.extend([name.as_str(), ": ", value.to_str().expect("text"), "\r\n"]);
     }
-    stream.write_all(format!("{request}\r\n").as_bytes()).expect("the head");
+    stream
+        .write_all(format!("{request}\r\n").as_bytes())
+        .expect("the head");
     stream.write_all(&call.body).expect("the body");
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).expect("the answer");
     let answer = String::from_utf8(answer).expect("text");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
+    let status = head
+        .split(' ')
+        .nth(1)
+        .and_then(|status| status.parse().ok())
+        .expect("a status");
     let header = |name: &'static str| {
         let mut lines = head.lines().filter_map(|line| line.split_once(": "));
-        lines.find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, value)| (name, value.to_owned()))
+        lines
+            .find(|(n, _)| n.eq_ignore_ascii_case(name))
+            .map(|(_, value)| (name, value.to_owned()))
     };
-    let headers = ["content-type", "x-pdns-new-serial"].into_iter().filter_map(header).collect();
-    Reply { status, headers, body: body.to_owned() }
+    let headers = ["content-type", "x-pdns-new-serial"]
+        .into_iter()
+        .filter_map(header)
+        .collect();
+    Reply {
+        status,
+        headers,
+        body: body.to_owned(),
+    }
 }

@@ -12,7 +12,10 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::{HeaderMap, Method, Request, Response, body::Incoming, header, server::conn::http1, service::service_fn};
+use hyper::{
+    HeaderMap, Method, Request, Response, body::Incoming, header, server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, sync::Semaphore, task::JoinHandle};
 
@@ -64,7 +67,14 @@ impl Fault {
 
     fn page(status: u16, body: &str, applied: bool) -> Self {
         let headers = vec![("content-type", "text/html".to_owned())];
-        Self::Answer { reply: Reply { status, headers, body: body.to_owned() }, applied }
+        Self::Answer {
+            reply: Reply {
+                status,
+                headers,
+                body: body.to_owned(),
+            },
+            applied,
+        }
     }
 }
 
@@ -97,17 +107,26 @@ impl FaultProxy {
         let address = listener.local_addr().expect("its address");
         // An error means that a provider under test has installed it first.
         drop(rustls::crypto::ring::default_provider().install_default());
-        let client = reqwest::Client::builder().no_proxy().retry(reqwest::retry::never());
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .retry(reqwest::retry::never());
         let shared = Arc::new(Shared {
             upstream,
-            client: client.redirect(reqwest::redirect::Policy::none()).build().expect("a client"),
+            client: client
+                .redirect(reqwest::redirect::Policy::none())
+                .build()
+                .expect("a client"),
             faults: Mutex::default(),
             log: Mutex::default(),
             caught: Semaphore::new(0),
             released: Semaphore::new(0),
         });
         let task = tokio::spawn(serve(listener, Arc::clone(&shared)));
-        Self { address, shared, task }
+        Self {
+            address,
+            shared,
+            task,
+        }
     }
 
     /// Makes the next call whose method and path match (`*`: any method; the path by a part of it) go wrong, once.
@@ -119,12 +138,22 @@ impl FaultProxy {
 
     /// Forgets the faults that nobody met, and says how many there were.
     pub fn disarm(&self) -> usize {
-        self.shared.faults.lock().expect("no panic under the lock").drain(..).count()
+        self.shared
+            .faults
+            .lock()
+            .expect("no panic under the lock")
+            .drain(..)
+            .count()
     }
 
     /// Waits until a call is held.
     pub async fn caught(&self) {
-        self.shared.caught.acquire().await.expect("it is open").forget();
+        self.shared
+            .caught
+            .acquire()
+            .await
+            .expect("it is open")
+            .forget();
     }
 
     /// Lets the held call go on.
@@ -144,7 +173,9 @@ async fn serve(listener: TcpListener, shared: Arc<Shared>) {
         tokio::spawn(async move {
             let service = service_fn(move |request| handle(request, Arc::clone(&shared)));
             // An error here is a connection that a fault closed, or a client that went away.
-            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+            let _ = http1::Builder::new()
+                .serve_connection(TokioIo::new(stream), service)
+                .await;
         });
     }
 }
@@ -157,21 +188,43 @@ struct Call {
     body: Bytes,
 }
 
-async fn handle(request: Request<Incoming>, shared: Arc<Shared>) -> Result<Response<Full<Bytes>>, io::Error> {
+async fn handle(
+    request: Request<Incoming>,
+    shared: Arc<Shared>,
+) -> Result<Response<Full<Bytes>>, io::Error> {
     let (parts, body) = request.into_parts();
-    let path = parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
+    let path = parts
+        .uri
+        .path_and_query()
+        .map_or("/", |path| path.as_str())
+        .to_owned();
     let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
-    let call = Call { method: parts.method, path, headers: parts.headers, body };
-    let target = call.headers.get("x-amz-target").and_then(|target| target.to_str().ok()).unwrap_or_default();
+    let call = Call {
+        method: parts.method,
+        path,
+        headers: parts.headers,
+        body,
+    };
+    let target = call
+        .headers
+        .get("x-amz-target")
+        .and_then(|target| target.to_str().ok())
+        .unwrap_or_default();
     let place = format!("{}{target}", call.path);
-    shared.log.lock().expect("no panic under the lock").push(format!("{} {place}", call.method));
+    shared
+        .log
+        .lock()
+        .expect("no panic under the lock")
+        .push(format!("{} {place}", call.method));
     let fault = {
         let mut faults = shared.faults.lock().expect("no panic under the lock");
         let meant = |(method, part, _): &(String, String, Fault)| {
             (method == "*" || call.method == method.as_str()) && place.contains(part.as_str())
         };
         let position = faults.iter().position(meant);
-        position.and_then(|position| faults.remove(position)).map(|(_, _, fault)| fault)
+        position
+            .and_then(|position| faults.remove(position))
+            .map(|(_, _, fault)| fault)
     };
     match fault {
         None | Some(Fault::Pass) => forward(&shared, call).await,
@@ -192,7 +245,12 @@ async fn handle(request: Request<Incoming>, shared: Arc<Shared>) -> Result<Respo
         Some(Fault::Hold) => {
             let late = tokio::spawn(async move {
                 shared.caught.add_permits(1);
-                shared.released.acquire().await.expect("it is open").forget();
+                shared
+                    .released
+                    .acquire()
+                    .await
+                    .expect("it is open")
+                    .forget();
                 forward(&shared, call).await
             });
             late.await.map_err(io::Error::other)?
@@ -211,14 +269,28 @@ async fn forward(shared: &Shared, call: Call) -> Result<Response<Full<Bytes>>, i
     let url = format!("http://{}{}", shared.upstream, call.path);
     let mut headers = call.headers;
     // Keep the host, which was signed. Headers about the connection are not forwarded.
-    for hop in [header::CONNECTION, header::TRANSFER_ENCODING, header::CONTENT_LENGTH] {
+    for hop in [
+        header::CONNECTION,
+        header::TRANSFER_ENCODING,
+        header::CONTENT_LENGTH,
+    ] {
         headers.remove(hop);
     }
-    let request = shared.client.request(call.method, url).headers(headers).body(call.body);
+    let request = shared
+        .client
+        .request(call.method, url)
+        .headers(headers)
+        .body(call.body);
     let answer = request.send().await.map_err(io::Error::other)?;
     let mut response = Response::builder().status(answer.status());
     for (name, value) in answer.headers() {
-        if ![header::CONNECTION, header::TRANSFER_ENCODING, header::CONTENT_LENGTH].contains(name) {
+        if ![
+            header::CONNECTION,
+            header::TRANSFER_ENCODING,
+            header::CONTENT_LENGTH,
+        ]
+        .contains(name)
+        {
             response = response.header(name, value);
         }
     }

@@ -35,7 +35,9 @@ impl Armed {
                 *self = Self::Nothing;
                 true
             }
-            Self::Updates(text) => message.windows(text.len()).any(|part| part == text.as_bytes()),
+            Self::Updates(text) => message
+                .windows(text.len())
+                .any(|part| part == text.as_bytes()),
         }
     }
 }
@@ -66,7 +68,11 @@ impl HoldProxy {
                 tokio::spawn(serve(client, upstream, Arc::clone(&accepting)));
             }
         });
-        Self { address, upstream, shared }
+        Self {
+            address,
+            upstream,
+            shared,
+        }
     }
 
     /// The next UPDATE will be held.
@@ -92,7 +98,9 @@ impl HoldProxy {
         *self.shared.armed.lock().await = Armed::Nothing;
         let mut rcode = None;
         for held in std::mem::take(&mut *self.shared.held.lock().await) {
-            let answer = dns_frame::deliver(self.upstream, &held.message).await.expect("an answer");
+            let answer = dns_frame::deliver(self.upstream, &held.message)
+                .await
+                .expect("an answer");
             rcode = Some(answer[3] & 0x0f);
             // The client may be gone; that is the point.
             let _ = held.answered.send(answer);
@@ -114,7 +122,9 @@ async fn serve(mut client: TcpStream, upstream: SocketAddr, shared: Arc<Shared>)
                 Err(_) => return,
             }
         } else {
-            dns_frame::deliver(upstream, &message).await.expect("an answer")
+            dns_frame::deliver(upstream, &message)
+                .await
+                .expect("an answer")
         };
         if dns_frame::write(&mut client, &answer).await.is_err() {
             return;

@@ -39,7 +39,10 @@ impl Link {
                         outbound.set_nodelay(true)?;
                         let (from, to) = inbound.split();
                         let (back, there) = outbound.split();
-                        tokio::try_join!(copy_late(from, there, latency), copy_late(back, to, latency))
+                        tokio::try_join!(
+                            copy_late(from, there, latency),
+                            copy_late(back, to, latency)
+                        )
                     };
                     tokio::select! {
                         _ = relay => {}
@@ -77,8 +80,10 @@ async fn copy_late(
                 return Ok(());
             }
             // The other half ended, and says why.
-            let _ =
-                sender.send((Instant::now() + latency.mul_f64(rand::random_range(0.8..1.2)), bytes[..length].to_vec()));
+            let _ = sender.send((
+                Instant::now() + latency.mul_f64(rand::random_range(0.8..1.2)),
+                bytes[..length].to_vec(),
+            ));
         }
     };
     let write = async {

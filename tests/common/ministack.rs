@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_dynamodb::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_dynamodb::types::{
-    AttributeDefinition, BillingMode, CreateReplicationGroupMemberAction, KeySchemaElement, KeyType,
-    ReplicationGroupUpdate, ScalarAttributeType,
+    AttributeDefinition, BillingMode, CreateReplicationGroupMemberAction, KeySchemaElement,
+    KeyType, ReplicationGroupUpdate, ScalarAttributeType,
 };
 use tempfile::TempDir;
 
@@ -36,13 +36,22 @@ impl Ministack {
     pub fn start() -> Option<Self> {
         let bin = python::environment(&PACKAGES)?;
         for _ in 0..5 {
-            let dir = tempfile::Builder::new().prefix("quorate-ministack-").tempdir().expect("a directory");
-            let (port, log) = (free_port(), File::create(dir.path().join("log")).expect("a log"));
+            let dir = tempfile::Builder::new()
+                .prefix("quorate-ministack-")
+                .tempdir()
+                .expect("a directory");
+            let (port, log) = (
+                free_port(),
+                File::create(dir.path().join("log")).expect("a log"),
+            );
             let child = Command::new("setpriv")
                 .args(["--pdeathsig", "KILL"])
                 .arg(bin.join("ministack"))
                 .current_dir(dir.path())
-                .envs([("BIND_HOST", "127.0.0.1"), ("SERVICES", "dynamodb,route53,sts,cloudwatch,monitoring")])
+                .envs([
+                    ("BIND_HOST", "127.0.0.1"),
+                    ("SERVICES", "dynamodb,route53,sts,cloudwatch,monitoring"),
+                ])
                 .env("GATEWAY_PORT", port.to_string())
                 .env("HOME", dir.path())
                 .stdin(Stdio::null())
@@ -100,8 +109,12 @@ impl Ministack {
 
     /// Makes a table whose only key is the string `key`.
     pub async fn create_table(&self, region: &str, table: &str, key: &str) {
-        let attribute = AttributeDefinition::builder().attribute_name(key).attribute_type(ScalarAttributeType::S);
-        let schema = KeySchemaElement::builder().attribute_name(key).key_type(KeyType::Hash);
+        let attribute = AttributeDefinition::builder()
+            .attribute_name(key)
+            .attribute_type(ScalarAttributeType::S);
+        let schema = KeySchemaElement::builder()
+            .attribute_name(key)
+            .key_type(KeyType::Hash);
         self.dynamodb(region)
             .create_table()
             .table_name(table)
@@ -110,19 +123,26 @@ impl Ministack {
             .key_schema(schema.build().expect("a key"))
             .send()
             .await
-            .unwrap_or_else(|error| panic!("no table {table} in {region}: {error:?}\n{}", self.log()));
+            .unwrap_or_else(|error| {
+                panic!("no table {table} in {region}: {error:?}\n{}", self.log())
+            });
     }
 
     /// Makes a replica of a table in another region.
     pub async fn replicate_table(&self, region: &str, table: &str, to: &str) {
-        let replica = CreateReplicationGroupMemberAction::builder().region_name(to).build().expect("a region");
+        let replica = CreateReplicationGroupMemberAction::builder()
+            .region_name(to)
+            .build()
+            .expect("a region");
         self.dynamodb(region)
             .update_table()
             .table_name(table)
             .replica_updates(ReplicationGroupUpdate::builder().create(replica).build())
             .send()
             .await
-            .unwrap_or_else(|error| panic!("no replica of {table} in {to}: {error:?}\n{}", self.log()));
+            .unwrap_or_else(|error| {
+                panic!("no replica of {table} in {to}: {error:?}\n{}", self.log())
+            });
     }
 }
 

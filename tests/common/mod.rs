@@ -31,7 +31,10 @@ use tokio::time::Instant;
 /// Says why a test does not run. Under `QUORATE_NO_SKIP=1` it fails instead.
 #[track_caller]
 pub fn skip(why: &str) {
-    assert!(std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "{why}");
+    assert!(
+        std::env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"),
+        "{why}"
+    );
     println!("SKIP: {why}");
 }
 

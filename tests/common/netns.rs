@@ -43,11 +43,18 @@ pub struct Net {
 }
 
 fn run(words: &[&str]) -> Result<(), String> {
-    let output = Command::new(words[0]).args(&words[1..]).output().map_err(|error| format!("{words:?}: {error}"))?;
+    let output = Command::new(words[0])
+        .args(&words[1..])
+        .output()
+        .map_err(|error| format!("{words:?}: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
-    Err(format!("{}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr).trim()))
+    Err(format!(
+        "{}: {}",
+        words.join(" "),
+        String::from_utf8_lossy(&output.stderr).trim()
+    ))
 }
 
 impl Net {
@@ -77,16 +84,32 @@ impl Net {
         let bridge = self.bridge.clone();
         run(&["nft", "--version"])?;
         run(&["ip", "link", "add", &bridge, "type", "bridge"])?;
-        run(&["ip", "addr", "add", &format!("{}/24", self.gateway()), "dev", &bridge])?;
+        run(&[
+            "ip",
+            "addr",
+            "add",
+            &format!("{}/24", self.gateway()),
+            "dev",
+            &bridge,
+        ])?;
         run(&["ip", "link", "set", &bridge, "up"])?;
         for site in 1..=sites {
-            let (space, outer, inner) = (format!("qn{tag}-{site}"), format!("qv{tag}-{site}"), "eth0");
+            let (space, outer, inner) =
+                (format!("qn{tag}-{site}"), format!("qv{tag}-{site}"), "eth0");
             run(&["ip", "netns", "add", &space])?;
             self.spaces.push(space.clone());
-            run(&["ip", "link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &space])?;
+            run(&[
+                "ip", "link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &space,
+            ])?;
             run(&["ip", "link", "set", &outer, "master", &bridge, "up"])?;
             let inside = |words: &[&str]| run(&[&["ip", "-n", &space], words].concat());
-            inside(&["addr", "add", &format!("{}/24", self.site(site)), "dev", inner])?;
+            inside(&[
+                "addr",
+                "add",
+                &format!("{}/24", self.site(site)),
+                "dev",
+                inner,
+            ])?;
             inside(&["link", "set", inner, "up"])?;
             inside(&["link", "set", "lo", "up"])?;
         }
@@ -119,7 +142,12 @@ impl Net {
     pub fn cut_to_as(&self, cut: Cut, site: u8, target: SocketAddr) {
         let (ip, port) = (target.ip().to_string(), target.port().to_string());
         for protocol in ["tcp", "udp"] {
-            self.rule(site, cut, "output", &["ip", "daddr", &ip, protocol, "dport", &port, "drop"]);
+            self.rule(
+                site,
+                cut,
+                "output",
+                &["ip", "daddr", &ip, protocol, "dport", &port, "drop"],
+            );
         }
     }
 
@@ -149,19 +177,56 @@ impl Net {
         };
         chain("out", "output", -100);
         chain("post", "postrouting", 100);
-        let to = ["add", "rule", "ip", "relay", "out", "ip", "daddr", "127.0.0.1", "tcp", "dport", &port];
+        let to = [
+            "add",
+            "rule",
+            "ip",
+            "relay",
+            "out",
+            "ip",
+            "daddr",
+            "127.0.0.1",
+            "tcp",
+            "dport",
+            &port,
+        ];
         self.nft(site, &[&to[..], &["dnat", "to", &target]].concat());
         self.nft(
             site,
-            &["add", "rule", "ip", "relay", "post", "ip", "saddr", "127.0.0.1", "oif", "eth0", "masquerade"],
+            &[
+                "add",
+                "rule",
+                "ip",
+                "relay",
+                "post",
+                "ip",
+                "saddr",
+                "127.0.0.1",
+                "oif",
+                "eth0",
+                "masquerade",
+            ],
         );
     }
 
     fn rule(&self, site: u8, cut: Cut, hook: &str, rule: &[&str]) {
         let table = cut.table();
         self.nft(site, &["add", "table", "inet", table]);
-        self.nft(site, &["add", "chain", "inet", table, hook, &format!("{{ type filter hook {hook} priority 0; }}")]);
-        self.nft(site, &[&["add", "rule", "inet", table, hook], rule].concat());
+        self.nft(
+            site,
+            &[
+                "add",
+                "chain",
+                "inet",
+                table,
+                hook,
+                &format!("{{ type filter hook {hook} priority 0; }}"),
+            ],
+        );
+        self.nft(
+            site,
+            &[&["add", "rule", "inet", table, hook], rule].concat(),
+        );
     }
 
     /// Undoes every cut of one kind at a site.

@@ -16,19 +16,34 @@ pub fn install(packages: &[&str]) -> Option<PathBuf> {
     }
     // npm removes every package of a directory that it was not asked for.
     let name = packages.join("+").replace('/', "-");
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("npm").join(name);
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .join("npm")
+        .join(name);
     fs::create_dir_all(&directory).expect("a directory for the packages");
 
     // Several tests want the same packages at the same time.
     let lock = File::create(directory.join("lock")).expect("a lock file");
-    let _lock = Flock::lock(lock, FlockArg::LockExclusive).map_err(|(_, error)| error).expect("the lock");
+    let _lock = Flock::lock(lock, FlockArg::LockExclusive)
+        .map_err(|(_, error)| error)
+        .expect("the lock");
     let whole = directory.join("whole");
     if whole.exists() {
         return Some(directory);
     }
 
-    let npm = ["install", "--no-save", "--no-audit", "--no-fund", "--prefix"];
-    let output = Command::new("npm").args(npm).arg(&directory).args(packages).output().expect("npm to run");
+    let npm = [
+        "install",
+        "--no-save",
+        "--no-audit",
+        "--no-fund",
+        "--prefix",
+    ];
+    let output = Command::new("npm")
+        .args(npm)
+        .arg(&directory)
+        .args(packages)
+        .output()
+        .expect("npm to run");
     eprintln!("{}", String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
         let needed = format!("{} could not be installed from npm", packages.join(", "));

@@ -25,11 +25,24 @@ impl Pki {
     }
 
     pub fn node(&self, id: NodeId) -> PeerTls {
-        self.issue(&Identity::Node { cluster: self.cluster.clone(), id }, self.ca())
+        self.issue(
+            &Identity::Node {
+                cluster: self.cluster.clone(),
+                id,
+            },
+            self.ca(),
+        )
     }
 
     pub fn person(&self, role: Role, name: &str) -> PeerTls {
-        self.issue(&Identity::Person { cluster: self.cluster.clone(), role, name: name.to_owned() }, self.ca())
+        self.issue(
+            &Identity::Person {
+                cluster: self.cluster.clone(),
+                role,
+                name: name.to_owned(),
+            },
+            self.ca(),
+        )
     }
 
     /// A certificate of this CA, for a node that trusts `ca`.

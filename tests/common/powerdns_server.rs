@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::common::dns_server::{KEY_NAME, POWERLESS_KEY, SECRET, ZONE_KEY, available, dig, free_port, has_soa};
+use crate::common::dns_server::{
+    KEY_NAME, POWERLESS_KEY, SECRET, ZONE_KEY, available, dig, free_port, has_soa,
+};
 
 pub const API_KEY: &str = "fake-powerdns-key-0815";
 const SCHEMA: &str = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql";
@@ -52,12 +54,24 @@ impl PowerDnsServer {
         // A port that was free a moment ago may be taken by now: then others are tried.
         for _ in 0..5 {
             let (port, api) = (free_port(), free_port());
-            let dir = tempfile::Builder::new().prefix("quorate-pdns-").tempdir().expect("a temporary directory");
+            let dir = tempfile::Builder::new()
+                .prefix("quorate-pdns-")
+                .tempdir()
+                .expect("a temporary directory");
             let child = spawn(dir.path(), port, api, zone, records);
-            let mut server = Self { port, api, child, dir };
+            let mut server = Self {
+                port,
+                api,
+                child,
+                dir,
+            };
             let deadline = Instant::now() + Duration::from_secs(30);
-            while Instant::now() < deadline && server.child.try_wait().expect("a child to ask").is_none() {
-                if has_soa(server.address(), zone) && TcpStream::connect((Ipv4Addr::LOCALHOST, api)).is_ok() {
+            while Instant::now() < deadline
+                && server.child.try_wait().expect("a child to ask").is_none()
+            {
+                if has_soa(server.address(), zone)
+                    && TcpStream::connect((Ipv4Addr::LOCALHOST, api)).is_ok()
+                {
                     return server;
                 }
                 std::thread::sleep(Duration::from_millis(50));
@@ -95,7 +109,10 @@ impl PowerDnsServer {
                  (1, '{name}', 'TXT', 60, '\"{text}\"', 0, 0, 1);"
             )
         });
-        self.sql(&format!("DELETE FROM records WHERE name = '{name}' AND type = 'TXT'; {}", new.unwrap_or_default()));
+        self.sql(&format!(
+            "DELETE FROM records WHERE name = '{name}' AND type = 'TXT'; {}",
+            new.unwrap_or_default()
+        ));
     }
 }
 
@@ -107,19 +124,36 @@ fn sqlite(dir: &Path, sql: &str) -> String {
         .spawn()
         .expect("sqlite3 to run");
     let text = format!(".timeout 5000\n{sql}\n");
-    child.stdin.take().expect("a pipe").write_all(text.as_bytes()).expect("the statements");
+    child
+        .stdin
+        .take()
+        .expect("a pipe")
+        .write_all(text.as_bytes())
+        .expect("the statements");
     let output = child.wait_with_output().expect("sqlite3 to end");
     assert!(output.status.success(), "{sql}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn spawn(dir: &Path, port: u16, api: u16, zone: &str, records: &[(&str, &str, u32, &str)]) -> Child {
+fn spawn(
+    dir: &Path,
+    port: u16,
+    api: u16,
+    zone: &str,
+    records: &[(&str, &str, u32, &str)],
+) -> Child {
     let schema = fs::read_to_string(SCHEMA).expect("the schema");
-    let mut lines = vec![format!("INSERT INTO domains (id, name, type) VALUES (1, '{zone}', 'NATIVE');\n")];
+    let mut lines = vec![format!(
+        "INSERT INTO domains (id, name, type) VALUES (1, '{zone}', 'NATIVE');\n"
+    )];
     let soa = format!("ns1.{zone} hostmaster.{zone} 1 3600 900 604800 300");
     let ns = format!("ns1.{zone}");
-    for (name, rtype, ttl, content) in
-        [(zone, "SOA", 300, soa.as_str()), (zone, "NS", 300, ns.as_str())].iter().chain(records)
+    for (name, rtype, ttl, content) in [
+        (zone, "SOA", 300, soa.as_str()),
+        (zone, "NS", 300, ns.as_str()),
+    ]
+    .iter()
+    .chain(records)
     {
         lines.push(format!(
             "INSERT INTO records (domain_id, name, type, ttl, content, prio, auth) VALUES (1, '{name}', '{rtype}', {ttl}, '{content}', 0, 1);\n"
@@ -151,7 +185,10 @@ fn spawn(dir: &Path, port: u16, api: u16, zone: &str, records: &[(&str, &str, u3
     fs::write(dir.join("pdns.conf"), conf).expect("the configuration");
     let log = fs::File::create(dir.join("log")).expect("the log");
     Command::new("pdns_server")
-        .env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin")
+        .env(
+            "PATH",
+            std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin",
+        )
         .arg(format!("--config-dir={}", dir.display()))
         .stdin(Stdio::null())
         .stdout(log.try_clone().expect("a second handle"))

@@ -20,7 +20,9 @@ pub fn environment(packages: &[&str]) -> Option<PathBuf> {
     let name = packages.join("+").replace("==", "-");
     // Several tests, and several test programs, want the same one at the same time.
     let lock = File::create(root.join(format!("{name}.lock"))).expect("a lock file");
-    let _lock = Flock::lock(lock, FlockArg::LockExclusive).map_err(|(_, error)| error).expect("the lock");
+    let _lock = Flock::lock(lock, FlockArg::LockExclusive)
+        .map_err(|(_, error)| error)
+        .expect("the lock");
     let venv = root.join(&name);
     let (bin, whole) = (venv.join("bin"), venv.join("whole"));
     if whole.exists() {
@@ -38,8 +40,17 @@ pub fn environment(packages: &[&str]) -> Option<PathBuf> {
         }
     };
     // Python compiles the few modules that a test imports by itself.
-    let pip = ["-m", "pip", "install", "--no-compile", "--quiet", "--disable-pip-version-check"];
-    let made = run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv))
+    let pip = [
+        "-m",
+        "pip",
+        "install",
+        "--no-compile",
+        "--quiet",
+        "--disable-pip-version-check",
+    ];
+    let made = run(Command::new("python3")
+        .args(["-m", "venv", "--clear"])
+        .arg(&venv))
         && run(Command::new(bin.join("python")).args(pip).args(packages))
         && fs::write(&whole, "").is_ok();
     if !made {

@@ -5,7 +5,8 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use quorate::core::{
-    Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report, Response, Run, State,
+    Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report,
+    Response, Run, State,
 };
 use quorate::recording::{Record, SegmentHeader, encode};
 
@@ -28,9 +29,13 @@ pub fn service(name: &str, probes: usize, interval: &str, policy: &str) -> Strin
         "name = '{name}'\n[[record]]\nprovider = 'main'\nzone = 'example.com'\nname = '{name}'\ntype = 'A'\nttl = 60\n"
     );
     for (region, value) in [("west", "192.0.2.1"), ("east", "192.0.2.2")] {
-        let _ = writeln!(text, "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}");
+        let _ = writeln!(
+            text,
+            "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}"
+        );
         for i in 0..probes {
-            let probe = format!("http = 'http://{value}/{i}'\ninterval = '{interval}'\ntimeout = '300ms'");
+            let probe =
+                format!("http = 'http://{value}/{i}'\ninterval = '{interval}'\ntimeout = '300ms'");
             let _ = writeln!(text, "[[region.probe]]\n{probe}");
         }
     }
@@ -74,7 +79,11 @@ impl World {
     pub fn new(services: &[String], interval: u64) -> Self {
         let mut world = Self {
             state: State::default(),
-            bytes: encode(&Record::Header(SegmentHeader::new("test".parse().unwrap(), 1, WALL))),
+            bytes: encode(&Record::Header(SegmentHeader::new(
+                "test".parse().unwrap(),
+                1,
+                WALL,
+            ))),
             commands: vec![],
             now: 0,
             term: 1,
@@ -89,11 +98,18 @@ impl World {
             silent: vec![],
         };
         world.snapshot();
-        let voters: BTreeMap<_, _> = (1..=3).zip(["a", "b", "c"].map(|site| site.parse().unwrap())).collect();
+        let voters: BTreeMap<_, _> = (1..=3)
+            .zip(["a", "b", "c"].map(|site| site.parse().unwrap()))
+            .collect();
         world.index += 1;
-        let position = Position { term: 1, index: world.index };
+        let position = Position {
+            term: 1,
+            index: world.index,
+        };
         world.state.set_voters(position, voters.clone());
-        world.bytes.extend(encode(&Record::Voters { position, voters }));
+        world
+            .bytes
+            .extend(encode(&Record::Voters { position, voters }));
         for source in services {
             let (service, _) = quorate::config::service_file::parse(source).unwrap();
             let name = service.name.clone();
@@ -103,8 +119,12 @@ impl World {
                 by: "ada".into(),
                 confirmed: String::new(),
             });
-            let intent =
-                Intent { service: name.clone(), epoch: Epoch(1), to: "west".parse().unwrap(), cause: Cause::Adopt };
+            let intent = Intent {
+                service: name.clone(),
+                epoch: Epoch(1),
+                to: "west".parse().unwrap(),
+                cause: Cause::Adopt,
+            };
             world.apply(Action::Authorise(intent));
             world.settle(&name, Epoch(1));
         }
@@ -112,34 +132,69 @@ impl World {
     }
 
     fn settle(&mut self, service: &quorate::core::ServiceName, epoch: Epoch) {
-        let (written, observed) = (self.now + self.pace[1], self.now + self.pace[1] + self.pace[2]);
+        let (written, observed) = (
+            self.now + self.pace[1],
+            self.now + self.pace[1] + self.pace[2],
+        );
         let service = service.clone();
-        self.settling.push((written, Action::Written { service: service.clone(), epoch, receipts: BTreeMap::new() }));
-        self.settling.push((observed, Action::Observed { service, epoch, answers: vec![] }));
+        self.settling.push((
+            written,
+            Action::Written {
+                service: service.clone(),
+                epoch,
+                receipts: BTreeMap::new(),
+            },
+        ));
+        self.settling.push((
+            observed,
+            Action::Observed {
+                service,
+                epoch,
+                answers: vec![],
+            },
+        ));
     }
 
     /// A new segment.
     pub fn snapshot(&mut self) {
         let wall = WALL + self.now;
-        self.bytes.extend(encode(&Record::Header(SegmentHeader::new("test".parse().unwrap(), 1, wall))));
-        self.bytes.extend(encode(&Record::State { wall, state: Box::new(self.state.clone()) }));
+        self.bytes.extend(encode(&Record::Header(SegmentHeader::new(
+            "test".parse().unwrap(),
+            1,
+            wall,
+        ))));
+        self.bytes.extend(encode(&Record::State {
+            wall,
+            state: Box::new(self.state.clone()),
+        }));
     }
 
     pub fn elect(&mut self) {
         self.term += 1;
         self.index += 1;
-        let position = Position { term: self.term, index: self.index };
+        let position = Position {
+            term: self.term,
+            index: self.index,
+        };
         self.state.enter_term(position);
         self.bytes.extend(encode(&Record::Term { position }));
     }
 
     pub fn apply(&mut self, action: Action) -> Response {
         self.index += 1;
-        let position = Position { term: self.term, index: self.index };
-        let command = Command { at: LogTime(self.now), wall: WALL + self.now, action };
+        let position = Position {
+            term: self.term,
+            index: self.index,
+        };
+        let command = Command {
+            at: LogTime(self.now),
+            wall: WALL + self.now,
+            action,
+        };
         let response = self.state.apply(position, &command);
         self.commands.push(command.clone());
-        self.bytes.extend(encode(&Record::Entry { position, command }));
+        self.bytes
+            .extend(encode(&Record::Entry { position, command }));
         response
     }
 
@@ -148,7 +203,11 @@ impl World {
         while self.now < until {
             self.now += 100;
             let (now, interval) = (self.now, self.interval);
-            let due: Vec<_> = self.settling.extract_if(.., |(at, _)| *at <= now).map(|(_, action)| action).collect();
+            let due: Vec<_> = self
+                .settling
+                .extract_if(.., |(at, _)| *at <= now)
+                .map(|(_, action)| action)
+                .collect();
             for action in due {
                 self.apply(action);
             }
@@ -166,12 +225,23 @@ impl World {
                             && (fault.from..fault.to).contains(&now)
                     });
                     let outcome = if fails { Outcome::Fail } else { Outcome::Pass };
-                    let fresh = || Track { outcome, number: 1, count: 0, before: None, reported: (0, 0) };
+                    let fresh = || Track {
+                        outcome,
+                        number: 1,
+                        count: 0,
+                        before: None,
+                        reported: (0, 0),
+                    };
                     let track = self.tracks.entry((node, endpoint.id)).or_insert_with(fresh);
                     if track.outcome != outcome {
                         let before = Some(track.count);
-                        *track =
-                            Track { outcome, number: track.number + 1, count: 0, before, reported: track.reported };
+                        *track = Track {
+                            outcome,
+                            number: track.number + 1,
+                            count: 0,
+                            before,
+                            reported: track.reported,
+                        };
                         urgent.push(node);
                     }
                     track.count += 1;
@@ -191,19 +261,32 @@ impl World {
     }
 
     fn report(&mut self, node: NodeId) {
-        let settles: BTreeMap<_, _> =
-            self.state.catalogue().endpoints.iter().map(|of| (of.id, of.report_threshold)).collect();
+        let settles: BTreeMap<_, _> = self
+            .state
+            .catalogue()
+            .endpoints
+            .iter()
+            .map(|of| (of.id, of.report_threshold))
+            .collect();
         let (seq, term) = self.seqs.get(&node).copied().unwrap_or((0, 0));
         let full = term != self.term;
         let (mut runs, mut unchanged) = (vec![], 0);
-        for ((_, id), track) in self.tracks.range_mut((node, EndpointId(0))..=(node, EndpointId(u32::MAX))) {
-            let news = track.reported.0 != track.number || track.reported.1 < track.count.min(settles[id]);
+        for ((_, id), track) in self
+            .tracks
+            .range_mut((node, EndpointId(0))..=(node, EndpointId(u32::MAX)))
+        {
+            let news =
+                track.reported.0 != track.number || track.reported.1 < track.count.min(settles[id]);
             if !(full || news) {
                 unchanged += 1;
                 continue;
             }
             track.reported = (track.number, track.count);
-            let reason = if track.outcome == Outcome::Fail { "no whole answer within 300ms" } else { "" };
+            let reason = if track.outcome == Outcome::Fail {
+                "no whole answer within 300ms"
+            } else {
+                ""
+            };
             runs.push(Run {
                 endpoint: *id,
                 outcome: track.outcome,
@@ -216,7 +299,14 @@ impl World {
         }
         let base = (!full).then_some(seq);
         self.seqs.insert(node, (seq + 1, self.term));
-        let report = Report { node, seq: seq + 1, base, runs, unchanged, ..Report::default() };
+        let report = Report {
+            node,
+            seq: seq + 1,
+            base,
+            runs,
+            unchanged,
+            ..Report::default()
+        };
         let taken = self.apply(Action::Reports(vec![report]));
         assert_eq!(taken, Response::Reports { needs_full: vec![] });
     }

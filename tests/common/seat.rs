@@ -14,7 +14,9 @@ impl Seat {
     pub fn take() -> Self {
         // A failed test has released its permit, too.
         let taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut taken = FREED.wait_while(taken, |taken| *taken >= SEATS).unwrap_or_else(PoisonError::into_inner);
+        let mut taken = FREED
+            .wait_while(taken, |taken| *taken >= SEATS)
+            .unwrap_or_else(PoisonError::into_inner);
         *taken += 1;
         Self(())
     }

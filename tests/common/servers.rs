@@ -36,7 +36,10 @@ where
 
 /// An address where nothing listens.
 pub fn vacant() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
 }
 
 /// A response to a request's head.

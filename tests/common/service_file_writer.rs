@@ -7,17 +7,30 @@ use std::time::Duration;
 use toml::{Table, Value};
 
 use super::{
-    Address, Check, DriftPolicy, Failback, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record, Region, Scalar,
-    Service, Tls,
+    Address, Check, DriftPolicy, Failback, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record,
+    Region, Scalar, Service, Tls,
 };
 
 /// The file that `service_file::parse` reads as this very service.
 pub fn write(service: &Service) -> String {
     let file = Table::new()
         .with("name", service.name.to_string())
-        .with("mode", if service.observe_only { "observe" } else { "switch" })
-        .with("record", service.records.iter().map(record).collect::<Vec<_>>())
-        .with("region", service.regions.iter().map(region).collect::<Vec<_>>())
+        .with(
+            "mode",
+            if service.observe_only {
+                "observe"
+            } else {
+                "switch"
+            },
+        )
+        .with(
+            "record",
+            service.records.iter().map(record).collect::<Vec<_>>(),
+        )
+        .with(
+            "region",
+            service.regions.iter().map(region).collect::<Vec<_>>(),
+        )
         .with("policy", policy(&service.policy));
     file.to_string()
 }
@@ -59,11 +72,16 @@ fn record(record: &Record) -> Table {
 }
 
 fn region(region: &Region) -> Table {
-    let values: Table = region.values.iter().map(|(rtype, values)| (rtype.to_string(), texts(values).into())).collect();
-    let dynamodb = region
-        .dynamodb
-        .as_ref()
-        .map(|at| Table::new().with("table", at.table.clone()).with("region", at.region.clone()));
+    let values: Table = region
+        .values
+        .iter()
+        .map(|(rtype, values)| (rtype.to_string(), texts(values).into()))
+        .collect();
+    let dynamodb = region.dynamodb.as_ref().map(|at| {
+        Table::new()
+            .with("table", at.table.clone())
+            .with("region", at.region.clone())
+    });
     Table::new()
         .with("name", region.name.to_string())
         .with_some("dynamodb", dynamodb)
@@ -83,18 +101,31 @@ fn probe(probe: &Probe) -> Table {
                 .with("name", check.name.to_string())
                 .with("type", check.rtype.to_string())
                 .with("values", texts(&check.values));
-            Table::new().with("dns", authority(&check.target)).with("query", query)
+            Table::new()
+                .with("dns", authority(&check.target))
+                .with("query", query)
         }
         Check::Grpc(check) => with_tls(Table::new(), check.tls.as_ref())
             .with("grpc", url(check.tls.as_ref(), &check.target, ""))
-            .with_some("service", Some(check.service.clone()).filter(|service| !service.is_empty())),
+            .with_some(
+                "service",
+                Some(check.service.clone()).filter(|service| !service.is_empty()),
+            ),
         Check::Dynamodb(check) => {
-            let key: Table = check.key.iter().map(|(name, value)| (name.clone(), scalar(value))).collect();
-            let at = Table::new().with("table", check.table.table.clone()).with("region", check.table.region.clone());
+            let key: Table = check
+                .key
+                .iter()
+                .map(|(name, value)| (name.clone(), scalar(value)))
+                .collect();
+            let at = Table::new()
+                .with("table", check.table.table.clone())
+                .with("region", check.table.region.clone());
             Table::new().with("dynamodb", at.with("key", key))
         }
     };
-    check.with("interval", span(probe.interval)).with("timeout", span(probe.timeout))
+    check
+        .with("interval", span(probe.interval))
+        .with("timeout", span(probe.timeout))
 }
 
 fn scalar(scalar: &Scalar) -> Value {
@@ -106,8 +137,16 @@ fn scalar(scalar: &Scalar) -> Value {
 }
 
 fn http(check: &HttpCheck) -> Table {
-    let json: Table = check.json.iter().map(|(pointer, value)| (pointer.clone(), scalar(value))).collect();
-    let headers: Table = check.headers.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
+    let json: Table = check
+        .json
+        .iter()
+        .map(|(pointer, value)| (pointer.clone(), scalar(value)))
+        .collect();
+    let headers: Table = check
+        .headers
+        .iter()
+        .map(|(name, value)| (name.clone(), value.clone().into()))
+        .collect();
     with_tls(Table::new(), check.tls.as_ref())
         .with("http", url(check.tls.as_ref(), &check.target, &check.path))
         .with_some("host", check.host.clone())
@@ -149,12 +188,20 @@ fn with_tls(table: Table, tls: Option<&Tls>) -> Table {
 }
 
 fn url(tls: Option<&Tls>, target: &Address, path: &str) -> String {
-    format!("{}://{}{path}", if tls.is_some() { "https" } else { "http" }, authority(target))
+    format!(
+        "{}://{}{path}",
+        if tls.is_some() { "https" } else { "http" },
+        authority(target)
+    )
 }
 
 fn authority(target: &Address) -> String {
     let Address { host, port } = target;
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    }
 }
 
 fn policy(policy: &Policy) -> Table {

@@ -9,8 +9,8 @@ mod services;
 use std::path::{Path, PathBuf};
 
 use quorate::core::{
-    Check, DriftPolicy, Failback, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record, Region, Scalar, Service,
-    Target as Address, Tls,
+    Check, DriftPolicy, Failback, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record, Region,
+    Scalar, Service, Target as Address, Tls,
 };
 
 /// A file of the repository.
@@ -29,7 +29,10 @@ fn assert_golden(name: &str, actual: &str) {
         std::fs::write(path(name), actual).unwrap();
     }
     let wanted = read(name);
-    assert!(actual == wanted, "{name} says otherwise.\n--- wanted\n{wanted}\n--- actual\n{actual}");
+    assert!(
+        actual == wanted,
+        "{name} says otherwise.\n--- wanted\n{wanted}\n--- actual\n{actual}"
+    );
 }
 
 /// Replaces one passage, which must be there, so that no case goes stale in silence.

@@ -65,18 +65,25 @@ fn survives(text: &str) -> Result<(), TestCaseError> {
             for warning in &warnings {
                 prop_assert!(!warning.as_warning("f").to_string().is_empty());
             }
-            let (again, _) =
-                service_file::parse(&write(&service)).map_err(|problems| TestCaseError::fail(problems.to_string()))?;
+            let (again, _) = service_file::parse(&write(&service))
+                .map_err(|problems| TestCaseError::fail(problems.to_string()))?;
             prop_assert_eq!(again, service);
         }
         Err(problems) => {
             let lines = text.split('\n').count();
             prop_assert!(problems.count() > 0);
             for problem in &problems {
-                prop_assert!((1..=lines).contains(&problem.line), "line {} of {lines}", problem.line);
+                prop_assert!(
+                    (1..=lines).contains(&problem.line),
+                    "line {} of {lines}",
+                    problem.line
+                );
             }
             let rendered = problems.to_string();
-            prop_assert!(!rendered.contains(char::from(0)), "a control character reaches the terminal");
+            prop_assert!(
+                !rendered.contains(char::from(0)),
+                "a control character reaches the terminal"
+            );
         }
     }
     Ok(())

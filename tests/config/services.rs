@@ -4,24 +4,36 @@ use quorate::config::service_file;
 
 use crate::config::{assert_golden, read, service_file_writer::write, with};
 
-const GOOD: &[&str] =
-    &["tests/fixtures/services/design.toml", "tests/fixtures/services/every-key.toml", "deploy/service.toml.example"];
+const GOOD: &[&str] = &[
+    "tests/fixtures/services/design.toml",
+    "tests/fixtures/services/every-key.toml",
+    "deploy/service.toml.example",
+];
 
 /// `path: message` of each problem, for tables.
 fn problems(text: &str) -> Vec<String> {
-    let Err(problems) = service_file::parse(text) else { return Vec::new() };
-    problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect()
+    let Err(problems) = service_file::parse(text) else {
+        return Vec::new();
+    };
+    problems
+        .iter()
+        .map(|problem| format!("{}: {}", problem.path, problem.message))
+        .collect()
 }
 
 fn warnings(text: &str) -> Vec<String> {
     let (_, warnings) = service_file::parse(text).unwrap_or_else(|problems| panic!("{problems}"));
-    warnings.iter().map(|warning| format!("{}: {}", warning.path, warning.message)).collect()
+    warnings
+        .iter()
+        .map(|warning| format!("{}: {}", warning.path, warning.message))
+        .collect()
 }
 
 #[test]
 fn good_files_are_accepted_and_read_back_the_same() {
     for name in GOOD {
-        let (service, _) = service_file::parse(&read(name)).unwrap_or_else(|problems| panic!("{problems}"));
+        let (service, _) =
+            service_file::parse(&read(name)).unwrap_or_else(|problems| panic!("{problems}"));
         let written = write(&service);
         match service_file::parse(&written) {
             Ok((again, _)) => assert_eq!(again, service, "{written}"),
@@ -34,7 +46,10 @@ fn good_files_are_accepted_and_read_back_the_same() {
 fn the_example_shows_the_defaults() {
     let text = read("deploy/service.toml.example");
     let (without_policy, _) = text.split_once("[policy]").unwrap();
-    assert_eq!(service_file::parse(&text), service_file::parse(without_policy));
+    assert_eq!(
+        service_file::parse(&text),
+        service_file::parse(without_policy)
+    );
 }
 
 #[test]
@@ -51,24 +66,42 @@ fn every_key_of_the_file_is_in_the_example_with_every_key() {
 #[test]
 fn a_url_with_a_secret_is_refused() {
     let good = read("deploy/service.toml.example");
-    for url in ["https://probe:hunter2@203.0.113.10/health", "https://203.0.113.10/health?api_key=hunter2"] {
-        let problems = service_file::parse(&good.replace("https://203.0.113.10/health", url)).unwrap_err().to_string();
-        assert!(problems.contains("let only the addresses of your nodes reach it"), "{problems}");
+    for url in [
+        "https://probe:hunter2@203.0.113.10/health",
+        "https://203.0.113.10/health?api_key=hunter2",
+    ] {
+        let problems = service_file::parse(&good.replace("https://203.0.113.10/health", url))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            problems.contains("let only the addresses of your nodes reach it"),
+            "{problems}"
+        );
     }
 }
 
 #[test]
 fn ten_mistakes_give_ten_errors_with_lines() {
     let text = read("tests/fixtures/services/ten-errors.toml");
-    let problems = service_file::parse(&text).unwrap_err().in_file("ten-errors.toml");
+    let problems = service_file::parse(&text)
+        .unwrap_err()
+        .in_file("ten-errors.toml");
     assert_eq!(problems.count(), 10);
-    assert_golden("tests/fixtures/services/ten-errors.txt", &format!("{problems}\n"));
+    assert_golden(
+        "tests/fixtures/services/ten-errors.txt",
+        &format!("{problems}\n"),
+    );
 }
 
 #[test]
 fn what_is_no_toml_is_told_with_its_line() {
-    let problems = service_file::parse("name = \"app\"\n[[record]\nttl = = 3\nname = 'a'\nname = 'b'\n").unwrap_err();
-    assert_golden("tests/fixtures/services/no-toml.txt", &format!("{}\n", problems.in_file("no.toml")));
+    let problems =
+        service_file::parse("name = \"app\"\n[[record]\nttl = = 3\nname = 'a'\nname = 'b'\n")
+            .unwrap_err();
+    assert_golden(
+        "tests/fixtures/services/no-toml.txt",
+        &format!("{}\n", problems.in_file("no.toml")),
+    );
 }
 
 #[test]
@@ -87,11 +120,27 @@ fn the_defaults_are_those_of_the_design() {
 fn each_mistake_is_one_error() {
     let good = read("tests/fixtures/services/design.toml");
     let table: &[(&str, &str, &[&str])] = &[
-        ("name = \"app\"\n[[record]]", "[[record]]", &["name: `name` is missing"]),
-        ("name = \"app\"\n[[record]]", "nam = \"app\"\n[[record]]", &["nam: unknown key `nam`"]),
-        ("ttl = 60", "ttl = \"60\"", &["record[0].ttl: a text is not a whole number"]),
+        (
+            "name = \"app\"\n[[record]]",
+            "[[record]]",
+            &["name: `name` is missing"],
+        ),
+        (
+            "name = \"app\"\n[[record]]",
+            "nam = \"app\"\n[[record]]",
+            &["nam: unknown key `nam`"],
+        ),
+        (
+            "ttl = 60",
+            "ttl = \"60\"",
+            &["record[0].ttl: a text is not a whole number"],
+        ),
         ("ttl = 60", "", &["record[0].ttl: `ttl` is missing"]),
-        ("ttl = 60", "ttl = 86401", &["record[0].ttl: a TTL of 86401 s is not between 1 and 86400"]),
+        (
+            "ttl = 60",
+            "ttl = 86401",
+            &["record[0].ttl: a TTL of 86401 s is not between 1 and 86400"],
+        ),
         (
             "type = \"A\"",
             "type = \"TXT\"",
@@ -123,7 +172,11 @@ fn each_mistake_is_one_error() {
             "name = \"_quorate.app\"\ntype",
             &["record[0].name: names with the label `_quorate` belong to the fences"],
         ),
-        ("name = \"us-east-1\"", "name = \"eu-west-3\"", &["region[1].name: there is a region `eu-west-3` already"]),
+        (
+            "name = \"us-east-1\"",
+            "name = \"eu-west-3\"",
+            &["region[1].name: there is a region `eu-west-3` already"],
+        ),
         (
             "values = { A = [\"198.51.100.20\"] }",
             "values = { }",
@@ -160,12 +213,16 @@ fn each_mistake_is_one_error() {
         (
             "values = { A = [\"198.51.100.20\"] }",
             "values = { A = [\"203.0.113.10\"] }",
-            &["region[1].values: the same values as region `eu-west-3`: a switch would change nothing"],
+            &[
+                "region[1].values: the same values as region `eu-west-3`: a switch would change nothing",
+            ],
         ),
         (
             "https://198.51.100.20/",
             "https://203.0.113.10/",
-            &["region[1].probe[0]: region `us-east-1` is probed at 203.0.113.10, an address of region `eu-west-3`"],
+            &[
+                "region[1].probe[0]: region `us-east-1` is probed at 203.0.113.10, an address of region `eu-west-3`",
+            ],
         ),
         (
             "https://198.51.100.20/",
@@ -182,18 +239,48 @@ fn each_mistake_is_one_error() {
                 "region[0].probe[0].timeout: the timeout of 2s is not less than the interval of 2s: probes would pile up",
             ],
         ),
-        ("interval = \"2s\"", "interval = 2", &["region[0].probe[0].interval: a whole number is not a duration"]),
-        ("interval = \"2s\"", "interval = \"6m\"", &["region[0].probe[0].interval: 6m is not between 500ms and 5m"]),
-        ("host =", "hots =", &["region[0].probe[0].hots: unknown key `hots`"]),
-        ("host =", "send =", &["region[0].probe[0].send: `send` means nothing to a http probe"]),
-        ("http =", "htttp =", &["region[0].probe[0].htttp: unknown key `htttp`"]),
+        (
+            "interval = \"2s\"",
+            "interval = 2",
+            &["region[0].probe[0].interval: a whole number is not a duration"],
+        ),
+        (
+            "interval = \"2s\"",
+            "interval = \"6m\"",
+            &["region[0].probe[0].interval: 6m is not between 500ms and 5m"],
+        ),
+        (
+            "host =",
+            "hots =",
+            &["region[0].probe[0].hots: unknown key `hots`"],
+        ),
+        (
+            "host =",
+            "send =",
+            &["region[0].probe[0].send: `send` means nothing to a http probe"],
+        ),
+        (
+            "http =",
+            "htttp =",
+            &["region[0].probe[0].htttp: unknown key `htttp`"],
+        ),
         (
             "https:",
             "ftp:",
-            &["region[0].probe[0].http: `ftp://203.0.113.10/health` does not begin with http:// or https://"],
+            &[
+                "region[0].probe[0].http: `ftp://203.0.113.10/health` does not begin with http:// or https://",
+            ],
         ),
-        ("\"/status\"", "\"status\"", &["region[0].probe[0].json.status: `status` is not a JSON pointer (RFC 6901)"]),
-        ("\"/status\"", "\"/a~2\"", &["region[0].probe[0].json.\"/a~2\": `/a~2` is not a JSON pointer (RFC 6901)"]),
+        (
+            "\"/status\"",
+            "\"status\"",
+            &["region[0].probe[0].json.status: `status` is not a JSON pointer (RFC 6901)"],
+        ),
+        (
+            "\"/status\"",
+            "\"/a~2\"",
+            &["region[0].probe[0].json.\"/a~2\": `/a~2` is not a JSON pointer (RFC 6901)"],
+        ),
         (
             "region = \"us-east-1\"",
             "region = \"US\"",
@@ -202,7 +289,9 @@ fn each_mistake_is_one_error() {
         (
             "fall = 3",
             "windows = [\"Sat 02:00-04:00\", \"Sat 2-4\"]",
-            &["policy.windows[1]: `Sat 2-4` is not a maintenance window: the times are HH:MM from 00:00 to 24:00"],
+            &[
+                "policy.windows[1]: `Sat 2-4` is not a maintenance window: the times are HH:MM from 00:00 to 24:00",
+            ],
         ),
         (
             "fall = 3",
@@ -212,14 +301,46 @@ fn each_mistake_is_one_error() {
                 "policy.windows[1]: `Sun 00:00-00:00` is not a maintenance window: it has no length; a whole day is 00:00-24:00",
             ],
         ),
-        ("fall = 3", "windows = \"Sat 02:00-04:00\"", &["policy.windows: a text is not a list of texts"]),
-        ("fall = 3", "fall = 0", &["policy.fall: 0 is not between 1 and 100"]),
-        ("\"15s\"", "\"11m\"", &["policy.steady: 11m is not between 0s and 10m"]),
-        ("quorum = \"majority\"", "quorum = 0", &["policy.quorum: `0` is not a quorum"]),
-        ("\"manual\"", "\"auto\"", &["policy.failback: `auto` is neither \"manual\" nor \"automatic\""]),
-        ("fall = 3", "fall = 1\nconfirm = \"1s\"", &["policy.confirm: with fall = 1 there is nothing to confirm"]),
-        ("fall = 3", "fall = 3\nconfirm = \"100ms\"", &["policy.confirm: 3 failures take 200ms at least"]),
-        ("fall = 3", "fall = 3\nconfirm = \"5s\"", &["policy.confirm: 3 failures take 4s at most with these probes"]),
+        (
+            "fall = 3",
+            "windows = \"Sat 02:00-04:00\"",
+            &["policy.windows: a text is not a list of texts"],
+        ),
+        (
+            "fall = 3",
+            "fall = 0",
+            &["policy.fall: 0 is not between 1 and 100"],
+        ),
+        (
+            "\"15s\"",
+            "\"11m\"",
+            &["policy.steady: 11m is not between 0s and 10m"],
+        ),
+        (
+            "quorum = \"majority\"",
+            "quorum = 0",
+            &["policy.quorum: `0` is not a quorum"],
+        ),
+        (
+            "\"manual\"",
+            "\"auto\"",
+            &["policy.failback: `auto` is neither \"manual\" nor \"automatic\""],
+        ),
+        (
+            "fall = 3",
+            "fall = 1\nconfirm = \"1s\"",
+            &["policy.confirm: with fall = 1 there is nothing to confirm"],
+        ),
+        (
+            "fall = 3",
+            "fall = 3\nconfirm = \"100ms\"",
+            &["policy.confirm: 3 failures take 200ms at least"],
+        ),
+        (
+            "fall = 3",
+            "fall = 3\nconfirm = \"5s\"",
+            &["policy.confirm: 3 failures take 4s at most with these probes"],
+        ),
         (
             "fall = 3",
             "opinion_ttl = \"2s\"",
@@ -228,7 +349,14 @@ fn each_mistake_is_one_error() {
                two observations",
             ],
         ),
-        ("[policy]", "policy = 5\n[polcy]", &["policy: a whole number is not a table", "polcy: unknown key `polcy`"]),
+        (
+            "[policy]",
+            "policy = 5\n[polcy]",
+            &[
+                "policy: a whole number is not a table",
+                "polcy: unknown key `polcy`",
+            ],
+        ),
         ("[policy]", "[polcy]", &["polcy: unknown key `polcy`"]),
         (
             "[[region]]\nname = \"us",
@@ -242,7 +370,9 @@ fn each_mistake_is_one_error() {
     for (old, new, wanted) in table {
         // `policy = 5` cannot follow a table: such rows are put in front.
         let text = match new.split_once('\n') {
-            Some((first, rest)) if first.starts_with("policy =") => format!("{first}\n{}", with(&good, old, rest)),
+            Some((first, rest)) if first.starts_with("policy =") => {
+                format!("{first}\n{}", with(&good, old, rest))
+            }
             _ => with(&good, old, new),
         };
         assert_eq!(problems(&text), *wanted, "`{old}` -> `{new}`");
@@ -259,27 +389,52 @@ fn records_that_cannot_stand_together_are_refused() {
     };
     let beside = |name: &str, rtype: &str, values: [&str; 2]| {
         let text = format!("{}\n{}", good, record(name, rtype));
-        let text = with(&text, "{ A = [\"203.0.113.10\"]", &format!("{{ {} A = [\"203.0.113.10\"]", values[0]));
-        with(&text, "{ A = [\"198.51.100.20\"]", &format!("{{ {} A = [\"198.51.100.20\"]", values[1]))
+        let text = with(
+            &text,
+            "{ A = [\"203.0.113.10\"]",
+            &format!("{{ {} A = [\"203.0.113.10\"]", values[0]),
+        );
+        with(
+            &text,
+            "{ A = [\"198.51.100.20\"]",
+            &format!("{{ {} A = [\"198.51.100.20\"]", values[1]),
+        )
     };
-    let cname = ["CNAME = [\"a.example.net\"],", "CNAME = [\"b.example.net\"],"];
+    let cname = [
+        "CNAME = [\"a.example.net\"],",
+        "CNAME = [\"b.example.net\"],",
+    ];
     assert_eq!(problems(&beside("www", "CNAME", cname)), [""; 0]);
-    assert_eq!(problems(&beside("APP", "A", ["", ""])), ["record[1]: app.example.com A is there already"]);
+    assert_eq!(
+        problems(&beside("APP", "A", ["", ""])),
+        ["record[1]: app.example.com A is there already"]
+    );
     assert_eq!(
         problems(&beside("app", "CNAME", cname)),
         ["record[1]: a CNAME cannot stand beside another record of the same name, app.example.com"]
     );
     assert_eq!(
         problems(&beside("@", "CNAME", cname)),
-        ["record[1].type: a CNAME cannot stand at the apex of a zone (example.com), beside its SOA and NS records"]
+        [
+            "record[1].type: a CNAME cannot stand at the apex of a zone (example.com), beside its SOA and NS records"
+        ]
     );
     assert_eq!(
-        problems(&beside("www", "CNAME", ["CNAME = [\"a.example.net\", \"c.example.net\"],", cname[1]])),
+        problems(&beside(
+            "www",
+            "CNAME",
+            ["CNAME = [\"a.example.net\", \"c.example.net\"],", cname[1]]
+        )),
         ["region[0].values.CNAME: a CNAME has exactly one value, not 2 (RFC 2181 §10.1)"]
     );
-    let long = [("a", 63), ("b", 63), ("c", 63), ("d", 42)].map(|(letter, length)| letter.repeat(length)).join(".");
+    let long = [("a", 63), ("b", 63), ("c", 63), ("d", 42)]
+        .map(|(letter, length)| letter.repeat(length))
+        .join(".");
     let reported = problems(&beside(&long, "A", ["", ""]));
-    assert!(reported[0].contains("longer than the 253 characters"), "{reported:?}");
+    assert!(
+        reported[0].contains("longer than the 253 characters"),
+        "{reported:?}"
+    );
 }
 
 #[test]
@@ -296,8 +451,16 @@ fn what_is_allowed_but_risky_is_a_warning() {
             "ttl = 29",
             "record[0].ttl: a TTL of 29 s is often raised by providers and resolvers, and costs queries",
         ),
-        ("fall = 3", "fall = 1", "policy.fall: one lost probe makes a site's opinion down"),
-        ("\"15s\"", "\"1s\"", "policy.steady: a region that flaps takes over again after 1s"),
+        (
+            "fall = 3",
+            "fall = 1",
+            "policy.fall: one lost probe makes a site's opinion down",
+        ),
+        (
+            "\"15s\"",
+            "\"1s\"",
+            "policy.steady: a region that flaps takes over again after 1s",
+        ),
         (
             "\"majority\"",
             "\"all\"",
@@ -318,10 +481,18 @@ fn what_is_allowed_but_risky_is_a_warning() {
 #[test]
 fn a_flood_of_mistakes_is_counted_and_cut() {
     let flood: Vec<_> = (0..20_000).map(|i| format!("x{i} = 1")).collect();
-    let text = format!("{}\n{}", flood.join("\n"), read("tests/fixtures/services/design.toml"));
+    let text = format!(
+        "{}\n{}",
+        flood.join("\n"),
+        read("tests/fixtures/services/design.toml")
+    );
     let problems = service_file::parse(&text).unwrap_err();
     assert_eq!((problems.count(), problems.iter().count()), (20_000, 100));
-    assert!(problems.to_string().ends_with("20000 errors, the first 100 shown"));
+    assert!(
+        problems
+            .to_string()
+            .ends_with("20000 errors, the first 100 shown")
+    );
     let long = service_file::parse(&"#".repeat(256 * 1024 + 1)).unwrap_err();
     assert!(long.to_string().contains("longer than 262144 bytes"));
 }

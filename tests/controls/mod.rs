@@ -69,12 +69,18 @@ fn in_simulation(rule: Sabotage) -> &'static [u8] {
 
 /// The seeds in the file, by rule.
 fn listed_seeds() -> BTreeMap<&'static str, u64> {
-    let lines = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let lines = include_str!("seeds.txt")
+        .lines()
+        .filter(|line| !line.starts_with('#'));
     let row = |line: &'static str| {
         let (rule, seed) = line.split_once(' ')?;
         Some((rule, seed.trim().parse().ok()?))
     };
-    lines.map(|line| row(line).unwrap_or_else(|| panic!("{LIST}: `{line}` is not a rule and a seed"))).collect()
+    lines
+        .map(|line| {
+            row(line).unwrap_or_else(|| panic!("{LIST}: `{line}` is not a rule and a seed"))
+        })
+        .collect()
 }
 
 /// The first of these seeds that detects the broken rule by an invariant that depends on it.
@@ -96,13 +102,26 @@ fn detect(rule: Sabotage, seeds: RangeInclusive<u64>) -> Option<Violation> {
 fn simulation(rule: Sabotage, listed: Option<u64>) -> Result<(String, u64), String> {
     let known = listed.and_then(|seed| detect(rule, seed..=seed));
     let is_outdated = known.is_none() && listed.is_some();
-    let Violation { seed, invariant, after_ms, .. } =
-        known.or_else(|| detect(rule, 1..=SEEDS)).ok_or_else(|| format!("not detected in {SEEDS} seeds"))?;
+    let Violation {
+        seed,
+        invariant,
+        after_ms,
+        ..
+    } = known
+        .or_else(|| detect(rule, 1..=SEEDS))
+        .ok_or_else(|| format!("not detected in {SEEDS} seeds"))?;
     if let Some(found) = programs::simulate(None, seed, 1) {
         return Err(format!("fails without a broken rule: {}", found.line));
     }
-    let note = if is_outdated { " (seeds.txt is outdated)" } else { "" };
-    Ok((format!("{invariant}: seed {seed}, {} s{note}", after_ms / 1000), seed))
+    let note = if is_outdated {
+        " (seeds.txt is outdated)"
+    } else {
+        ""
+    };
+    Ok((
+        format!("{invariant}: seed {seed}, {} s{note}", after_ms / 1000),
+        seed,
+    ))
 }
 
 /// Breaks each rule, which the model and the simulation must both detect. Returns the new content of the file.
@@ -110,21 +129,36 @@ fn break_rules(search: bool) -> String {
     let listed = listed_seeds();
     let (mut missed, mut list) = (vec![], String::from(HEAD));
     println!("TABLE: {:<20}  {:<24}  model", "broken rule", "simulation");
-    for rule in Sabotage::ALL.iter().copied().filter(|rule| !in_simulation(*rule).is_empty()) {
+    for rule in Sabotage::ALL
+        .iter()
+        .copied()
+        .filter(|rule| !in_simulation(*rule).is_empty())
+    {
         let name = rule.as_str();
         let simulated = simulation(rule, listed.get(name).copied().filter(|_| !search));
         let modelled = match in_model(rule) {
             [] => Ok("not modelled".to_owned()),
-            invariants => programs::run_model(rule, invariants).ok_or_else(|| "not detected".to_owned()),
+            invariants => {
+                programs::run_model(rule, invariants).ok_or_else(|| "not detected".to_owned())
+            }
         };
-        let column = simulated.as_ref().map_or_else(String::as_str, |(column, _)| column);
-        println!("TABLE: {name:<20}  {column:<24}  {}", modelled.as_ref().unwrap_or_else(|missed| missed));
+        let column = simulated
+            .as_ref()
+            .map_or_else(String::as_str, |(column, _)| column);
+        println!(
+            "TABLE: {name:<20}  {column:<24}  {}",
+            modelled.as_ref().unwrap_or_else(|missed| missed)
+        );
         match (simulated, modelled) {
             (Ok((_, seed)), Ok(_)) => writeln!(list, "{name} {seed}").expect("it is text"),
             _ => missed.push(name),
         }
     }
-    assert!(missed.is_empty(), "not detected by the model or the simulation (see the table): {}", missed.join(", "));
+    assert!(
+        missed.is_empty(),
+        "not detected by the model or the simulation (see the table): {}",
+        missed.join(", ")
+    );
     list
 }
 
@@ -132,7 +166,10 @@ fn break_rules(search: bool) -> String {
 #[test]
 fn a_missing_fence_is_detected_by_the_model() {
     let violated = programs::run_model(Sabotage::NoFence, in_model(Sabotage::NoFence));
-    println!("TABLE: without a fence: {}", violated.expect("the model to detect it"));
+    println!(
+        "TABLE: without a fence: {}",
+        violated.expect("the model to detect it")
+    );
 }
 
 #[test]

@@ -17,19 +17,60 @@ pub struct Violation {
 /// steps.
 pub fn run_model(rule: Sabotage, invariants: &[u8]) -> Option<String> {
     // Invariants 3 and 11 have a model of their own. Of the other models, the largest would show nothing new.
-    let observations = invariants.iter().any(|invariant| [3, 11].contains(invariant));
+    let observations = invariants
+        .iter()
+        .any(|invariant| [3, 11].contains(invariant));
     let lines = if rule == Sabotage::KeepLateWrites {
-        run(&["model::grade_c_finds_and_undoes_late_writes", "--exact", "--ignored"], Some(rule), &[])
+        run(
+            &[
+                "model::grade_c_finds_and_undoes_late_writes",
+                "--exact",
+                "--ignored",
+            ],
+            Some(rule),
+            &[],
+        )
     } else if observations {
-        run(&["model::an_expired_opinion_makes_no_quorum", "--exact", "--ignored"], Some(rule), &[])
+        run(
+            &[
+                "model::an_expired_opinion_makes_no_quorum",
+                "--exact",
+                "--ignored",
+            ],
+            Some(rule),
+            &[],
+        )
     } else {
-        run(&["model::", "--skip", "_quorum", "--skip", "three_nodes", "--skip", "grade_c"], Some(rule), &[])
+        run(
+            &[
+                "model::",
+                "--skip",
+                "_quorum",
+                "--skip",
+                "three_nodes",
+                "--skip",
+                "grade_c",
+            ],
+            Some(rule),
+            &[],
+        )
     };
-    let violated = lines.iter().filter_map(|line| line.split_once("violated: ").map(|(_, property)| property));
-    let expected = violated.filter(|property| numbers(property).iter().any(|number| invariants.contains(number)));
-    let steps =
-        |property: &&str| property.rsplit_once(", ").and_then(|(_, steps)| steps.split(' ').next()?.parse().ok());
-    expected.min_by_key(|property| steps(property).unwrap_or(u32::MAX)).map(str::to_owned)
+    let violated = lines
+        .iter()
+        .filter_map(|line| line.split_once("violated: ").map(|(_, property)| property));
+    let expected = violated.filter(|property| {
+        numbers(property)
+            .iter()
+            .any(|number| invariants.contains(number))
+    });
+    let steps = |property: &&str| {
+        property
+            .rsplit_once(", ")
+            .and_then(|(_, steps)| steps.split(' ').next()?.parse().ok())
+    };
+    expected
+        .min_by_key(|property| steps(property).unwrap_or(u32::MAX))
+        .map(str::to_owned)
 }
 
 /// Runs seeds of the simulation until one violates an invariant.
@@ -43,32 +84,57 @@ pub fn simulate(rule: Option<Sabotage>, from: u64, seeds: u64) -> Option<Violati
 impl Violation {
     /// `seed 7 violated invariant 3 after 61230 ms: …`
     fn parse(line: &str) -> Option<Self> {
-        let (seed, violated) = line.strip_prefix("seed ")?.split_once(" violated invariant ")?;
+        let (seed, violated) = line
+            .strip_prefix("seed ")?
+            .split_once(" violated invariant ")?;
         let (invariant, rest) = violated.split_once(" after ")?;
         let (after, _) = rest.split_once(" ms: ")?;
-        let (seed, invariant, after_ms) = (seed.parse().ok()?, invariant.parse().ok()?, after.parse().ok()?);
-        Some(Self { seed, invariant, after_ms, line: line.to_owned() })
+        let (seed, invariant, after_ms) = (
+            seed.parse().ok()?,
+            invariant.parse().ok()?,
+            after.parse().ok()?,
+        );
+        Some(Self {
+            seed,
+            invariant,
+            after_ms,
+            line: line.to_owned(),
+        })
     }
 }
 
 /// The numbers of the invariants, which the name of a model's property contains before its colon.
 fn numbers(property: &str) -> Vec<u8> {
     let named = property.split(':').next().unwrap_or_default();
-    named.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok()).collect()
+    named
+        .split(|c: char| !c.is_ascii_digit())
+        .filter_map(|number| number.parse().ok())
+        .collect()
 }
 
 /// Runs tests of this program and returns their output. They must fail if, and only if, they report a violation.
 fn run(arguments: &[&str], broken: Option<Sabotage>, environment: &[(&str, &str)]) -> Vec<String> {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    command.args(arguments).arg("--nocapture").current_dir(env!("CARGO_MANIFEST_DIR"));
+    command
+        .args(arguments)
+        .arg("--nocapture")
+        .current_dir(env!("CARGO_MANIFEST_DIR"));
     for name in ["QUORATE_SABOTAGE", "SIM_SEED", "SIM_TRACE"] {
         command.env_remove(name);
     }
     command.envs(broken.map(|rule| ("QUORATE_SABOTAGE", rule.as_str())));
-    command.envs(environment.iter().copied()).env("RUST_BACKTRACE", "0");
-    let output = command.output().unwrap_or_else(|error| panic!("this program does not start: {error}"));
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert!(printed.contains("test result: "), "{arguments:?} ran no test:\n{printed}");
+    command
+        .envs(environment.iter().copied())
+        .env("RUST_BACKTRACE", "0");
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("this program does not start: {error}"));
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    assert!(
+        printed.contains("test result: "),
+        "{arguments:?} ran no test:\n{printed}"
+    );
     let has_violation = printed.contains("violated: ") || printed.contains(" violated invariant ");
     assert!(
         output.status.success() != has_violation,

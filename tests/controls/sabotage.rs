@@ -15,7 +15,11 @@ pub struct UnknownSabotage(String);
 impl FromStr for Sabotage {
     type Err = UnknownSabotage;
     fn from_str(text: &str) -> Result<Self, UnknownSabotage> {
-        Self::ALL.iter().find(|it| it.as_str() == text).copied().ok_or_else(|| UnknownSabotage(text.to_owned()))
+        Self::ALL
+            .iter()
+            .find(|it| it.as_str() == text)
+            .copied()
+            .ok_or_else(|| UnknownSabotage(text.to_owned()))
     }
 }
 
@@ -29,6 +33,9 @@ impl Sabotage {
 
     /// Breaks one rule in this process, or none.
     pub fn set(broken: Option<Self>) {
-        BROKEN.store(broken.map_or(u8::MAX, |broken| broken as u8), Ordering::Relaxed);
+        BROKEN.store(
+            broken.map_or(u8::MAX, |broken| broken as u8),
+            Ordering::Relaxed,
+        );
     }
 }

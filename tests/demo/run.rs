@@ -29,7 +29,11 @@ impl Demo {
             .spawn()
             .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, lines, files }
+        Self {
+            child,
+            lines,
+            files,
+        }
     }
 
     async fn event(&mut self) -> Option<Value> {
@@ -51,7 +55,11 @@ impl Demo {
     }
 
     async fn exit_code(&mut self) -> Option<i32> {
-        tokio::time::timeout(Duration::from_secs(10), self.child.wait()).await.expect("the demo stays").unwrap().code()
+        tokio::time::timeout(Duration::from_secs(10), self.child.wait())
+            .await
+            .expect("the demo stays")
+            .unwrap()
+            .code()
     }
 }
 
@@ -63,7 +71,10 @@ fn runs(pid: i32) -> bool {
 async fn all_gone(pids: &[i32]) {
     let start = Instant::now();
     while pids.iter().any(|pid| runs(*pid)) {
-        assert!(start.elapsed() < Duration::from_secs(5), "nodes outlive the demo: {pids:?}");
+        assert!(
+            start.elapsed() < Duration::from_secs(5),
+            "nodes outlive the demo: {pids:?}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -83,12 +94,23 @@ async fn a_leader_killed_on_either_side_of_its_write_costs_no_second_epoch() {
         let summary = events.last().expect("the demo says something");
         assert_eq!(summary["event"], "summary", "{crash}: {events:#?}");
         assert_eq!(summary["violations"], serde_json::json!([]), "{crash}");
-        let causes: Vec<_> = summary["switches"].as_array().unwrap().iter().map(|s| s["cause"].clone()).collect();
+        let causes: Vec<_> = summary["switches"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|s| s["cause"].clone())
+            .collect();
         assert_eq!(causes, ["adopt", "failover", "manual"], "{crash}");
         assert_eq!(demo.exit_code().await, Some(0), "{crash}");
         assert!(is_empty(demo.files.path()), "{crash}: files stay behind");
-        let pids = events.iter().filter(|e| e["event"] == "node").filter_map(|e| e["pid"].as_i64());
-        assert!(!pids.map(|pid| i32::try_from(pid).unwrap()).any(runs), "{crash}: processes stay behind");
+        let pids = events
+            .iter()
+            .filter(|e| e["event"] == "node")
+            .filter_map(|e| e["pid"].as_i64());
+        assert!(
+            !pids.map(|pid| i32::try_from(pid).unwrap()).any(runs),
+            "{crash}: processes stay behind"
+        );
     }
 }
 

@@ -8,17 +8,24 @@ use std::time::Duration;
 
 use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
-use quorate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt};
+use quorate::providers::{
+    ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
+};
 use quorate::secret::Secret;
 
 use crate::common::dns_server::{DnsServer, KEY_512, KEY_NAME, POWERLESS_KEY, SECRET};
 use crate::common::hold_proxy::HoldProxy;
 
 const ZONE: &str = "example.test";
-const HOSTS: &[&str] = &["www", "new", "alias", "occupied", "fresh", "racer", "x.wild"];
+const HOSTS: &[&str] = &[
+    "www", "new", "alias", "occupied", "fresh", "racer", "x.wild",
+];
 
 fn servers() -> Vec<DnsServer> {
-    [DnsServer::bind(ZONE, HOSTS), DnsServer::knot(ZONE, HOSTS)].into_iter().flatten().collect()
+    [DnsServer::bind(ZONE, HOSTS), DnsServer::knot(ZONE, HOSTS)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn config(server: SocketAddr) -> Rfc2136Config {
@@ -46,23 +53,41 @@ fn record(host: &str, rtype: RecordType) -> Record {
 }
 
 fn rrset(rtype: RecordType, ttl: u32, values: &[&str]) -> RrSet {
-    let values: BTreeSet<_> = values.iter().map(|value| RecordValue::parse(rtype, value).unwrap()).collect();
+    let values: BTreeSet<_> = values
+        .iter()
+        .map(|value| RecordValue::parse(rtype, value).unwrap())
+        .collect();
     RrSet { ttl, values }
 }
 
 fn fence(cluster: &str, epoch: u64) -> Fence {
-    Fence { cluster: cluster.parse().unwrap(), epoch: Epoch(epoch) }
+    Fence {
+        cluster: cluster.parse().unwrap(),
+        epoch: Epoch(epoch),
+    }
 }
 
 fn change(record: &Record, expected: Reading, values: &[&str], epoch: u64) -> ConditionalWrite {
     let rrset = rrset(record.rtype, record.ttl, values);
-    ConditionalWrite { record: record.clone(), expected, rrset, fence: fence("prod", epoch) }
+    ConditionalWrite {
+        record: record.clone(),
+        expected,
+        rrset,
+        fence: fence("prod", epoch),
+    }
 }
 
 /// Reads the record and switches it to `values`, like the leader.
-async fn switch(provider: &Rfc2136, record: &Record, values: &[&str], epoch: u64) -> Result<Receipt, ProviderError> {
+async fn switch(
+    provider: &Rfc2136,
+    record: &Record,
+    values: &[&str],
+    epoch: u64,
+) -> Result<Receipt, ProviderError> {
     let expected = provider.read(record).await?;
-    provider.write(&change(record, expected, values, epoch)).await
+    provider
+        .write(&change(record, expected, values, epoch))
+        .await
 }
 
 fn permanent(result: Result<impl std::fmt::Debug, ProviderError>) -> String {
@@ -89,16 +114,31 @@ async fn a_switch_moves_record_and_fence_together() {
         assert_eq!(first.rrset, Some(rrset(RecordType::A, 60, &["192.0.2.10"])));
         assert_eq!(first.fence, FenceReading::Absent);
 
-        let receipt = switch(&provider, &www, &["198.51.100.20", "198.51.100.21"], 1).await.unwrap();
+        let receipt = switch(&provider, &www, &["198.51.100.20", "198.51.100.21"], 1)
+            .await
+            .unwrap();
         assert!(receipt.0.contains("NOERROR"), "{receipt:?}");
-        assert_eq!(server.dig("www.example.test", "A"), ["198.51.100.20", "198.51.100.21"], "{:?}", server.kind);
-        assert_eq!(server.dig("_quorate.www.example.test", "TXT"), ["\"v=1 cluster=prod epoch=1\""]);
+        assert_eq!(
+            server.dig("www.example.test", "A"),
+            ["198.51.100.20", "198.51.100.21"],
+            "{:?}",
+            server.kind
+        );
+        assert_eq!(
+            server.dig("_quorate.www.example.test", "TXT"),
+            ["\"v=1 cluster=prod epoch=1\""]
+        );
         let second = provider.read(&www).await.unwrap();
         assert_eq!(second.fence, FenceReading::Present(fence("prod", 1)));
 
         // The condition is on values alone, so the TTL can change with nothing else.
-        let slower = Record { ttl: 120, ..www.clone() };
-        switch(&provider, &slower, &["198.51.100.20", "198.51.100.21"], 2).await.unwrap();
+        let slower = Record {
+            ttl: 120,
+            ..www.clone()
+        };
+        switch(&provider, &slower, &["198.51.100.20", "198.51.100.21"], 2)
+            .await
+            .unwrap();
         assert_eq!(provider.read(&www).await.unwrap().rrset.unwrap().ttl, 120);
     }
 }
@@ -108,22 +148,37 @@ async fn a_missing_record_is_created_once() {
     for server in servers() {
         let provider = provider(server.address());
         for (host, rtype, values) in [
-            ("new", RecordType::Aaaa, &["2001:db8::10", "2001:db8::11"][..]),
+            (
+                "new",
+                RecordType::Aaaa,
+                &["2001:db8::10", "2001:db8::11"][..],
+            ),
             ("fresh", RecordType::Cname, &["eu.example.net"]),
         ] {
             let record = record(host, rtype);
-            let nothing = Reading { rrset: None, fence: FenceReading::Absent };
+            let nothing = Reading {
+                rrset: None,
+                fence: FenceReading::Absent,
+            };
             assert_eq!(provider.read(&record).await.unwrap(), nothing);
             let write = change(&record, nothing, values, 1);
             provider.write(&write).await.unwrap();
-            assert_eq!(provider.read(&record).await.unwrap().rrset, Some(rrset(rtype, 60, values)));
+            assert_eq!(
+                provider.read(&record).await.unwrap().rrset,
+                Some(rrset(rtype, 60, values))
+            );
             let again = stale(provider.write(&write).await);
             assert!(again.contains("YXRRSet"), "{:?}: {again}", server.kind);
         }
         // A CNAME moves like any other record.
         let fresh = record("fresh", RecordType::Cname);
-        switch(&provider, &fresh, &["us.example.net"], 2).await.unwrap();
-        assert_eq!(server.dig("fresh.example.test", "CNAME"), ["us.example.net."]);
+        switch(&provider, &fresh, &["us.example.net"], 2)
+            .await
+            .unwrap();
+        assert_eq!(
+            server.dig("fresh.example.test", "CNAME"),
+            ["us.example.net."]
+        );
     }
 }
 
@@ -133,20 +188,48 @@ async fn a_stale_write_is_refused_and_changes_nothing() {
         let provider = provider(server.address());
         let www = record("www", RecordType::A);
         let old = provider.read(&www).await.unwrap();
-        provider.write(&change(&www, old.clone(), &["198.51.100.20"], 1)).await.unwrap();
-        let refused = stale(provider.write(&change(&www, old, &["203.0.113.30"], 2)).await);
+        provider
+            .write(&change(&www, old.clone(), &["198.51.100.20"], 1))
+            .await
+            .unwrap();
+        let refused = stale(
+            provider
+                .write(&change(&www, old, &["203.0.113.30"], 2))
+                .await,
+        );
         assert!(refused.contains("XRRSet"), "{:?}: {refused}", server.kind);
 
         // The right values with a wrong fence are refused, too.
         let now = provider.read(&www).await.unwrap();
-        let fence_moved = Reading { fence: FenceReading::Present(fence("prod", 0)), ..now.clone() };
-        stale(provider.write(&change(&www, fence_moved, &["203.0.113.30"], 2)).await);
+        let fence_moved = Reading {
+            fence: FenceReading::Present(fence("prod", 0)),
+            ..now.clone()
+        };
+        stale(
+            provider
+                .write(&change(&www, fence_moved, &["203.0.113.30"], 2))
+                .await,
+        );
         // A part of the old values is not the old RRset.
-        let more = Reading { rrset: Some(rrset(RecordType::A, 60, &["198.51.100.20", "198.51.100.21"])), ..now };
-        stale(provider.write(&change(&www, more, &["203.0.113.30"], 2)).await);
+        let more = Reading {
+            rrset: Some(rrset(
+                RecordType::A,
+                60,
+                &["198.51.100.20", "198.51.100.21"],
+            )),
+            ..now
+        };
+        stale(
+            provider
+                .write(&change(&www, more, &["203.0.113.30"], 2))
+                .await,
+        );
 
         assert_eq!(server.dig("www.example.test", "A"), ["198.51.100.20"]);
-        assert_eq!(server.dig("_quorate.www.example.test", "TXT"), ["\"v=1 cluster=prod epoch=1\""]);
+        assert_eq!(
+            server.dig("_quorate.www.example.test", "TXT"),
+            ["\"v=1 cluster=prod epoch=1\""]
+        );
     }
 }
 
@@ -154,22 +237,46 @@ async fn a_stale_write_is_refused_and_changes_nothing() {
 async fn impossible_writes_are_refused_before_anything_is_sent() {
     let unreachable = provider(([127, 0, 0, 1], 1).into());
     let www = record("www", RecordType::A);
-    let reading = |fence| Reading { rrset: Some(rrset(RecordType::A, 60, &["192.0.2.10"])), fence };
+    let reading = |fence| Reading {
+        rrset: Some(rrset(RecordType::A, 60, &["192.0.2.10"])),
+        fence,
+    };
 
-    let foreign = change(&www, reading(FenceReading::Present(fence("other", 7))), &["198.51.100.20"], 8);
+    let foreign = change(
+        &www,
+        reading(FenceReading::Present(fence("other", 7))),
+        &["198.51.100.20"],
+        8,
+    );
     assert!(permanent(unreachable.write(&foreign).await).contains("belongs to cluster `other`"));
-    let unreadable = change(&www, reading(FenceReading::Unreadable(vec!["spf".into()])), &["198.51.100.20"], 8);
+    let unreadable = change(
+        &www,
+        reading(FenceReading::Unreadable(vec!["spf".into()])),
+        &["198.51.100.20"],
+        8,
+    );
     assert!(permanent(unreachable.write(&unreadable).await).contains("no fence: spf"));
     let empty = change(&www, reading(FenceReading::Absent), &[], 1);
     assert!(permanent(unreachable.write(&empty).await).contains("no value"));
-    let newer = change(&www, reading(FenceReading::Present(fence("prod", 9))), &["198.51.100.20"], 8);
+    let newer = change(
+        &www,
+        reading(FenceReading::Present(fence("prod", 9))),
+        &["198.51.100.20"],
+        8,
+    );
     assert!(stale(unreachable.write(&newer).await).contains("epoch 9"));
 
     // A valid write finds no server: nothing was sent, so it is not indeterminate.
     let fine = change(&www, reading(FenceReading::Absent), &["198.51.100.20"], 1);
     let refused = unreachable.write(&fine).await;
-    assert!(matches!(refused, Err(ProviderError::Transient { .. })), "{refused:?}");
-    assert!(matches!(unreachable.read(&www).await, Err(ProviderError::Transient { .. })));
+    assert!(
+        matches!(refused, Err(ProviderError::Transient { .. })),
+        "{refused:?}"
+    );
+    assert!(matches!(
+        unreachable.read(&www).await,
+        Err(ProviderError::Transient { .. })
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,14 +287,28 @@ async fn names_with_other_records_are_reported_and_left_alone() {
         let said = permanent(provider.read(&alias).await);
         assert!(said.contains("is a CNAME to target.example.net."), "{said}");
         // Even without a read before: RFC 2136 lets a server silently ignore such an addition.
-        let nothing = Reading { rrset: None, fence: FenceReading::Absent };
-        stale(provider.write(&change(&alias, nothing.clone(), &["198.51.100.20"], 1)).await);
+        let nothing = Reading {
+            rrset: None,
+            fence: FenceReading::Absent,
+        };
+        stale(
+            provider
+                .write(&change(&alias, nothing.clone(), &["198.51.100.20"], 1))
+                .await,
+        );
         // A wildcard answers for the name and there is no RRset to compare with.
         let wild = record("x.wild", RecordType::A);
         assert!(stale(switch(&provider, &wild, &["198.51.100.20"], 1).await).contains("wildcard"));
         let occupied = record("occupied", RecordType::Cname);
-        let said = permanent(provider.write(&change(&occupied, nothing, &["eu.example.net"], 1)).await);
-        assert!(said.contains("YXDOMAIN") && said.contains("a CNAME must be alone"), "{said}");
+        let said = permanent(
+            provider
+                .write(&change(&occupied, nothing, &["eu.example.net"], 1))
+                .await,
+        );
+        assert!(
+            said.contains("YXDOMAIN") && said.contains("a CNAME must be alone"),
+            "{said}"
+        );
         assert_eq!(server.dig("_quorate.alias.example.test", "TXT"), [""; 0]);
         assert_eq!(server.dig("_quorate.occupied.example.test", "TXT"), [""; 0]);
     }
@@ -205,15 +326,43 @@ async fn insufficient_credentials_give_a_hint() {
         };
         let base = config(server.address());
 
-        let said = with(Rfc2136Config { key_name: "nobody".parse().unwrap(), ..base.clone() }).await;
-        assert!(said.contains("BADKEY") && said.contains("`nobody`"), "{:?}: {said}", server.kind);
+        let said = with(Rfc2136Config {
+            key_name: "nobody".parse().unwrap(),
+            ..base.clone()
+        })
+        .await;
+        assert!(
+            said.contains("BADKEY") && said.contains("`nobody`"),
+            "{:?}: {said}",
+            server.kind
+        );
         let other = Secret::new("b3RoZXIgc2VjcmV0OiBhIHRlc3Qga2V5LCAzMiBieXQ=");
-        let said = with(Rfc2136Config { secret: other.clone(), ..base.clone() }).await;
-        assert!(said.contains("BADSIG") && said.contains("another secret"), "{:?}: {said}", server.kind);
+        let said = with(Rfc2136Config {
+            secret: other.clone(),
+            ..base.clone()
+        })
+        .await;
+        assert!(
+            said.contains("BADSIG") && said.contains("another secret"),
+            "{:?}: {said}",
+            server.kind
+        );
         assert!(!said.contains(SECRET) && !said.contains(other.expose()));
-        let said = with(Rfc2136Config { key_name: POWERLESS_KEY.parse().unwrap(), ..base.clone() }).await;
-        assert!(said.contains("update-policy") && said.contains("update-owner-name"), "{:?}: {said}", server.kind);
-        let said = with(Rfc2136Config { algorithm: "hmac-sha512".parse().unwrap(), ..base.clone() }).await;
+        let said = with(Rfc2136Config {
+            key_name: POWERLESS_KEY.parse().unwrap(),
+            ..base.clone()
+        })
+        .await;
+        assert!(
+            said.contains("update-policy") && said.contains("update-owner-name"),
+            "{:?}: {said}",
+            server.kind
+        );
+        let said = with(Rfc2136Config {
+            algorithm: "hmac-sha512".parse().unwrap(),
+            ..base.clone()
+        })
+        .await;
         assert!(said.contains("BAD"), "{:?}: {said}", server.kind);
 
         // A name outside the grant.
@@ -225,8 +374,11 @@ async fn insufficient_credentials_give_a_hint() {
         assert_eq!(server.dig("www.example.test", "A"), ["192.0.2.10"]);
         assert_eq!(server.dig("ns1.example.test", "A"), ["127.0.0.1"]);
 
-        let sha512 =
-            Rfc2136Config { key_name: KEY_512.parse().unwrap(), algorithm: "hmac-sha512".parse().unwrap(), ..base };
+        let sha512 = Rfc2136Config {
+            key_name: KEY_512.parse().unwrap(),
+            algorithm: "hmac-sha512".parse().unwrap(),
+            ..base
+        };
         Rfc2136::new(&sha512).unwrap().write(&write).await.unwrap();
         assert_eq!(server.dig("www.example.test", "A"), ["198.51.100.20"]);
     }
@@ -242,9 +394,20 @@ async fn a_zone_that_the_server_does_not_serve_is_an_error() {
             ..record("www", RecordType::A)
         };
         permanent(provider.read(&elsewhere).await);
-        let nothing = Reading { rrset: None, fence: FenceReading::Absent };
-        let said = permanent(provider.write(&change(&elsewhere, nothing, &["198.51.100.20"], 1)).await);
-        assert!(said.contains("primary server of zone example.org"), "{:?}: {said}", server.kind);
+        let nothing = Reading {
+            rrset: None,
+            fence: FenceReading::Absent,
+        };
+        let said = permanent(
+            provider
+                .write(&change(&elsewhere, nothing, &["198.51.100.20"], 1))
+                .await,
+        );
+        assert!(
+            said.contains("primary server of zone example.org"),
+            "{:?}: {said}",
+            server.kind
+        );
     }
 }
 
@@ -258,10 +421,16 @@ async fn of_eight_racing_writers_exactly_one_wins() {
             let expected = provider.read(&racer).await.unwrap();
             let writers: Vec<_> = (0..8)
                 .map(|writer| {
-                    let (provider, racer, expected) = (Arc::clone(&provider), racer.clone(), expected.clone());
+                    let (provider, racer, expected) =
+                        (Arc::clone(&provider), racer.clone(), expected.clone());
                     tokio::spawn(async move {
                         let value = format!("198.51.{round}.{writer}");
-                        (provider.write(&change(&racer, expected, &[&value], round)).await, value)
+                        (
+                            provider
+                                .write(&change(&racer, expected, &[&value], round))
+                                .await,
+                            value,
+                        )
                     })
                 })
                 .collect();
@@ -284,28 +453,46 @@ async fn a_record_is_never_empty_and_never_mixed_while_it_moves() {
     for server in servers() {
         let provider = Arc::new(provider(server.address()));
         let www = record("www", RecordType::A);
-        switch(&provider, &www, &["198.51.100.20", "198.51.100.21"], 1).await.unwrap();
+        switch(&provider, &www, &["198.51.100.20", "198.51.100.21"], 1)
+            .await
+            .unwrap();
         let over = Arc::new(AtomicBool::new(false));
         let watcher = tokio::spawn({
             let (provider, www, over) = (Arc::clone(&provider), www.clone(), Arc::clone(&over));
             async move {
-                let regions = [["198.51.100.20", "198.51.100.21"], ["203.0.113.30", "203.0.113.31"]];
+                let regions = [
+                    ["198.51.100.20", "198.51.100.21"],
+                    ["203.0.113.30", "203.0.113.31"],
+                ];
                 let regions = regions.map(|values| rrset(RecordType::A, 60, &values));
                 let mut seen = 0;
                 while !over.load(Ordering::Relaxed) {
                     let reading = provider.read(&www).await.unwrap();
-                    assert!(regions.iter().any(|region| reading.rrset.as_ref() == Some(region)), "{reading:?}");
+                    assert!(
+                        regions
+                            .iter()
+                            .any(|region| reading.rrset.as_ref() == Some(region)),
+                        "{reading:?}"
+                    );
                     // Even epochs serve the second region: a reading never pairs a fence with the other's values.
-                    let FenceReading::Present(fence) = reading.fence else { panic!("no fence") };
-                    assert_eq!(reading.rrset.as_ref(), Some(&regions[usize::from(fence.epoch.0.is_multiple_of(2))]));
+                    let FenceReading::Present(fence) = reading.fence else {
+                        panic!("no fence")
+                    };
+                    assert_eq!(
+                        reading.rrset.as_ref(),
+                        Some(&regions[usize::from(fence.epoch.0.is_multiple_of(2))])
+                    );
                     seen += 1;
                 }
                 seen
             }
         });
         for epoch in 2..52u64 {
-            let values =
-                if epoch % 2 == 0 { ["203.0.113.30", "203.0.113.31"] } else { ["198.51.100.20", "198.51.100.21"] };
+            let values = if epoch % 2 == 0 {
+                ["203.0.113.30", "203.0.113.31"]
+            } else {
+                ["198.51.100.20", "198.51.100.21"]
+            };
             switch(&provider, &www, &values, epoch).await.unwrap();
         }
         over.store(true, Ordering::Relaxed);
@@ -320,8 +507,11 @@ async fn a_record_is_never_empty_and_never_mixed_while_it_moves() {
 async fn a_delayed_write_is_refused_by_the_server() {
     for server in servers() {
         let proxy = HoldProxy::start(server.address()).await;
-        let old_leader =
-            Rfc2136::new(&Rfc2136Config { timeout: Duration::from_millis(1500), ..config(proxy.address) }).unwrap();
+        let old_leader = Rfc2136::new(&Rfc2136Config {
+            timeout: Duration::from_millis(1500),
+            ..config(proxy.address)
+        })
+        .unwrap();
         let new_leader = provider(server.address());
         let www = record("www", RecordType::A);
         switch(&old_leader, &www, &["192.0.2.10"], 1).await.unwrap();
@@ -330,28 +520,53 @@ async fn a_delayed_write_is_refused_by_the_server() {
         let expected = old_leader.read(&www).await.unwrap();
         let delayed = change(&www, expected, &["203.0.113.66"], 2);
         let (lost, ()) = tokio::join!(old_leader.write(&delayed), proxy.caught());
-        assert!(matches!(lost, Err(ProviderError::Indeterminate(_))), "{lost:?}");
+        assert!(
+            matches!(lost, Err(ProviderError::Indeterminate(_))),
+            "{lost:?}"
+        );
 
-        switch(&new_leader, &www, &["198.51.100.20"], 3).await.unwrap();
+        switch(&new_leader, &www, &["198.51.100.20"], 3)
+            .await
+            .unwrap();
         let before = new_leader.read(&www).await.unwrap();
         let rcode = proxy.release().await;
-        assert!(rcode == 7 || rcode == 8, "{:?}: YXRRSET or NXRRSET expected, rcode {rcode}", server.kind);
+        assert!(
+            rcode == 7 || rcode == 8,
+            "{:?}: YXRRSET or NXRRSET expected, rcode {rcode}",
+            server.kind
+        );
         assert_eq!(new_leader.read(&www).await.unwrap(), before);
         assert_eq!(server.dig("www.example.test", "A"), ["198.51.100.20"]);
-        assert_eq!(server.dig("_quorate.www.example.test", "TXT"), ["\"v=1 cluster=prod epoch=3\""]);
+        assert_eq!(
+            server.dig("_quorate.www.example.test", "TXT"),
+            ["\"v=1 cluster=prod epoch=3\""]
+        );
 
         // The hardest case: the values came back to what the delayed writer had read. The fence alone tells the two
         // apart.
         proxy.hold_next_update().await;
-        let delayed = change(&www, new_leader.read(&www).await.unwrap(), &["203.0.113.66"], 4);
+        let delayed = change(
+            &www,
+            new_leader.read(&www).await.unwrap(),
+            &["203.0.113.66"],
+            4,
+        );
         let (lost, ()) = tokio::join!(old_leader.write(&delayed), proxy.caught());
-        assert!(matches!(lost, Err(ProviderError::Indeterminate(_))), "{lost:?}");
+        assert!(
+            matches!(lost, Err(ProviderError::Indeterminate(_))),
+            "{lost:?}"
+        );
         switch(&new_leader, &www, &["192.0.2.10"], 5).await.unwrap();
-        switch(&new_leader, &www, &["198.51.100.20"], 6).await.unwrap();
+        switch(&new_leader, &www, &["198.51.100.20"], 6)
+            .await
+            .unwrap();
         let rcode = proxy.release().await;
         assert_eq!(rcode, 8, "{:?}: NXRRSET", server.kind);
         assert_eq!(server.dig("www.example.test", "A"), ["198.51.100.20"]);
-        assert_eq!(server.dig("_quorate.www.example.test", "TXT"), ["\"v=1 cluster=prod epoch=6\""]);
+        assert_eq!(
+            server.dig("_quorate.www.example.test", "TXT"),
+            ["\"v=1 cluster=prod epoch=6\""]
+        );
     }
 }
 
@@ -360,7 +575,9 @@ async fn a_delayed_write_is_refused_by_the_server() {
 async fn an_answer_that_is_not_signed_with_the_key_is_no_success() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     for (rcode, strip_key) in [(0u8, true), (8, true), (0, false)] {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .unwrap();
         let address = listener.local_addr().unwrap();
         let server = tokio::spawn(async move {
             let (mut client, _) = listener.accept().await.unwrap();
@@ -374,14 +591,28 @@ async fn an_answer_that_is_not_signed_with_the_key_is_no_success() {
                 message.truncate(12);
                 message[4..12].fill(0);
             }
-            client.write_u16(u16::try_from(message.len()).unwrap()).await.unwrap();
+            client
+                .write_u16(u16::try_from(message.len()).unwrap())
+                .await
+                .unwrap();
             client.write_all(&message).await.unwrap();
             let _ = client.read_u8().await;
         });
-        let reading = Reading { rrset: None, fence: FenceReading::Absent };
-        let write = change(&record("www", RecordType::A), reading, &["198.51.100.20"], 1);
+        let reading = Reading {
+            rrset: None,
+            fence: FenceReading::Absent,
+        };
+        let write = change(
+            &record("www", RecordType::A),
+            reading,
+            &["198.51.100.20"],
+            1,
+        );
         let result = provider(address).write(&write).await;
-        assert!(matches!(result, Err(ProviderError::Indeterminate(_))), "rcode {rcode}: {result:?}");
+        assert!(
+            matches!(result, Err(ProviderError::Indeterminate(_))),
+            "rcode {rcode}: {result:?}"
+        );
         server.abort();
     }
 }
@@ -390,7 +621,9 @@ async fn an_answer_that_is_not_signed_with_the_key_is_no_success() {
 /// contract.
 #[test]
 fn a_slow_server_is_not_read_as_an_empty_one() {
-    let Some(server) = DnsServer::knot(ZONE, &["www"]) else { return };
+    let Some(server) = DnsServer::knot(ZONE, &["www"]) else {
+        return;
+    };
     server.stand_still();
     std::thread::scope(|scope| {
         scope.spawn(|| {

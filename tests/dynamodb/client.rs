@@ -15,85 +15,191 @@ use quorate::core::{Lag, LogTime, Replica, Table};
 use crate::dynamodb::{PARIS, SESSIONS, VIRGINIA, World, paris, proxy::Health, virginia};
 
 fn beat(term: u64, at: u64) -> Heartbeat {
-    Heartbeat { term, at: LogTime(at) }
+    Heartbeat {
+        term,
+        at: LogTime(at),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_heartbeat_arrives_in_the_other_region_and_an_older_one_is_refused() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     let dynamodb = world.dynamodb();
     let seen = dynamodb.describe(&virginia()).await.unwrap();
-    assert_eq!((seen.status.as_str(), seen.billing.as_str()), ("ACTIVE", "PAY_PER_REQUEST"));
+    assert_eq!(
+        (seen.status.as_str(), seen.billing.as_str()),
+        ("ACTIVE", "PAY_PER_REQUEST")
+    );
     assert!(seen.replicas.contains_key(PARIS), "{seen:?}");
     let key = HeartbeatKey::new(&seen.keys, &"prod".parse().unwrap(), PARIS);
     assert_eq!(dynamodb.read_heartbeat(&virginia(), &key).await, Ok(None));
-    dynamodb.write_heartbeat(&paris(), &key, beat(7, 100)).await.unwrap();
-    assert_eq!(dynamodb.read_heartbeat(&virginia(), &key).await, Ok(Some(beat(7, 100))));
-    dynamodb.write_heartbeat(&paris(), &key, beat(8, 90)).await.unwrap();
+    dynamodb
+        .write_heartbeat(&paris(), &key, beat(7, 100))
+        .await
+        .unwrap();
+    assert_eq!(
+        dynamodb.read_heartbeat(&virginia(), &key).await,
+        Ok(Some(beat(7, 100)))
+    );
+    dynamodb
+        .write_heartbeat(&paris(), &key, beat(8, 90))
+        .await
+        .unwrap();
     for late in [beat(7, 500), beat(8, 90), beat(8, 89)] {
-        let refused = dynamodb.write_heartbeat(&paris(), &key, late).await.unwrap_err();
+        let refused = dynamodb
+            .write_heartbeat(&paris(), &key, late)
+            .await
+            .unwrap_err();
         assert!(refused.is("ConditionalCheckFailedException"), "{refused:?}");
     }
-    assert_eq!(dynamodb.read_heartbeat(&virginia(), &key).await, Ok(Some(beat(8, 90))));
+    assert_eq!(
+        dynamodb.read_heartbeat(&virginia(), &key).await,
+        Ok(Some(beat(8, 90)))
+    );
 }
 
 /// Heartbeats fit into tables with any keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeats_fit_every_kind_of_key() {
-    let Some(world) = World::alone().await else { return };
+    let Some(world) = World::alone().await else {
+        return;
+    };
     let dynamodb = world.dynamodb();
-    for (i, kinds) in [vec![Kind::N], vec![Kind::B, Kind::S], vec![Kind::S, Kind::N]].into_iter().enumerate() {
-        let table = Table { table: format!("keys-{i}"), region: PARIS.into() };
-        let mut create = world.server.dynamodb(PARIS).create_table().table_name(&table.table);
-        for ((name, role), kind) in [("a", KeyType::Hash), ("b", KeyType::Range)].into_iter().zip(kinds) {
-            let definition = AttributeDefinition::builder().attribute_name(name).attribute_type(kind).build().unwrap();
-            let element = KeySchemaElement::builder().attribute_name(name).key_type(role).build().unwrap();
+    for (i, kinds) in [
+        vec![Kind::N],
+        vec![Kind::B, Kind::S],
+        vec![Kind::S, Kind::N],
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let table = Table {
+            table: format!("keys-{i}"),
+            region: PARIS.into(),
+        };
+        let mut create = world
+            .server
+            .dynamodb(PARIS)
+            .create_table()
+            .table_name(&table.table);
+        for ((name, role), kind) in [("a", KeyType::Hash), ("b", KeyType::Range)]
+            .into_iter()
+            .zip(kinds)
+        {
+            let definition = AttributeDefinition::builder()
+                .attribute_name(name)
+                .attribute_type(kind)
+                .build()
+                .unwrap();
+            let element = KeySchemaElement::builder()
+                .attribute_name(name)
+                .key_type(role)
+                .build()
+                .unwrap();
             create = create.attribute_definitions(definition).key_schema(element);
         }
-        create.billing_mode(BillingMode::PayPerRequest).send().await.unwrap();
+        create
+            .billing_mode(BillingMode::PayPerRequest)
+            .send()
+            .await
+            .unwrap();
         let keys = dynamodb.describe(&table).await.unwrap().keys;
         let key = HeartbeatKey::new(&keys, &"prod".parse().unwrap(), PARIS);
-        dynamodb.write_heartbeat(&table, &key, beat(1, 2)).await.unwrap();
-        assert_eq!(dynamodb.read_heartbeat(&table, &key).await, Ok(Some(beat(1, 2))), "{keys:?}");
+        dynamodb
+            .write_heartbeat(&table, &key, beat(1, 2))
+            .await
+            .unwrap();
+        assert_eq!(
+            dynamodb.read_heartbeat(&table, &key).await,
+            Ok(Some(beat(1, 2))),
+            "{keys:?}"
+        );
     }
 }
 
 /// A region that hangs, fails, refuses or is gone has an error of its own, within the time limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_failure_has_its_own_error_in_time() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     let dynamodb = world.dynamodb();
-    let missing = Table { table: "no-such-table".into(), region: PARIS.into() };
-    assert!(dynamodb.describe(&missing).await.unwrap_err().is("ResourceNotFoundException"));
-    for (health, down) in [(Health::Hangs, true), (Health::Fails, true), (Health::Denies, false)] {
+    let missing = Table {
+        table: "no-such-table".into(),
+        region: PARIS.into(),
+    };
+    assert!(
+        dynamodb
+            .describe(&missing)
+            .await
+            .unwrap_err()
+            .is("ResourceNotFoundException")
+    );
+    for (health, down) in [
+        (Health::Hangs, true),
+        (Health::Fails, true),
+        (Health::Denies, false),
+    ] {
         world.paris.set_health(health);
         let began = Instant::now();
         let fault = dynamodb.describe(&paris()).await.unwrap_err();
-        assert!(began.elapsed() < Duration::from_secs(10), "{health:?} took {:?}", began.elapsed());
+        assert!(
+            began.elapsed() < Duration::from_secs(10),
+            "{health:?} took {:?}",
+            began.elapsed()
+        );
         assert_eq!(
-            (matches!(fault, AwsError::Unavailable(_)), fault.is_about_credentials()),
+            (
+                matches!(fault, AwsError::Unavailable(_)),
+                fault.is_about_credentials()
+            ),
             (down, !down),
             "{health:?}: {fault:?}"
         );
-        assert_eq!(world.dynamodb().describe(&virginia()).await.unwrap().status, "ACTIVE", "the other region lives");
+        assert_eq!(
+            world.dynamodb().describe(&virginia()).await.unwrap().status,
+            "ACTIVE",
+            "the other region lives"
+        );
     }
     let asked = world.paris.asked("DescribeTable");
-    assert_eq!(asked, 3 + 1, "no answer is asked for twice behind anyone's back");
+    assert_eq!(
+        asked,
+        3 + 1,
+        "no answer is asked for twice behind anyone's back"
+    );
 }
 
 /// A lag monitor between Paris and Virginia. Its clock counts the test's milliseconds.
 fn meter(world: &World, term: u64) -> (LagMonitor, ReplicationLink) {
     let began = Instant::now();
     let clock = Arc::new(move || LogTime(u64::try_from(began.elapsed().as_millis()).unwrap()));
-    let author = HeartbeatAuthor { cluster: "prod".parse().unwrap(), term, clock, earliest: Arc::new(|_| None) };
-    let mut meters = LagMonitor::new(Arc::new(world.dynamodb()), author, Duration::from_millis(100));
-    let link = ReplicationLink { table: SESSIONS.into(), through: PARIS.into(), read: VIRGINIA.into() };
+    let author = HeartbeatAuthor {
+        cluster: "prod".parse().unwrap(),
+        term,
+        clock,
+        earliest: Arc::new(|_| None),
+    };
+    let mut meters = LagMonitor::new(
+        Arc::new(world.dynamodb()),
+        author,
+        Duration::from_millis(100),
+    );
+    let link = ReplicationLink {
+        table: SESSIONS.into(),
+        through: PARIS.into(),
+        read: VIRGINIA.into(),
+    };
     meters.follow(&BTreeSet::from([link.clone()]), |_| None);
     (meters, link)
 }
 
 fn reading(meters: &LagMonitor, link: &ReplicationLink) -> (Replica, Lag) {
-    meters.reading(link).unwrap_or((Replica::Unknown(String::new()), Lag::Unknown(String::new())))
+    meters
+        .reading(link)
+        .unwrap_or((Replica::Unknown(String::new()), Lag::Unknown(String::new())))
 }
 
 async fn until(what: &str, mut look: impl FnMut() -> bool) {
@@ -106,13 +212,19 @@ async fn until(what: &str, mut look: impl FnMut() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     world.virginia.set_lag(Duration::from_secs(2));
     let (meters, link) = meter(&world, 5);
     assert_eq!(meters.reading(&link), None, "nothing is known at first");
     let mut first = None;
     until("a heartbeat arrives", || {
-        if let Lag::Seen { seen, failing: None } = reading(&meters, &link).1 {
+        if let Lag::Seen {
+            seen,
+            failing: None,
+        } = reading(&meters, &link).1
+        {
             first.get_or_insert((seen, Instant::now()));
         }
         first.is_some()
@@ -122,13 +234,35 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
 
     // Paris is gone: the last result stays, and the outage begins with the first heartbeat that failed.
     world.paris.set_health(Health::Hangs);
-    until("the outage shows", || matches!(reading(&meters, &link).1, Lag::Seen { failing: Some(_), .. })).await;
+    until("the outage shows", || {
+        matches!(
+            reading(&meters, &link).1,
+            Lag::Seen {
+                failing: Some(_),
+                ..
+            }
+        )
+    })
+    .await;
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let Lag::Seen { seen, failing: Some(failing) } = reading(&meters, &link).1 else { panic!("the bound is gone") };
+    let Lag::Seen {
+        seen,
+        failing: Some(failing),
+    } = reading(&meters, &link).1
+    else {
+        panic!("the bound is gone")
+    };
     assert!(seen < failing, "nothing that failed can have been seen");
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let still = Lag::Seen { seen, failing: Some(failing) };
-    assert_eq!(reading(&meters, &link).1, still, "an outage that goes on changes nothing");
+    let still = Lag::Seen {
+        seen,
+        failing: Some(failing),
+    };
+    assert_eq!(
+        reading(&meters, &link).1,
+        still,
+        "an outage that goes on changes nothing"
+    );
 
     // A leader that has never seen the clock of the first cannot date its heartbeats.
     let (second, link) = meter(&world, 6);
@@ -138,7 +272,10 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
     )
     .await;
     world.paris.set_health(Health::Well);
-    until("its own arrive", || matches!(reading(&second, &link).1, Lag::Seen { failing: None, .. })).await;
+    until("its own arrive", || {
+        matches!(reading(&second, &link).1, Lag::Seen { failing: None, .. })
+    })
+    .await;
     until(
         "the first caller is denied",
         || matches!(&reading(&meters, &link).1, Lag::Unknown(why) if why.contains("a later term")),
@@ -148,9 +285,14 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_permissions_are_no_outage() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     let (meters, link) = meter(&world, 5);
-    until("a heartbeat arrives", || matches!(reading(&meters, &link).1, Lag::Seen { .. })).await;
+    until("a heartbeat arrives", || {
+        matches!(reading(&meters, &link).1, Lag::Seen { .. })
+    })
+    .await;
     world.paris.set_health(Health::Denies);
     until(
         "the lag is not known",
@@ -161,9 +303,16 @@ async fn missing_permissions_are_no_outage() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_replicas_status_decides() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     let (meters, link) = meter(&world, 5);
-    for (status, usable) in [("CREATING", false), ("UPDATING", true), ("REGION_DISABLED", false), ("NEW_ONE", false)] {
+    for (status, usable) in [
+        ("CREATING", false),
+        ("UPDATING", true),
+        ("REGION_DISABLED", false),
+        ("NEW_ONE", false),
+    ] {
         world.virginia.set_own_status(Some(status));
         until(status, || match reading(&meters, &link).0 {
             Replica::Usable(text) => usable && text == status,
@@ -173,5 +322,8 @@ async fn the_replicas_status_decides() {
         .await;
     }
     world.virginia.set_health(Health::Fails);
-    until("not known", || matches!(reading(&meters, &link).0, Replica::Unknown(_))).await;
+    until("not known", || {
+        matches!(reading(&meters, &link).0, Replica::Unknown(_))
+    })
+    .await;
 }

@@ -40,13 +40,24 @@ impl World {
         TLS.call_once(|| drop(rustls::crypto::ring::default_provider().install_default()));
         let server = Ministack::start()?;
         server.create_table(PARIS, SESSIONS, "pk").await;
-        let (paris, virginia) = (Proxy::start(server.url()).await, Proxy::start(server.url()).await);
-        Some(Self { paris, virginia, server })
+        let (paris, virginia) = (
+            Proxy::start(server.url()).await,
+            Proxy::start(server.url()).await,
+        );
+        Some(Self {
+            paris,
+            virginia,
+            server,
+        })
     }
 
     pub(crate) async fn replicated() -> Option<Self> {
         let world = Self::alone().await?;
-        world.dynamodb().replicate(&paris(), VIRGINIA).await.expect("a replica");
+        world
+            .dynamodb()
+            .replicate(&paris(), VIRGINIA)
+            .await
+            .expect("a replica");
         Some(world)
     }
 
@@ -57,10 +68,21 @@ impl World {
 
     /// Reached through the proxies.
     pub(crate) fn dynamodb(&self) -> DynamoDb {
-        let endpoints = [(PARIS.to_owned(), self.paris.url()), (VIRGINIA.to_owned(), self.virginia.url())].into();
-        let keys =
-            Some(Keys { id: ministack::KEY.to_owned().into(), secret: ministack::KEY.to_owned().into(), token: None });
-        DynamoDb::new(Access::new(Settings { endpoints, keys, ..Settings::default() }))
+        let endpoints = [
+            (PARIS.to_owned(), self.paris.url()),
+            (VIRGINIA.to_owned(), self.virginia.url()),
+        ]
+        .into();
+        let keys = Some(Keys {
+            id: ministack::KEY.to_owned().into(),
+            secret: ministack::KEY.to_owned().into(),
+            token: None,
+        });
+        DynamoDb::new(Access::new(Settings {
+            endpoints,
+            keys,
+            ..Settings::default()
+        }))
     }
 
     /// `[dynamodb]` of a node's configuration.
@@ -79,24 +101,44 @@ impl World {
 }
 
 pub(crate) fn paris() -> Table {
-    Table { table: SESSIONS.into(), region: PARIS.into() }
+    Table {
+        table: SESSIONS.into(),
+        region: PARIS.into(),
+    }
 }
 
 pub(crate) fn virginia() -> Table {
-    Table { table: SESSIONS.into(), region: VIRGINIA.into() }
+    Table {
+        table: SESSIONS.into(),
+        region: VIRGINIA.into(),
+    }
 }
 
 /// Without this the other tests would only show that our client agrees with a server that its makers may never have
 /// met.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_stand_in_passes_awss_own_client() {
-    let Some(bin) = python::environment(&ministack::PACKAGES) else { return };
-    let Some(server) = Ministack::start() else { return };
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dynamodb/client_check.py");
+    let Some(bin) = python::environment(&ministack::PACKAGES) else {
+        return;
+    };
+    let Some(server) = Ministack::start() else {
+        return;
+    };
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/dynamodb/client_check.py"
+    );
     let mut check = Command::new(bin.join("python"));
-    check.arg(script).args([&server.url(), ministack::KEY]).env("AWS_EC2_METADATA_DISABLED", "true");
+    check
+        .arg(script)
+        .args([&server.url(), ministack::KEY])
+        .env("AWS_EC2_METADATA_DISABLED", "true");
     let output = check.output().expect("python to run");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    let said = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
     println!("{said}");
-    assert!(output.status.success() && said.contains("every check passed"), "{said}");
+    assert!(
+        output.status.success() && said.contains("every check passed"),
+        "{said}"
+    );
 }

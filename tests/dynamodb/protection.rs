@@ -15,7 +15,9 @@ use crate::dynamodb::proxy::{Health as Db, Kind};
 /// A gauge of the service on the first node.
 fn gauge(stage: &Stage, name: &str) -> Option<f64> {
     let metrics = stage.cluster.nodes[0].metrics();
-    let line = metrics.lines().find(|line| line.starts_with(&format!("{name}{{service=\"app\"")))?;
+    let line = metrics
+        .lines()
+        .find(|line| line.starts_with(&format!("{name}{{service=\"app\"")))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 
@@ -29,7 +31,9 @@ fn until_protected(stage: &Stage, is_protected: bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn stalled_replication_ends_the_protection_with_a_notice_and_a_metric() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     world.virginia.set_lag(Duration::from_millis(700));
     let notices = Arc::new(Mutex::new(Vec::<Value>::new()));
     let received = notices.clone();
@@ -38,54 +42,103 @@ async fn stalled_replication_ends_the_protection_with_a_notice_and_a_metric() {
         Reply::json(200, &json!({}))
     })
     .await;
-    let channel =
-        format!("[notify.pager]\ntype = 'webhook'\nurl = 'http://{}/'\nsecret_env = 'E2E_TSIG'\n", pager.address);
+    let channel = format!(
+        "[notify.pager]\ntype = 'webhook'\nurl = 'http://{}/'\nsecret_env = 'E2E_TSIG'\n",
+        pager.address
+    );
     let section = world.section();
     let place = |_, provider: &str| Place::local(format!("{provider}{section}{channel}"));
-    let Some(stage) = Stage::with(world, "max_replication_lag = '5s'\n", place, |file| file).await else { return };
+    let Some(stage) = Stage::with(world, "max_replication_lag = '5s'\n", place, |file| file).await
+    else {
+        return;
+    };
     until_protected(&stage, true);
-    assert_eq!(gauge(&stage, "quorate_replication_lag_limit_seconds"), Some(5.0));
+    assert_eq!(
+        gauge(&stage, "quorate_replication_lag_limit_seconds"),
+        Some(5.0)
+    );
 
     stage.world.virginia.set_stalled(true);
     until_protected(&stage, false);
     let notice = |is_over: bool| {
-        let is_wanted = |notice: &&Value| notice["topic"] == "not-protected" && notice["is_over"] == is_over;
-        notices.lock().unwrap().iter().find(is_wanted)?["text"].as_str().map(str::to_owned)
+        let is_wanted =
+            |notice: &&Value| notice["topic"] == "not-protected" && notice["is_over"] == is_over;
+        notices.lock().unwrap().iter().find(is_wanted)?["text"]
+            .as_str()
+            .map(str::to_owned)
     };
     let text = until("people learn it", Duration::from_secs(90), || notice(false));
-    assert!(text.starts_with("app: not protected: gate:dynamodb-lag would hold a failover to east: "), "{text}");
+    assert!(
+        text.starts_with("app: not protected: gate:dynamodb-lag would hold a failover to east: "),
+        "{text}"
+    );
     until("the metric has the lag", SOON, || {
         gauge(&stage, "quorate_replication_lag_seconds").filter(|lag| *lag > 30.0)
     });
 
     stage.world.virginia.set_stalled(false);
     until_protected(&stage, true);
-    assert_eq!(until("and that it is over", SOON, || notice(true)), "app: protected again");
+    assert_eq!(
+        until("and that it is over", SOON, || notice(true)),
+        "app: protected again"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn apply_asks_before_it_stores_a_limit_that_a_heartbeat_cannot_meet() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     let section = world.section();
     let place = |id, provider: &str| {
-        let section = if id == 3 { section.replace("250ms", "5s") } else { section.clone() };
+        let section = if id == 3 {
+            section.replace("250ms", "5s")
+        } else {
+            section.clone()
+        };
         Place::local(format!("{provider}{section}"))
     };
-    let Some(stage) = Stage::with(world, "", place, |file| file).await else { return };
-    let stored = stage.cluster.ctl(&["service", "show", "app"]).ok()["toml"].as_str().unwrap().to_owned();
+    let Some(stage) = Stage::with(world, "", place, |file| file).await else {
+        return;
+    };
+    let stored = stage.cluster.ctl(&["service", "show", "app"]).ok()["toml"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     let apply = |limit: &str, more: &[&str]| {
-        let file = stage.cluster.file("limit.toml", &format!("{stored}max_replication_lag = '{limit}'\n"));
-        stage.cluster.ctl(&[&["service", "apply", file.to_str().unwrap()], more].concat())
+        let file = stage.cluster.file(
+            "limit.toml",
+            &format!("{stored}max_replication_lag = '{limit}'\n"),
+        );
+        stage
+            .cluster
+            .ctl(&[&["service", "apply", file.to_str().unwrap()], more].concat())
     };
 
     let asked = apply("5s", &[]);
     assert_eq!(asked.exit, 3, "{asked:?}");
     let change = &asked.json["changes"][0];
-    assert!(change["detail"].as_str().unwrap().starts_with("heartbeat = \"5s\" of node 3 cannot meet"), "{change}");
-    assert!(change["hint"].as_str().unwrap().starts_with("the smallest limit that works is \"12s\""), "{change}");
+    assert!(
+        change["detail"]
+            .as_str()
+            .unwrap()
+            .starts_with("heartbeat = \"5s\" of node 3 cannot meet"),
+        "{change}"
+    );
+    assert!(
+        change["hint"]
+            .as_str()
+            .unwrap()
+            .starts_with("the smallest limit that works is \"12s\""),
+        "{change}"
+    );
     apply("5s", &["--yes"]).ok();
     until_protected(&stage, false);
-    assert_eq!(apply("5s", &[]).ok()["changes"][0]["subject"], "heartbeat", "shown again, and not asked again");
+    assert_eq!(
+        apply("5s", &[]).ok()["changes"][0]["subject"],
+        "heartbeat",
+        "shown again, and not asked again"
+    );
     apply("12s", &[]).ok();
     until_protected(&stage, true);
 
@@ -95,9 +148,13 @@ async fn apply_asks_before_it_stores_a_limit_that_a_heartbeat_cannot_meet() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_strongly_consistent_table_has_no_lag_and_needs_no_heartbeat() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     world.set_kind(Kind::StronglyConsistent);
-    let Some(stage) = Stage::set(world, "max_replication_lag = '1ms'\n").await else { return };
+    let Some(stage) = Stage::set(world, "max_replication_lag = '1ms'\n").await else {
+        return;
+    };
     let watch = Watch::begin(stage.server.address());
     until_protected(&stage, true);
     stage.world.paris.set_health(Db::Hangs);
@@ -110,12 +167,21 @@ async fn a_strongly_consistent_table_has_no_lag_and_needs_no_heartbeat() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_global_table_of_2017_works_once_its_replicas_may_be_read() {
-    let Some(world) = World::replicated().await else { return };
+    let Some(world) = World::replicated().await else {
+        return;
+    };
     world.set_kind(Kind::Legacy { is_allowed: false });
-    let Some(stage) = Stage::set(world, "max_replication_lag = '5s'\n").await else { return };
-    let lag = stage.until_lag("the replica is read", |lag| lag["replica"]["outcome"] == "fail");
+    let Some(stage) = Stage::set(world, "max_replication_lag = '5s'\n").await else {
+        return;
+    };
+    let lag = stage.until_lag("the replica is read", |lag| {
+        lag["replica"]["outcome"] == "fail"
+    });
     let detail = lag["replica"]["detail"].as_str().unwrap();
-    assert!(detail.ends_with("2017.11.29: then allow dynamodb:DescribeGlobalTable"), "{detail}");
+    assert!(
+        detail.ends_with("2017.11.29: then allow dynamodb:DescribeGlobalTable"),
+        "{detail}"
+    );
 
     stage.world.set_kind(Kind::Legacy { is_allowed: true });
     until_protected(&stage, true);

@@ -104,9 +104,18 @@ impl Proxy {
             stale_reads: 0,
             ahead: 0,
         };
-        let client = reqwest::Client::builder().no_proxy().build().expect("a client");
-        let shared = Arc::new(Shared { upstream, client, state: Mutex::new(state) });
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.expect("a port");
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .build()
+            .expect("a client");
+        let shared = Arc::new(Shared {
+            upstream,
+            client,
+            state: Mutex::new(state),
+        });
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .expect("a port");
         let address = listener.local_addr().expect("an address");
         let app = Router::new().fallback(serve).with_state(shared.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
@@ -165,7 +174,12 @@ impl Proxy {
 
     /// How often this operation was asked for.
     pub fn asked(&self, operation: &str) -> usize {
-        self.shared.settings().targets.iter().filter(|target| target.ends_with(operation)).count()
+        self.shared
+            .settings()
+            .targets
+            .iter()
+            .filter(|target| target.ends_with(operation))
+            .count()
     }
 }
 
@@ -175,7 +189,12 @@ impl Shared {
     }
 
     async fn forward(&self, headers: &HeaderMap, body: Vec<u8>) -> Option<(u16, Vec<u8>)> {
-        let wanted = ["authorization", "content-type", "x-amz-target", "x-amz-date"];
+        let wanted = [
+            "authorization",
+            "content-type",
+            "x-amz-target",
+            "x-amz-date",
+        ];
         let mut request = self.client.post(&self.upstream).body(body);
         for name in wanted {
             if let Some(value) = headers.get(name) {
@@ -183,7 +202,10 @@ impl Shared {
             }
         }
         let answer = request.send().await.ok()?;
-        Some((answer.status().as_u16(), answer.bytes().await.ok()?.to_vec()))
+        Some((
+            answer.status().as_u16(),
+            answer.bytes().await.ok()?.to_vec(),
+        ))
     }
 
     /// What stood there `lag` ago; nothing as long as that is not known.
@@ -195,10 +217,16 @@ impl Shared {
             tokio::spawn(async move { shared.remember(headers, body).await });
         }
         let settings = self.settings();
-        let then =
-            settings.stalled.unwrap_or_else(Instant::now).checked_sub(lag).expect("the machine is up for that long");
+        let then = settings
+            .stalled
+            .unwrap_or_else(Instant::now)
+            .checked_sub(lag)
+            .expect("the machine is up for that long");
         let samples = settings.items[&body].iter();
-        samples.rev().find(|(at, _)| *at <= then).map_or_else(|| b"{}".to_vec(), |(_, answer)| answer.clone())
+        samples
+            .rev()
+            .find(|(at, _)| *at <= then)
+            .map_or_else(|| b"{}".to_vec(), |(_, answer)| answer.clone())
     }
 
     async fn remember(&self, headers: HeaderMap, body: Vec<u8>) {
@@ -220,7 +248,9 @@ impl Shared {
 
     fn rewritten(&self, answer: Vec<u8>) -> Vec<u8> {
         let settings = self.settings();
-        let Ok(mut json) = serde_json::from_slice::<Value>(&answer) else { return answer };
+        let Ok(mut json) = serde_json::from_slice::<Value>(&answer) else {
+            return answer;
+        };
         if let Some(own) = &settings.own {
             json["Table"]["TableStatus"] = own.clone().into();
         }
@@ -241,7 +271,8 @@ impl Shared {
             (Kind::Legacy { .. }, Some(table)) => {
                 table.remove("Replicas");
                 table.remove("GlobalTableVersion");
-                let stream = json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
+                let stream =
+                    json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
                 table.insert("StreamSpecification".into(), stream);
             }
             _ => {}
@@ -252,30 +283,74 @@ impl Shared {
 
 async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    let body = to_bytes(body, 1 << 20).await.expect("a small body").to_vec();
-    let target = parts.headers.get("x-amz-target").and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
-    let signed = parts.headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let key = signed.split_once("Credential=").and_then(|(_, of)| of.split_once('/')).map(|(key, _)| key.to_owned());
+    let body = to_bytes(body, 1 << 20)
+        .await
+        .expect("a small body")
+        .to_vec();
+    let target = parts
+        .headers
+        .get("x-amz-target")
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
+        .to_owned();
+    let signed = parts
+        .headers
+        .get("authorization")
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let key = signed
+        .split_once("Credential=")
+        .and_then(|(_, of)| of.split_once('/'))
+        .map(|(key, _)| key.to_owned());
     let (health, kind, lag, ahead) = {
         let mut settings = shared.settings();
-        let is_deleted = key.as_ref().is_some_and(|key| settings.deleted_keys.contains(key));
+        let is_deleted = key
+            .as_ref()
+            .is_some_and(|key| settings.deleted_keys.contains(key));
         settings.targets.push(target.clone());
         settings.keys.extend(key);
-        let consistent = || serde_json::from_slice::<Value>(&body).is_ok_and(|asked| asked["ConsistentRead"] == true);
+        let consistent = || {
+            serde_json::from_slice::<Value>(&body)
+                .is_ok_and(|asked| asked["ConsistentRead"] == true)
+        };
         if target.ends_with("GetItem") && !consistent() {
             settings.stale_reads += 1;
         }
-        (if is_deleted { Health::Expired } else { settings.health }, settings.kind, settings.lag, settings.ahead)
+        (
+            if is_deleted {
+                Health::Expired
+            } else {
+                settings.health
+            },
+            settings.kind,
+            settings.lag,
+            settings.ahead,
+        )
     };
-    let now = UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs().cast_signed() + ahead;
-    let date = DateTime::from_secs(now).fmt(Format::HttpDate).expect("a date");
+    let now = UNIX_EPOCH
+        .elapsed()
+        .expect("a time after 1970")
+        .as_secs()
+        .cast_signed()
+        + ahead;
+    let date = DateTime::from_secs(now)
+        .fmt(Format::HttpDate)
+        .expect("a date");
     let json = |status: u16, body: Vec<u8>| {
         let status = StatusCode::from_u16(status).expect("a status");
-        let headers = [("content-type", "application/x-amz-json-1.0"), ("date", &date)];
+        let headers = [
+            ("content-type", "application/x-amz-json-1.0"),
+            ("date", &date),
+        ];
         (status, headers, Body::from(body)).into_response()
     };
     let error = |code: &str| {
-        json(400, json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{code}") }).to_string().into())
+        json(
+            400,
+            json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{code}") })
+                .to_string()
+                .into(),
+        )
     };
     match health {
         Health::DeniesUpdates if target.ends_with("UpdateTable") => error("AccessDeniedException"),

@@ -45,7 +45,9 @@ fn resealed(change: impl Fn(&mut Vec<Value>)) -> Value {
 
 /// The first vote with this opinion on the region that the failover left.
 fn vote<'b>(bundles: &'b mut [Value], opinion: &str) -> &'b mut Value {
-    let votes = bundles[1]["evidence"]["regions"]["west"]["votes"].as_array_mut().unwrap();
+    let votes = bundles[1]["evidence"]["regions"]["west"]["votes"]
+        .as_array_mut()
+        .unwrap();
     votes
         .iter_mut()
         .find(|vote| vote["opinion"] == opinion)
@@ -62,7 +64,11 @@ fn what_the_protocol_would_never_do_is_a_fault() {
     // The failover is the second bundle.
     type Change = fn(&mut [Value]);
     let table: &[(&str, Change, &str)] = &[
-        ("a vote turned", |b| vote(b, "Down")["opinion"] = json!("Up"), "epoch 2, /evidence/regions/west"),
+        (
+            "a vote turned",
+            |b| vote(b, "Down")["opinion"] = json!("Up"),
+            "epoch 2, /evidence/regions/west",
+        ),
         (
             "a tally raised",
             |b| b[1]["evidence"]["regions"]["west"]["tally"]["down"] = json!(9),
@@ -73,8 +79,16 @@ fn what_the_protocol_would_never_do_is_a_fault() {
             |b| b[1]["evidence"]["regions"]["west"]["tally"]["needed"] = json!(1),
             "epoch 2, /evidence/regions/west",
         ),
-        ("a run of another term", |b| vote(b, "Down")["runs"][0]["term"] = json!(0), "epoch 2, /evidence/regions/west"),
-        ("a site renamed", |b| b[1]["evidence"]["electorate"]["1"] = json!("rome"), "epoch 2, /evidence/regions/west"),
+        (
+            "a run of another term",
+            |b| vote(b, "Down")["runs"][0]["term"] = json!(0),
+            "epoch 2, /evidence/regions/west",
+        ),
+        (
+            "a site renamed",
+            |b| b[1]["evidence"]["electorate"]["1"] = json!("rome"),
+            "epoch 2, /evidence/regions/west",
+        ),
         (
             "a blind node that votes",
             |b| b[1]["evidence"]["self_checks"]["1"]["blind"] = json!("controls fail"),
@@ -95,24 +109,72 @@ fn what_the_protocol_would_never_do_is_a_fault() {
             |b| drop(b[1]["evidence"]["rules"].as_array_mut().unwrap().remove(0)),
             "epoch 2, /evidence/rules",
         ),
-        ("an epoch left out", |b| b[2]["epoch"] = json!(4), "epoch 4, /epoch"),
-        ("from nowhere", |b| b[2]["from"] = json!("west"), "epoch 3, /from"),
-        ("to a region of no file", |b| b[2]["to"] = json!("north"), "epoch 3, /to"),
-        ("written before it was authorised", |b| b[1]["written"]["index"] = json!(1), "epoch 2, /written"),
-        ("observed and superseded", |b| b[1]["superseded"] = b[1]["observed"].clone(), "epoch 2, /observed"),
-        ("observed, never written", |b| b[1]["written"] = Value::Null, "epoch 2, /written"),
-        ("before the last was over", |b| b[2]["authorised"]["index"] = json!(1), "epoch 3, /authorised"),
-        ("another service's", |b| b[2]["service"] = json!("shop"), "epoch 3, /service"),
-        ("another file", |b| b[1]["evidence"]["file"] = json!("00"), "epoch 2, /evidence/file"),
-        ("no receipt", |b| b[1]["evidence"]["receipts"] = json!({}), "epoch 2, /evidence/receipts"),
+        (
+            "an epoch left out",
+            |b| b[2]["epoch"] = json!(4),
+            "epoch 4, /epoch",
+        ),
+        (
+            "from nowhere",
+            |b| b[2]["from"] = json!("west"),
+            "epoch 3, /from",
+        ),
+        (
+            "to a region of no file",
+            |b| b[2]["to"] = json!("north"),
+            "epoch 3, /to",
+        ),
+        (
+            "written before it was authorised",
+            |b| b[1]["written"]["index"] = json!(1),
+            "epoch 2, /written",
+        ),
+        (
+            "observed and superseded",
+            |b| b[1]["superseded"] = b[1]["observed"].clone(),
+            "epoch 2, /observed",
+        ),
+        (
+            "observed, never written",
+            |b| b[1]["written"] = Value::Null,
+            "epoch 2, /written",
+        ),
+        (
+            "before the last was over",
+            |b| b[2]["authorised"]["index"] = json!(1),
+            "epoch 3, /authorised",
+        ),
+        (
+            "another service's",
+            |b| b[2]["service"] = json!("shop"),
+            "epoch 3, /service",
+        ),
+        (
+            "another file",
+            |b| b[1]["evidence"]["file"] = json!("00"),
+            "epoch 2, /evidence/file",
+        ),
+        (
+            "no receipt",
+            |b| b[1]["evidence"]["receipts"] = json!({}),
+            "epoch 2, /evidence/receipts",
+        ),
         ("no switch", |b| b[1]["cause"] = json!("Whim"), "epoch 2, /"),
         (
             "a run of after the switch",
             |b| vote(b, "Down")["runs"][0]["index"] = json!(9_000),
             "epoch 2, /evidence/regions/west",
         ),
-        ("down without a run", |b| vote(b, "Down")["runs"] = json!([]), "epoch 2, /evidence/regions/west"),
-        ("up without a run", |b| vote(b, "Up")["runs"] = json!([]), "epoch 2, /evidence/regions/west"),
+        (
+            "down without a run",
+            |b| vote(b, "Down")["runs"] = json!([]),
+            "epoch 2, /evidence/regions/west",
+        ),
+        (
+            "up without a run",
+            |b| vote(b, "Up")["runs"] = json!([]),
+            "epoch 2, /evidence/regions/west",
+        ),
         (
             "up with failures enough to be down",
             |b| vote(b, "Up")["runs"][0]["count"] = json!(2),
@@ -137,17 +199,39 @@ fn what_the_protocol_would_never_do_is_a_fault() {
         ),
         (
             "a region left out",
-            |b| drop(b[1]["evidence"]["regions"].as_object_mut().unwrap().remove("east")),
+            |b| {
+                drop(
+                    b[1]["evidence"]["regions"]
+                        .as_object_mut()
+                        .unwrap()
+                        .remove("east"),
+                )
+            },
             "epoch 2, /evidence/regions",
         ),
-        ("written in an earlier term", |b| b[1]["written"]["term"] = json!(0), "epoch 2, /written"),
-        ("adopted from a region", |b| b[2]["cause"] = json!("Adopt"), "epoch 3, /from"),
-        ("the first of all, from somewhere", |b| b[0]["from"] = json!("east"), "epoch 1, /previous"),
+        (
+            "written in an earlier term",
+            |b| b[1]["written"]["term"] = json!(0),
+            "epoch 2, /written",
+        ),
+        (
+            "adopted from a region",
+            |b| b[2]["cause"] = json!("Adopt"),
+            "epoch 3, /from",
+        ),
+        (
+            "the first of all, from somewhere",
+            |b| b[0]["from"] = json!("east"),
+            "epoch 1, /previous",
+        ),
     ];
     for (what, change, at) in table {
         let faults = forged(change).expect_err(what);
         let at = format!("app, {at}");
-        assert!(faults.iter().any(|of| of.at == at), "{what}: {at} is not among {faults:#?}");
+        assert!(
+            faults.iter().any(|of| of.at == at),
+            "{what}: {at} is not among {faults:#?}"
+        );
     }
 }
 
@@ -156,9 +240,19 @@ fn every_missing_rule_is_a_fault() {
     for bundle in [1, 2] {
         let asked = real()["services"]["app"]["bundles"][bundle]["evidence"]["rules"].clone();
         for (i, reading) in asked.as_array().unwrap().iter().enumerate() {
-            let faults = forged(|b| drop(b[bundle]["evidence"]["rules"].as_array_mut().unwrap().remove(i)));
+            let faults = forged(|b| {
+                drop(
+                    b[bundle]["evidence"]["rules"]
+                        .as_array_mut()
+                        .unwrap()
+                        .remove(i),
+                )
+            });
             let what = format!("`{}` was not checked", reading["rule"].as_str().unwrap());
-            assert!(faults.unwrap_err().iter().any(|of| of.what == what), "{what}");
+            assert!(
+                faults.unwrap_err().iter().any(|of| of.what == what),
+                "{what}"
+            );
         }
     }
 }
@@ -168,7 +262,10 @@ fn a_chain_without_its_beginning_is_a_fault() {
     // The adoption is removed, and the rest is sealed as if it were the beginning.
     let document = resealed(|bundles| drop(bundles.remove(0)));
     let faults = verify(canonical_text(&document).as_bytes()).unwrap_err();
-    assert_eq!(faults.iter().map(|of| of.at.as_str()).collect::<Vec<_>>(), ["app, epoch 2, /previous"]);
+    assert_eq!(
+        faults.iter().map(|of| of.at.as_str()).collect::<Vec<_>>(),
+        ["app, epoch 2, /previous"]
+    );
 }
 
 #[test]
@@ -178,7 +275,10 @@ fn a_return_to_a_region_that_has_just_failed_is_a_fault() {
             bundles[2]["cause"] = json!(cause);
             bundles[2]["authorised"]["at"] = bundles[1]["authorised"]["at"].clone();
         });
-        faults.unwrap_err().iter().any(|of| of.what == "west had failed less than `steady` ago")
+        faults
+            .unwrap_err()
+            .iter()
+            .any(|of| of.what == "west had failed less than `steady` ago")
     };
     assert!(at_once("Failover") && at_once("Failback"));
     assert!(!at_once("Outside"), "a person may return at once");
@@ -195,7 +295,9 @@ fn a_changed_policy_does_not_match_its_hash() {
     seal(&mut document);
     let faults = verify(canonical_text(&document).as_bytes()).unwrap_err();
     assert!(
-        faults.iter().any(|of| of.at.starts_with("/files/") && of.what.contains("does not have this hash")),
+        faults
+            .iter()
+            .any(|of| of.at.starts_with("/files/") && of.what.contains("does not have this hash")),
         "{faults:#?}"
     );
 }

@@ -54,11 +54,17 @@ pub fn measured<R>(f: impl FnOnce() -> R) -> (R, usize, Duration) {
     let start = processor_time();
     let result = f();
     let took = processor_time().saturating_sub(start);
-    (result, usize::try_from(MOST.get() - before).unwrap_or(0), took)
+    (
+        result,
+        usize::try_from(MOST.get() - before).unwrap_or(0),
+        took,
+    )
 }
 
 /// The processor time of this thread, which other processes do not affect.
 fn processor_time() -> Duration {
     let clock = nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID;
-    nix::time::clock_gettime(clock).expect("Linux has this clock").into()
+    nix::time::clock_gettime(clock)
+        .expect("Linux has this clock")
+        .into()
 }

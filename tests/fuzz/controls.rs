@@ -17,10 +17,26 @@ pub const EXPECTED: [(&str, &str); 5] = [
 ];
 
 pub const TARGETS: [Target; 5] = [
-    Target { name: "control-panic", run: |input| assert!(input.len() < 1000, "a decoder that panics"), seeds },
-    Target { name: "control-stack", run: |input| _ = black_box(deeper(input, 0)), seeds },
-    Target { name: "control-memory", run: |input| drop(black_box(vec![0_u8; input.len() << 16])), seeds },
-    Target { name: "control-loop", run: |input| while black_box(input.len()) > 1000 {}, seeds },
+    Target {
+        name: "control-panic",
+        run: |input| assert!(input.len() < 1000, "a decoder that panics"),
+        seeds,
+    },
+    Target {
+        name: "control-stack",
+        run: |input| _ = black_box(deeper(input, 0)),
+        seeds,
+    },
+    Target {
+        name: "control-memory",
+        run: |input| drop(black_box(vec![0_u8; input.len() << 16])),
+        seeds,
+    },
+    Target {
+        name: "control-loop",
+        run: |input| while black_box(input.len()) > 1000 {},
+        seeds,
+    },
     Target {
         name: "control-wait",
         run: |input| {

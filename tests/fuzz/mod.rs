@@ -24,25 +24,40 @@ use tokio::{runtime::Builder, time::sleep};
 const SECONDS: u64 = 60;
 
 fn number(variable: &str) -> Option<u64> {
-    env::var(variable).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
+    env::var(variable).ok().map(|text| {
+        text.parse()
+            .unwrap_or_else(|_| panic!("{variable}={text} is not a number"))
+    })
 }
 
 #[test]
 fn every_decoder_survives() {
     let only = env::var("FUZZ_TARGET").ok();
     let chosen = |name: &str| only.as_deref().is_none_or(|only| only == name);
-    let names: Vec<_> = quorate::fuzz::targets().iter().map(|target| target.name).filter(|name| chosen(name)).collect();
+    let names: Vec<_> = quorate::fuzz::targets()
+        .iter()
+        .map(|target| target.name)
+        .filter(|name| chosen(name))
+        .collect();
     assert!(!names.is_empty(), "FUZZ_TARGET: there is no such decoder");
-    let workers = std::thread::available_parallelism().map_or(1, usize::from).min(names.len());
+    let workers = std::thread::available_parallelism()
+        .map_or(1, usize::from)
+        .min(names.len());
     let all = Duration::from_secs(number("FUZZ_SECONDS").unwrap_or(SECONDS));
     let each = all * u32::try_from(workers).unwrap() / u32::try_from(names.len()).unwrap();
-    let plan = Plan { each, seed: number("FUZZ_SEED").unwrap_or(1), patience: parent::PATIENCE };
+    let plan = Plan {
+        each,
+        seed: number("FUZZ_SEED").unwrap_or(1),
+        patience: parent::PATIENCE,
+    };
     let (queue, rows) = (Mutex::new(names.into_iter()), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
                 loop {
-                    let Some(name) = queue.lock().unwrap().next() else { return };
+                    let Some(name) = queue.lock().unwrap().next() else {
+                        return;
+                    };
                     let outcome = parent::run(name, &plan);
                     rows.lock().unwrap().push((name, outcome));
                 }
@@ -51,7 +66,10 @@ fn every_decoder_survives() {
     });
     let mut rows = rows.into_inner().unwrap();
     rows.sort_by_key(|(name, _)| *name);
-    println!("{:<16} {:>10} {:>12} {:>12}", "decoder", "inputs", "most KiB", "slowest ms");
+    println!(
+        "{:<16} {:>10} {:>12} {:>12}",
+        "decoder", "inputs", "most KiB", "slowest ms"
+    );
     let mut failures = Vec::new();
     for (name, outcome) in rows {
         match outcome {
@@ -66,9 +84,23 @@ fn every_decoder_survives() {
 #[test]
 fn every_kind_of_failure_is_detected() {
     for (name, expected) in controls::EXPECTED {
-        let patience = if expected == controls::HANGS { Duration::from_millis(300) } else { parent::PATIENCE };
-        match parent::run(name, &Plan { each: Duration::from_secs(1), seed: 1, patience }) {
-            Outcome::Failed(why) => assert!(why.contains(expected), "{name} is reported with the wrong reason: {why}"),
+        let patience = if expected == controls::HANGS {
+            Duration::from_millis(300)
+        } else {
+            parent::PATIENCE
+        };
+        match parent::run(
+            name,
+            &Plan {
+                each: Duration::from_secs(1),
+                seed: 1,
+                patience,
+            },
+        ) {
+            Outcome::Failed(why) => assert!(
+                why.contains(expected),
+                "{name} is reported with the wrong reason: {why}"
+            ),
             Outcome::Survived(details) => panic!("{name} was not detected: {details}"),
         }
     }
@@ -86,7 +118,11 @@ fn child_process() {
 /// A node counts thousands of durations a minute, also if nobody ever reads its metrics.
 #[test]
 fn counted_durations_take_no_memory() {
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     let ((), most, _) = bounds::measured(|| {
         runtime.block_on(async {
             tokio::spawn(metrics::fold_durations(metrics::install().unwrap()));

@@ -86,7 +86,9 @@ const TOKENS: &[&[u8]] = &[
 /// Returns `base` with a few changes. Some copy parts of `other`.
 pub fn mutated(base: &[u8], other: &[u8], rng: &mut StdRng) -> Vec<u8> {
     if rng.random_ratio(1, 50) {
-        return (0..rng.random_range(0..512)).map(|_| rng.random()).collect();
+        return (0..rng.random_range(0..512))
+            .map(|_| rng.random())
+            .collect();
     }
     let mut bytes = base.to_vec();
     for _ in 0..rng.random_range(1..6) {
@@ -130,7 +132,11 @@ fn change(bytes: &mut Vec<u8>, other: &[u8], rng: &mut StdRng) {
         _ => {
             let many = if rng.random_ratio(1, 20) { 20_000 } else { 200 };
             let many = rng.random_range(2..=many);
-            let unit = if rng.random() { TOKENS.choose(rng).unwrap().to_vec() } else { bytes[passage].to_vec() };
+            let unit = if rng.random() {
+                TOKENS.choose(rng).unwrap().to_vec()
+            } else {
+                bytes[passage].to_vec()
+            };
             let unit = unit.repeat(many.min(1 + LONGEST / unit.len().max(1)));
             bytes.splice(at..at, unit);
         }
@@ -140,7 +146,11 @@ fn change(bytes: &mut Vec<u8>, other: &[u8], rng: &mut StdRng) {
 /// A random range, mostly a short one.
 fn passage(length: usize, rng: &mut StdRng) -> std::ops::Range<usize> {
     let from = rng.random_range(0..=length);
-    let longest = if rng.random_ratio(1, 4) { length - from } else { (length - from).min(16) };
+    let longest = if rng.random_ratio(1, 4) {
+        length - from
+    } else {
+        (length - from).min(16)
+    };
     from..from + rng.random_range(0..=longest)
 }
 
@@ -164,7 +174,14 @@ fn length_field(length: usize, rng: &mut StdRng) -> Vec<u8> {
         u64::from(u32::MAX),
         1 << 16,
     ];
-    let number = near.choose(rng).unwrap().wrapping_add(rng.random_range(0..3));
+    let number = near
+        .choose(rng)
+        .unwrap()
+        .wrapping_add(rng.random_range(0..3));
     let width = *[1, 2, 4, 8].choose(rng).unwrap();
-    if rng.random() { number.to_le_bytes()[..width].to_vec() } else { number.to_be_bytes()[8 - width..].to_vec() }
+    if rng.random() {
+        number.to_le_bytes()[..width].to_vec()
+    } else {
+        number.to_be_bytes()[8 - width..].to_vec()
+    }
 }

@@ -37,7 +37,13 @@ pub enum Outcome {
 pub fn run(name: &str, plan: &Plan) -> Outcome {
     let directory = tempfile::tempdir().unwrap();
     let mut child = Command::new(env::current_exe().unwrap())
-        .args(["fuzz::child_process", "--exact", "--ignored", "--nocapture", "--quiet"])
+        .args([
+            "fuzz::child_process",
+            "--exact",
+            "--ignored",
+            "--nocapture",
+            "--quiet",
+        ])
         .env(TARGET, name)
         .env(DIRECTORY, directory.path())
         .env(MILLISECONDS, plan.each.as_millis().to_string())
@@ -61,7 +67,11 @@ pub fn run(name: &str, plan: &Plan) -> Outcome {
 }
 
 /// Waits for the end of a decoder. If it hangs, kills it and returns nothing.
-fn wait_unless_it_hangs(child: &mut Child, current: &Path, patience: Duration) -> Option<ExitStatus> {
+fn wait_unless_it_hangs(
+    child: &mut Child,
+    current: &Path,
+    patience: Duration,
+) -> Option<ExitStatus> {
     let clock = clock_getcpuclockid(Pid::from_raw(child.id().cast_signed())).unwrap();
     let (mut input, mut used_before_input) = (Vec::new(), Duration::ZERO);
     let (mut used, mut computed_at) = (Duration::ZERO, Instant::now());
@@ -74,7 +84,9 @@ fn wait_unless_it_hangs(child: &mut Child, current: &Path, patience: Duration) -
             (used, computed_at) = (used_now, Instant::now());
         }
         // The first bytes count the inputs.
-        let counter = fs::read(current).map(|bytes| bytes.into_iter().take(8).collect()).unwrap_or_default();
+        let counter = fs::read(current)
+            .map(|bytes| bytes.into_iter().take(8).collect())
+            .unwrap_or_default();
         if counter != input {
             (input, used_before_input) = (counter, used);
         }
@@ -89,10 +101,16 @@ fn wait_unless_it_hangs(child: &mut Child, current: &Path, patience: Duration) -
 
 /// Saves the input, and returns its path and the command to run it again.
 fn keep(name: &str, current: &Path) -> String {
-    let Ok(bytes) = fs::read(current) else { return "\n  it happened before the first input".to_owned() };
-    let Some((length, bytes)) = bytes[8..].split_first_chunk() else { return String::new() };
+    let Ok(bytes) = fs::read(current) else {
+        return "\n  it happened before the first input".to_owned();
+    };
+    let Some((length, bytes)) = bytes[8..].split_first_chunk() else {
+        return String::new();
+    };
     let input = &bytes[..usize::try_from(u64::from_le_bytes(*length)).unwrap()];
-    let kept: PathBuf = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fuzz").join(name);
+    let kept: PathBuf = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .join("fuzz")
+        .join(name);
     fs::create_dir_all(&kept).unwrap();
     let kept = kept.join(format!("{:08x}", crc32fast::hash(input)));
     fs::write(&kept, input).unwrap();
@@ -103,6 +121,9 @@ fn keep(name: &str, current: &Path) -> String {
         text,
         "\n  run it again: {TARGET}={name} {INPUT}={file} cargo test --features testing --test stress -- fuzz::child_process --ignored --nocapture"
     );
-    let _ = write!(text, "\n  after the fix, keep it as a test: cp {file} tests/fixtures/fuzz/{name}/");
+    let _ = write!(
+        text,
+        "\n  after the fix, keep it as a test: cp {file} tests/fixtures/fuzz/{name}/"
+    );
     text
 }

@@ -120,11 +120,26 @@ proptest! {
 
 #[test]
 fn a_later_version_is_newer_and_not_damaged() {
-    let header = quorate::recording::SegmentHeader { version: 3, cluster: "c".parse().unwrap(), node: 1, wall: 0 };
-    let term = Record::Term { position: quorate::core::Position::default() };
-    let items = decode(&[encode(&Record::Header(header)), encode(&term)].concat(), 100);
-    let [Item::Newer(format)] = &items[..] else { panic!("{items:?}") };
-    assert!(format.to_string().contains("newer") && format.to_string().contains("version 3"), "{format}");
+    let header = quorate::recording::SegmentHeader {
+        version: 3,
+        cluster: "c".parse().unwrap(),
+        node: 1,
+        wall: 0,
+    };
+    let term = Record::Term {
+        position: quorate::core::Position::default(),
+    };
+    let items = decode(
+        &[encode(&Record::Header(header)), encode(&term)].concat(),
+        100,
+    );
+    let [Item::Newer(format)] = &items[..] else {
+        panic!("{items:?}")
+    };
+    assert!(
+        format.to_string().contains("newer") && format.to_string().contains("version 3"),
+        "{format}"
+    );
 }
 
 /// A stretch begins with the right state, at whichever record.
@@ -136,10 +151,16 @@ fn a_stretch_leads_to_the_same_state_as_the_whole_recording() {
         for record in records {
             match (record, &mut state) {
                 (Record::State { state: is, .. }, None) => state = Some(is.clone()),
-                (Record::State { state: is, .. }, Some(follows)) => assert_eq!(is, follows, "a later segment's state"),
-                (Record::Entry { position, command }, Some(state)) => drop(state.apply(*position, command)),
+                (Record::State { state: is, .. }, Some(follows)) => {
+                    assert_eq!(is, follows, "a later segment's state")
+                }
+                (Record::Entry { position, command }, Some(state)) => {
+                    drop(state.apply(*position, command))
+                }
                 (Record::Term { position }, Some(state)) => state.enter_term(*position),
-                (Record::Voters { position, voters }, Some(state)) => state.set_voters(*position, voters.clone()),
+                (Record::Voters { position, voters }, Some(state)) => {
+                    state.set_voters(*position, voters.clone())
+                }
                 _ => {}
             }
         }
@@ -148,17 +169,35 @@ fn a_stretch_leads_to_the_same_state_as_the_whole_recording() {
     let whole = last(&all);
     for from in (0..9_000).step_by(250) {
         let mut trimmer = Trimmer::new(Some(WALL + from), None);
-        let part: Vec<_> = all.iter().flat_map(|record| trimmer.push(record.clone())).collect();
+        let part: Vec<_> = all
+            .iter()
+            .flat_map(|record| trimmer.push(record.clone()))
+            .collect();
         if all.iter().filter_map(Record::wall).max() < Some(WALL + from) {
             assert_eq!(part, [], "nothing was recorded after {from}");
             continue;
         }
-        assert!(matches!(part[..2], [Record::Header(_), Record::State { .. }]), "from {from}");
+        assert!(
+            matches!(part[..2], [Record::Header(_), Record::State { .. }]),
+            "from {from}"
+        );
         assert_eq!(last(&part), whole, "from {from}");
-        let early = part[2..].iter().filter_map(Record::wall).any(|wall| wall < WALL + from);
+        let early = part[2..]
+            .iter()
+            .filter_map(Record::wall)
+            .any(|wall| wall < WALL + from);
         assert!(!early, "from {from}");
     }
     let mut trimmer = Trimmer::new(None, Some(WALL + 3_000));
-    let part: Vec<_> = all.iter().flat_map(|record| trimmer.push(record.clone())).collect();
-    assert!(trimmer.is_over() && part.iter().filter_map(Record::wall).all(|wall| wall <= WALL + 3_000));
+    let part: Vec<_> = all
+        .iter()
+        .flat_map(|record| trimmer.push(record.clone()))
+        .collect();
+    assert!(
+        trimmer.is_over()
+            && part
+                .iter()
+                .filter_map(Record::wall)
+                .all(|wall| wall <= WALL + 3_000)
+    );
 }

@@ -15,7 +15,10 @@ fn apply(recorder: &Recorder, state: &mut State, index: u64, source: &str) {
     let command = Command {
         at: LogTime(index * 10),
         wall: 1_000_000 + index,
-        action: Action::Stalled { service: "app".parse().unwrap(), text: Some(source.into()) },
+        action: Action::Stalled {
+            service: "app".parse().unwrap(),
+            text: Some(source.into()),
+        },
     };
     let wanted = recorder.prepare(position, state);
     state.apply(position, &command);
@@ -53,7 +56,11 @@ fn a_restart_leaves_no_gap_and_records_nothing_twice() {
     // After a restart the node applies the end of the log again.
     let mut state = State::default();
     (1..=14).for_each(|index| {
-        let command = Command { at: LogTime(index * 10), wall: 0, action: Action::Tick };
+        let command = Command {
+            at: LogTime(index * 10),
+            wall: 0,
+            action: Action::Tick,
+        };
         state.apply(Position { term: 1, index }, &command);
     });
     let recorder = start(dir.path(), Retention::default());
@@ -65,7 +72,10 @@ fn a_restart_leaves_no_gap_and_records_nothing_twice() {
     state.position = Position { term: 1, index: 50 };
     (51..=53).for_each(|index| apply(&recorder, &mut state, index, "x"));
     drop(recorder);
-    assert_eq!(recorded(dir.path()), ((1..=30).chain(51..=53).collect(), vec![0, 20, 50]));
+    assert_eq!(
+        recorded(dir.path()),
+        ((1..=30).chain(51..=53).collect(), vec![0, 20, 50])
+    );
 }
 
 #[test]
@@ -97,16 +107,31 @@ fn recording_goes_on_after_a_cut_off_end_and_after_another_cluster() {
     assert_eq!(indices, (1..=10).collect::<Vec<_>>());
     // Another cluster begins at its own first entry.
     let mut state = State::default();
-    let other = Recorder::start(dir.path(), Retention::default(), "other".parse().unwrap(), 1).unwrap();
+    let other = Recorder::start(
+        dir.path(),
+        Retention::default(),
+        "other".parse().unwrap(),
+        1,
+    )
+    .unwrap();
     apply(&other, &mut state, 1, "x");
     drop(other);
-    assert_eq!(segments::read_header(&segments::list(dir.path()).unwrap()[2].path).unwrap().cluster.as_str(), "other");
+    assert_eq!(
+        segments::read_header(&segments::list(dir.path()).unwrap()[2].path)
+            .unwrap()
+            .cluster
+            .as_str(),
+        "other"
+    );
 }
 
 #[test]
 fn old_segments_are_removed_and_the_others_can_be_read() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = Retention { keep: Duration::from_secs(3600), bytes: 8 << 20 };
+    let settings = Retention {
+        keep: Duration::from_secs(3600),
+        bytes: 8 << 20,
+    };
     let recorder = start(dir.path(), settings);
     let (mut state, text) = (State::default(), "x".repeat(1000));
     for index in 1..=20_000 {
@@ -121,12 +146,26 @@ fn old_segments_are_removed_and_the_others_can_be_read() {
     assert!((4 << 20..=8 << 20).contains(&total), "{total} bytes");
     assert!(segments.len() > 3 && segments[0].number > 1, "{segments:?}");
     let (entries, states) = recorded(dir.path());
-    assert_eq!(entries, (states[0] + 1..=20_000).collect::<Vec<_>>(), "no gap between segments");
+    assert_eq!(
+        entries,
+        (states[0] + 1..=20_000).collect::<Vec<_>>(),
+        "no gap between segments"
+    );
     assert_eq!(states.len(), segments.len());
-    let by_age = start(dir.path(), Retention { keep: Duration::ZERO, ..settings });
+    let by_age = start(
+        dir.path(),
+        Retention {
+            keep: Duration::ZERO,
+            ..settings
+        },
+    );
     apply(&by_age, &mut state, 20_001, "x");
     drop(by_age);
-    assert_eq!(recorded(dir.path()), (vec![20_001], vec![20_000]), "older ones are gone");
+    assert_eq!(
+        recorded(dir.path()),
+        (vec![20_001], vec![20_000]),
+        "older ones are gone"
+    );
 }
 
 /// A file in place of the directory stops even root.
@@ -142,7 +181,15 @@ fn a_disk_that_refuses_writes_stops_only_the_recording() {
     recorder.flush();
     assert_eq!(state.position.index, 1000);
     fs::remove_file(&history).unwrap();
-    assert!(Recorder::start(&dir.path().join("history"), Retention::default(), "test".parse().unwrap(), 1).is_ok());
+    assert!(
+        Recorder::start(
+            &dir.path().join("history"),
+            Retention::default(),
+            "test".parse().unwrap(),
+            1
+        )
+        .is_ok()
+    );
     drop(recorder);
 }
 
@@ -164,7 +211,11 @@ fn segments_that_overlap_a_stretch_are_found() {
         (299, 300, vec![2, 3]),
         (900, 1000, vec![3]),
     ] {
-        let found: Vec<_> = segments::overlapping(dir.path(), from, to).unwrap().iter().map(|of| of.number).collect();
+        let found: Vec<_> = segments::overlapping(dir.path(), from, to)
+            .unwrap()
+            .iter()
+            .map(|of| of.number)
+            .collect();
         assert_eq!(found, wanted, "{from} to {to}");
     }
 }

@@ -13,17 +13,33 @@ use crate::common::dns_server::free_port;
 
 /// Makes the application, with the package installed by Composer.
 pub fn make(directory: &Path) {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/laravel/tests/make-app.sh");
-    let output = Command::new(script).arg(directory).output().expect("make-app.sh to run");
-    assert!(output.status.success(), "the application could not be made: {output:?}");
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/deploy/laravel/tests/make-app.sh"
+    );
+    let output = Command::new(script)
+        .arg(directory)
+        .output()
+        .expect("make-app.sh to run");
+    assert!(
+        output.status.success(),
+        "the application could not be made: {output:?}"
+    );
 }
 
 /// Runs one of its commands to the end.
 pub fn artisan(directory: &Path, command: &[&str], env: &[(&str, &str)]) {
     let mut artisan = Command::new("php");
-    artisan.arg("artisan").args(command).current_dir(directory).envs(env.iter().copied());
+    artisan
+        .arg("artisan")
+        .args(command)
+        .current_dir(directory)
+        .envs(env.iter().copied());
     let output = artisan.output().expect("php to run");
-    assert!(output.status.success(), "artisan {command:?} failed: {output:?}");
+    assert!(
+        output.status.success(),
+        "artisan {command:?} failed: {output:?}"
+    );
 }
 
 /// The application as one region runs it; gone when dropped.
@@ -37,7 +53,13 @@ impl App {
     pub fn start(directory: &Path, region: &str, env: &[(&str, &str)]) -> Self {
         let port = free_port();
         let server = Command::new("php")
-            .args(["-S", &format!("127.0.0.1:{port}"), "-t", "public", "public/index.php"])
+            .args([
+                "-S",
+                &format!("127.0.0.1:{port}"),
+                "-t",
+                "public",
+                "public/index.php",
+            ])
             .current_dir(directory)
             .env("QUORATE_REGION", region)
             .envs(env.iter().copied())
@@ -51,7 +73,9 @@ impl App {
             .expect("php to run");
         let address = SocketAddr::from(([127, 0, 0, 1], port));
         let app = Self { address, server };
-        until("the application listens", SOON, || TcpStream::connect(address).ok());
+        until("the application listens", SOON, || {
+            TcpStream::connect(address).ok()
+        });
         app
     }
 }

@@ -44,8 +44,9 @@ async fn carry(mut client: TcpStream, target: SocketAddr, dead: Option<&'static 
             return;
         }
     }
-    let signed_for =
-        |region: &str| String::from_utf8_lossy(&head).contains(&format!("/{region}/dynamodb/aws4_request"));
+    let signed_for = |region: &str| {
+        String::from_utf8_lossy(&head).contains(&format!("/{region}/dynamodb/aws4_request"))
+    };
     if dead.is_some_and(signed_for) {
         return;
     }

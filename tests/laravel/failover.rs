@@ -37,9 +37,18 @@ pub fn service(regions: &[(&str, &str); 2], apps: &[App; 2]) -> String {
 
 /// What the sites said of `region` when the last switch was authorised.
 fn reasons(cluster: &Cluster, region: &str, epoch: u64) -> String {
-    let got = cluster.ctl(&["switch", "show", "app", &epoch.to_string()]).ok();
-    let regions = got["evidence"]["regions"].as_array().expect("regions").clone();
-    regions.into_iter().find(|of| of["region"] == region).expect("the region").to_string()
+    let got = cluster
+        .ctl(&["switch", "show", "app", &epoch.to_string()])
+        .ok();
+    let regions = got["evidence"]["regions"]
+        .as_array()
+        .expect("regions")
+        .clone();
+    regions
+        .into_iter()
+        .find(|of| of["region"] == region)
+        .expect("the region")
+        .to_string()
 }
 
 fn is_up(cluster: &Cluster, region: usize) {
@@ -54,13 +63,22 @@ async fn the_record_leaves_a_region_whose_dynamodb_fails() {
     if !php_is_there() {
         return;
     }
-    let (Some(server), Some(dynamodb)) = (DnsServer::bind(ZONE, &["app"]), Ministack::start()) else { return };
+    let (Some(server), Some(dynamodb)) = (DnsServer::bind(ZONE, &["app"]), Ministack::start())
+    else {
+        return;
+    };
     for (region, _) in REGIONS {
         dynamodb.create_table(region, TABLE, "key").await;
     }
-    let directory = tempfile::Builder::new().prefix("quorate-laravel-").tempdir().expect("a directory");
+    let directory = tempfile::Builder::new()
+        .prefix("quorate-laravel-")
+        .tempdir()
+        .expect("a directory");
     app::make(directory.path());
-    let relays = [Relay::to(dynamodb.address()).await, Relay::to(dynamodb.address()).await];
+    let relays = [
+        Relay::to(dynamodb.address()).await,
+        Relay::to(dynamodb.address()).await,
+    ];
     let apps = [0, 1].map(|i| {
         let endpoint = format!("http://{}", relays[i].address);
         let env = [
@@ -82,19 +100,33 @@ async fn the_record_leaves_a_region_whose_dynamodb_fails() {
     // Slow within the limit is no outage: the probes go on passing.
     relays[1].set(Way::Slow(Duration::from_millis(200)));
 
-    let outages = [(0, 1, Way::Hung), (1, 0, Way::Cut), (0, 1, Way::Slow(Duration::from_secs(2)))];
+    let outages = [
+        (0, 1, Way::Hung),
+        (1, 0, Way::Cut),
+        (0, 1, Way::Slow(Duration::from_secs(2))),
+    ];
     for ((from, to, way), epoch) in outages.into_iter().zip(2..) {
         is_up(&cluster, to);
         relays[from].set(way);
         watch.until(REGIONS[to].1, OUTAGE);
         cluster.serves(REGIONS[to].0, epoch);
         let why = reasons(&cluster, REGIONS[from].0, epoch);
-        assert!(why.contains("status 503"), "{way:?}: the application said so itself: {why}");
+        assert!(
+            why.contains("status 503"),
+            "{way:?}: the application said so itself: {why}"
+        );
         let votes: Value = serde_json::from_str(&why).expect("JSON");
         assert!(votes["sites_down"].as_u64() >= Some(2), "{way:?}: {why}");
-        println!("MEASURED DynamoDB {way:?} in {}: the record moved to {}", REGIONS[from].0, REGIONS[to].0);
+        println!(
+            "MEASURED DynamoDB {way:?} in {}: the record moved to {}",
+            REGIONS[from].0, REGIONS[to].0
+        );
         relays[from].set(Way::Open);
     }
-    assert_eq!(watch.end(), [WEST, EAST, WEST, EAST], "one outage, one switch: {RECORD}");
+    assert_eq!(
+        watch.end(),
+        [WEST, EAST, WEST, EAST],
+        "one outage, one switch: {RECORD}"
+    );
     cluster.check_switches(&["adopt", "failover", "failover", "failover"]);
 }

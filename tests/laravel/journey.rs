@@ -29,8 +29,13 @@ pub struct Visitor {
 impl Visitor {
     /// Status and body of a page; keeps the cookie.
     async fn get(&mut self, app: &App, path: &str) -> (u16, Value) {
-        let mut stream = TcpStream::connect(app.address).await.expect("the application to listen");
-        let request = format!("GET {path} HTTP/1.0\r\nHost: app\r\nCookie: {}\r\n\r\n", self.cookie);
+        let mut stream = TcpStream::connect(app.address)
+            .await
+            .expect("the application to listen");
+        let request = format!(
+            "GET {path} HTTP/1.0\r\nHost: app\r\nCookie: {}\r\n\r\n",
+            self.cookie
+        );
         stream.write_all(request.as_bytes()).await.expect("to ask");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.expect("an answer");
@@ -40,7 +45,11 @@ impl Visitor {
                 self.cookie = cookie.split(';').next().unwrap_or_default().to_owned();
             }
         }
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
+        let status = head
+            .split(' ')
+            .nth(1)
+            .and_then(|status| status.parse().ok())
+            .expect("a status");
         (status, serde_json::from_str(body).unwrap_or(Value::Null))
     }
 
@@ -48,7 +57,11 @@ impl Visitor {
     pub async fn count(&mut self, app: &App) -> Option<u64> {
         let (page, body) = self.get(app, "/count").await;
         let (health, _) = Self::default().get(app, "/health").await;
-        assert_eq!(page == 200, health == 200, "the page answers {page}, /health {health}");
+        assert_eq!(
+            page == 200,
+            health == 200,
+            "the page answers {page}, /health {health}"
+        );
         body["count"].as_u64().filter(|_| page == 200)
     }
 }
@@ -58,11 +71,19 @@ async fn a_session_goes_on_in_the_other_region() {
     if !php_is_there() {
         return;
     }
-    let (Some(server), Some(dynamodb)) = (DnsServer::bind(ZONE, &["app"]), Ministack::start()) else { return };
+    let (Some(server), Some(dynamodb)) = (DnsServer::bind(ZONE, &["app"]), Ministack::start())
+    else {
+        return;
+    };
     dynamodb.create_table("us-east-1", TABLE, "key").await;
-    dynamodb.replicate_table("us-east-1", TABLE, "eu-west-3").await;
+    dynamodb
+        .replicate_table("us-east-1", TABLE, "eu-west-3")
+        .await;
     let aws = AwsRelay::to(dynamodb.address()).await;
-    let directory = tempfile::Builder::new().prefix("quorate-laravel-").tempdir().expect("a directory");
+    let directory = tempfile::Builder::new()
+        .prefix("quorate-laravel-")
+        .tempdir()
+        .expect("a directory");
     app::make(directory.path());
     let endpoint = aws.url();
     let skeleton = [
@@ -87,17 +108,32 @@ async fn a_session_goes_on_in_the_other_region() {
 
     aws.kill("us-east-1");
     let died = std::time::Instant::now();
-    assert_eq!(visitor.count(&apps[0]).await, None, "without its table the region serves nobody");
+    assert_eq!(
+        visitor.count(&apps[0]).await,
+        None,
+        "without its table the region serves nobody"
+    );
     let moved = watch.until(EAST, OUTAGE);
-    println!("MEASURED us-east-1 died: the record answered eu-west-3 after {} ms", (moved - died).as_millis());
+    println!(
+        "MEASURED us-east-1 died: the record answered eu-west-3 after {} ms",
+        (moved - died).as_millis()
+    );
     for count in 4..=6 {
-        assert_eq!(visitor.count(&apps[1]).await, Some(count), "the session goes on");
+        assert_eq!(
+            visitor.count(&apps[1]).await,
+            Some(count),
+            "the session goes on"
+        );
     }
     assert_eq!(watch.end(), [WEST, EAST]);
     cluster.check_switches(&["adopt", "failover"]);
 
     // The same application without the package's region still depends on the one that died.
-    app::artisan(directory.path(), &["config:cache"], &[&skeleton[..], &[("QUORATE_AWS_APPLY", "false")]].concat());
+    app::artisan(
+        directory.path(),
+        &["config:cache"],
+        &[&skeleton[..], &[("QUORATE_AWS_APPLY", "false")]].concat(),
+    );
     let without = App::start(directory.path(), "eu-west-3", &[]);
     assert_eq!(
         visitor.count(&without).await,

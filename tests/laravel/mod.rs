@@ -23,18 +23,29 @@ const PROGRAMS: [(&str, &str); 6] = [
     ("mariadbd", "mariadb-server-core"),
     ("my_print_defaults", "mariadb-client-core"),
 ];
-const EXTENSIONS: [(&str, &str); 3] =
-    [("pdo_mysql", "php-mysql"), ("pdo_sqlite", "php-sqlite3"), ("redis", "php-redis")];
+const EXTENSIONS: [(&str, &str); 3] = [
+    ("pdo_mysql", "php-mysql"),
+    ("pdo_sqlite", "php-sqlite3"),
+    ("redis", "php-redis"),
+];
 
 /// Whether all of them are there; when not, says so and, under `QUORATE_NO_SKIP=1`, fails.
 pub fn php_is_there() -> bool {
-    PROGRAMS.iter().all(|(program, package)| dns_server::available(program, package))
-        && EXTENSIONS.iter().all(|(extension, package)| has_extension(extension, package))
+    PROGRAMS
+        .iter()
+        .all(|(program, package)| dns_server::available(program, package))
+        && EXTENSIONS
+            .iter()
+            .all(|(extension, package)| has_extension(extension, package))
 }
 
 fn has_extension(extension: &str, package: &str) -> bool {
     let code = format!("exit(extension_loaded('{extension}') ? 0 : 1);");
-    let found = Command::new("php").args(["-r", &code]).status().expect("php to run").success();
+    let found = Command::new("php")
+        .args(["-r", &code])
+        .status()
+        .expect("php to run")
+        .success();
     if !found {
         let needed = format!("PHP's extension {extension} is missing: apt-get install {package}");
         crate::common::skip(&needed);
@@ -59,10 +70,16 @@ fn phpunit(tests: &str) {
         return;
     }
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/laravel");
-    let output = Command::new("phpunit").args(["--colors=never", "--testdox", tests]).current_dir(package).output();
+    let output = Command::new("phpunit")
+        .args(["--colors=never", "--testdox", tests])
+        .current_dir(package)
+        .output();
     let output = output.expect("phpunit to run");
     let report = String::from_utf8_lossy(&output.stdout);
     println!("{report}{}", String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "phpunit failed");
-    assert!(report.lines().any(|line| line.starts_with("OK (")), "phpunit ran no test, or skipped some");
+    assert!(
+        report.lines().any(|line| line.starts_with("OK (")),
+        "phpunit ran no test, or skipped some"
+    );
 }

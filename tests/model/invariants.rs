@@ -10,11 +10,17 @@ pub fn violation(state: &State) -> Option<&'static str> {
     let switches: Vec<&Switch> = service.switches().collect();
     let epoch = service.epoch;
     if switches.iter().any(|switch| switch.epoch > epoch)
-        || service.open.as_ref().is_some_and(|open| open.epoch != epoch)
+        || service
+            .open
+            .as_ref()
+            .is_some_and(|open| open.epoch != epoch)
     {
         return Some("1: a switch has an epoch that its service never had");
     }
-    let unended = switches.iter().filter(|s| s.observed.is_none() && s.superseded.is_none()).count();
+    let unended = switches
+        .iter()
+        .filter(|s| s.observed.is_none() && s.superseded.is_none())
+        .count();
     if unended > 1 {
         return Some("1: two switches are open");
     }

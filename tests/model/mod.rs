@@ -33,7 +33,11 @@ where
 {
     obey_sabotage();
     let begin = Instant::now();
-    let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+    let checker = model
+        .checker()
+        .finish_when(HasDiscoveries::AnyFailures)
+        .spawn_bfs()
+        .join();
     println!(
         "TABLE: {what}: {} states ({} steps), depth {}, {:.1} s",
         checker.unique_state_count(),
@@ -43,9 +47,20 @@ where
     );
     let properties = checker.model().properties();
     for (name, path) in checker.discoveries() {
-        if properties.iter().any(|property| property.name == name && property.expectation.discovery_is_failure()) {
-            let steps: Vec<_> = path.into_actions().into_iter().map(|step| say(checker.model(), step)).collect();
-            panic!("violated: {name}, {} steps\n  {}", steps.len(), steps.join("\n  "));
+        if properties
+            .iter()
+            .any(|property| property.name == name && property.expectation.discovery_is_failure())
+        {
+            let steps: Vec<_> = path
+                .into_actions()
+                .into_iter()
+                .map(|step| say(checker.model(), step))
+                .collect();
+            panic!(
+                "violated: {name}, {} steps\n  {}",
+                steps.len(),
+                steps.join("\n  ")
+            );
         }
     }
     checker.assert_properties();
@@ -71,7 +86,15 @@ const SMALL: Limits = Limits {
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn three_nodes_three_terms_three_intents() {
-    writes("grade A, 3 terms, 3 intents", Limits { terms: 3, intents: 3, late_reading: false, ..SMALL });
+    writes(
+        "grade A, 3 terms, 3 intents",
+        Limits {
+            terms: 3,
+            intents: 3,
+            late_reading: false,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
@@ -81,54 +104,113 @@ fn a_deposed_leader_reads_late() {
 
 #[test]
 fn a_deleted_fence_is_restored() {
-    writes("grade A, a person deletes the fence", Limits { deletes_fence: true, late_reading: false, ..SMALL });
+    writes(
+        "grade A, a person deletes the fence",
+        Limits {
+            deletes_fence: true,
+            late_reading: false,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 fn grade_b_refuses_by_identity() {
-    writes("grade B, 2 terms, 2 intents, late readings", Limits { grade: Grade::B, ..SMALL });
+    writes(
+        "grade B, 2 terms, 2 intents, late readings",
+        Limits {
+            grade: Grade::B,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 fn a_rollout_gives_each_step_or_returns() {
-    writes("a rollout, 2 terms", Limits { rollout: Some(false), late_reading: false, ..SMALL });
-    writes("a rollout whose new region dies", Limits { rollout: Some(true), late_reading: false, ..SMALL });
+    writes(
+        "a rollout, 2 terms",
+        Limits {
+            rollout: Some(false),
+            late_reading: false,
+            ..SMALL
+        },
+    );
+    writes(
+        "a rollout whose new region dies",
+        Limits {
+            rollout: Some(true),
+            late_reading: false,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 fn two_clusters_claim_one_record() {
-    writes("two clusters, 2 terms each", Limits { clusters: 2, intents: 1, ..SMALL });
+    writes(
+        "two clusters, 2 terms each",
+        Limits {
+            clusters: 2,
+            intents: 1,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 fn grade_c_finds_and_undoes_a_late_write() {
-    writes("grade C, 1 term, 2 intents", Limits { grade: Grade::C, terms: 1, late_reading: false, ..SMALL });
+    writes(
+        "grade C, 1 term, 2 intents",
+        Limits {
+            grade: Grade::C,
+            terms: 1,
+            late_reading: false,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn grade_c_finds_and_undoes_late_writes() {
-    writes("grade C, 2 terms, 2 intents", Limits { grade: Grade::C, late_reading: false, ..SMALL });
+    writes(
+        "grade C, 2 terms, 2 intents",
+        Limits {
+            grade: Grade::C,
+            late_reading: false,
+            ..SMALL
+        },
+    );
 }
 
 #[test]
 fn every_automatic_switch_has_a_quorum() {
-    exhaust("observations, 2 terms, 3 reports", Observations::new(3, 1, 2), |_, event| format!("{event:?}"));
+    exhaust(
+        "observations, 2 terms, 3 reports",
+        Observations::new(3, 1, 2),
+        |_, event| format!("{event:?}"),
+    );
 }
 
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn every_automatic_switch_has_a_quorum_after_more_reports() {
-    exhaust("observations, 2 terms, 4 reports", Observations::new(4, 1, 2), |_, event| format!("{event:?}"));
+    exhaust(
+        "observations, 2 terms, 4 reports",
+        Observations::new(4, 1, 2),
+        |_, event| format!("{event:?}"),
+    );
 }
 
 /// Long enough for an opinion to expire.
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn an_expired_opinion_makes_no_quorum() {
-    exhaust("observations that expire, 2 terms, 4 reports", Observations::new(4, 2, 2), |_, event| {
-        format!("{event:?}")
-    });
+    exhaust(
+        "observations that expire, 2 terms, 4 reports",
+        Observations::new(4, 2, 2),
+        |_, event| format!("{event:?}"),
+    );
 }
 
 /// Grade C has no condition, and its second read before the write does not replace one. This is the order of events in which a
@@ -136,12 +218,27 @@ fn an_expired_opinion_makes_no_quorum() {
 #[test]
 fn grade_c_taken_for_grade_a_loses_to_a_late_write() {
     obey_sabotage();
-    let limits = Limits { grade: Grade::C, as_if_refused: true, late_reading: false, ..SMALL };
+    let limits = Limits {
+        grade: Grade::C,
+        as_if_refused: true,
+        late_reading: false,
+        ..SMALL
+    };
     let begin = Instant::now();
     let wanted = BTreeSet::from([rules::REFUSED]);
-    let checker = Writes::new(limits).checker().finish_when(HasDiscoveries::AllOf(wanted)).spawn_bfs().join();
-    let path = checker.discovery(rules::REFUSED).expect("grade C's hazard must be found");
-    let steps: Vec<_> = path.into_actions().into_iter().map(|step| checker.model().say(step)).collect();
+    let checker = Writes::new(limits)
+        .checker()
+        .finish_when(HasDiscoveries::AllOf(wanted))
+        .spawn_bfs()
+        .join();
+    let path = checker
+        .discovery(rules::REFUSED)
+        .expect("grade C's hazard must be found");
+    let steps: Vec<_> = path
+        .into_actions()
+        .into_iter()
+        .map(|step| checker.model().say(step))
+        .collect();
     println!(
         "TABLE: grade C taken for A: a superseded write is carried out after {} steps ({} states, {:.1} s)\n  {}",
         steps.len(),

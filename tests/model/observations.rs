@@ -6,7 +6,8 @@
 use std::{collections::HashMap, sync::Mutex};
 
 use quorate::core::{
-    Action, Cause, Command, Epoch, Evidence, Intent, LogTime, NodeId, Outcome, Position, Report, Response, Run, State,
+    Action, Cause, Command, Epoch, Evidence, Intent, LogTime, NodeId, Outcome, Position, Report,
+    Response, Run, State,
 };
 use stateright::{Model, Property};
 
@@ -79,7 +80,13 @@ pub struct Observations {
 
 impl Observations {
     pub fn new(reports: u8, passes: u8, terms: u8) -> Self {
-        Self { reports, passes, terms, states: Mutex::default(), due: Mutex::default() }
+        Self {
+            reports,
+            passes,
+            terms,
+            states: Mutex::default(),
+            due: Mutex::default(),
+        }
     }
 
     fn keep(&self, mut state: State) -> u16 {
@@ -92,7 +99,10 @@ impl Observations {
                 open.evidence = Evidence::default();
             }
         }
-        self.states.lock().unwrap().number(serde_json::to_string(&state).expect("a state is JSON"), state)
+        self.states.lock().unwrap().number(
+            serde_json::to_string(&state).expect("a state is JSON"),
+            state,
+        )
     }
 
     fn core(&self, number: u16) -> State {
@@ -108,19 +118,36 @@ impl World {
     }
 
     fn apply(&self, state: &mut State, action: Action) -> Response {
-        state.apply(Position { term: self.term.into(), index: 1 }, &self.command(action))
+        state.apply(
+            Position {
+                term: self.term.into(),
+                index: 1,
+            },
+            &self.command(action),
+        )
     }
 
     /// How many sites really have this view: reported in this term, fresh, and not blind.
     fn count(&self, wanted: SiteView) -> usize {
         let fresh = |last: &&LastReport| last.term == self.term && self.passed - last.at <= 1;
-        self.sites.iter().flatten().filter(fresh).filter(|last| last.view == wanted).count()
+        self.sites
+            .iter()
+            .flatten()
+            .filter(fresh)
+            .filter(|last| last.view == wanted)
+            .count()
     }
 
     fn run_due_switches(&mut self, state: &mut State) {
         for intent in state.due() {
-            let (service, epoch, to) = (intent.service.clone(), intent.epoch, region_number(intent.to.as_str()));
-            let Response::Authorised(_) = self.apply(state, Action::Authorise(intent)) else { continue };
+            let (service, epoch, to) = (
+                intent.service.clone(),
+                intent.epoch,
+                region_number(intent.to.as_str()),
+            );
+            let Response::Authorised(_) = self.apply(state, Action::Authorise(intent)) else {
+                continue;
+            };
             // A site always sees one region down and the other up, so one count is enough.
             if self.count(SiteView::Down(1 - to)) < 2 {
                 self.fault = Some("3");
@@ -129,8 +156,22 @@ impl World {
             }
             (self.switched, self.switches) = (Some(self.passed), self.switches + 1);
             let receipts = std::collections::BTreeMap::new();
-            self.apply(state, Action::Written { service: service.clone(), epoch, receipts });
-            self.apply(state, Action::Observed { service, epoch, answers: vec![] });
+            self.apply(
+                state,
+                Action::Written {
+                    service: service.clone(),
+                    epoch,
+                    receipts,
+                },
+            );
+            self.apply(
+                state,
+                Action::Observed {
+                    service,
+                    epoch,
+                    answers: vec![],
+                },
+            );
         }
     }
 }
@@ -141,7 +182,9 @@ impl Model for Observations {
 
     fn init_states(&self) -> Vec<World> {
         let mut state = State::default();
-        let sites = (1..=3).zip(["a", "b", "c"].map(|site| site.parse().unwrap())).collect();
+        let sites = (1..=3)
+            .zip(["a", "b", "c"].map(|site| site.parse().unwrap()))
+            .collect();
         state.set_voters(Position { term: 1, index: 1 }, sites);
         let policy = "fall = 1\nrise = 1\nsteady = '5s'\nopinion_ttl = '10s'\n";
         let text = super::tables::source(0, policy);
@@ -160,7 +203,12 @@ impl Model for Observations {
             fault: None,
         };
         let to = REGIONS[0].parse().unwrap();
-        let adopt = Intent { service: name.clone(), epoch: Epoch(1), to, cause: Cause::Adopt };
+        let adopt = Intent {
+            service: name.clone(),
+            epoch: Epoch(1),
+            to,
+            cause: Cause::Adopt,
+        };
         for action in [
             Action::ApplyService {
                 service: Box::new(service),
@@ -169,10 +217,21 @@ impl Model for Observations {
                 confirmed: String::new(),
             },
             Action::Authorise(adopt),
-            Action::Written { service: name.clone(), epoch: Epoch(1), receipts: std::collections::BTreeMap::new() },
-            Action::Observed { service: name, epoch: Epoch(1), answers: vec![] },
+            Action::Written {
+                service: name.clone(),
+                epoch: Epoch(1),
+                receipts: std::collections::BTreeMap::new(),
+            },
+            Action::Observed {
+                service: name,
+                epoch: Epoch(1),
+                answers: vec![],
+            },
         ] {
-            assert!(!matches!(world.apply(&mut state, action), Response::Refused(_)));
+            assert!(!matches!(
+                world.apply(&mut state, action),
+                Response::Refused(_)
+            ));
         }
         // A failure counts only after the probe has passed. Both regions were up for long.
         let passes = (1..=3).map(|node| report(&state, node, None)).collect();
@@ -190,7 +249,8 @@ impl Model for Observations {
                 // The sites are interchangeable, so they send their first reports in order.
                 if site == 0 || world.sites[usize::from(site) - 1].is_some() {
                     events.extend(
-                        [SiteView::Down(0), SiteView::Down(1), SiteView::Blind].map(|s| Event::Reports(site, s)),
+                        [SiteView::Down(0), SiteView::Down(1), SiteView::Blind]
+                            .map(|s| Event::Reports(site, s)),
                     );
                 }
             }
@@ -229,11 +289,18 @@ impl Model for Observations {
                 next.term += 1;
                 // Log time stands still between two terms.
                 next.now = state.log_time.0;
-                state.enter_term(Position { term: next.term.into(), index: 1 });
+                state.enter_term(Position {
+                    term: next.term.into(),
+                    index: 1,
+                });
             }
             Event::Reports(site, view) => {
                 next.reports += 1;
-                next.sites[usize::from(site)] = Some(LastReport { view, term: world.term, at: world.passed });
+                next.sites[usize::from(site)] = Some(LastReport {
+                    view,
+                    term: world.term,
+                    at: world.passed,
+                });
                 let report = report(&state, u64::from(site) + 1, Some(view));
                 next.apply(&mut state, Action::Reports(vec![report]));
             }
@@ -245,22 +312,40 @@ impl Model for Observations {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties = vec![
-            Property::always("3 and 4: a quorum of distinct, seeing, fresh sites of this term", |_, world: &World| {
-                world.fault != Some("3")
-            }),
-            Property::always("11: no switch back to a region that came up just now", |_, world: &World| {
-                world.fault != Some("11")
-            }),
-            Property::sometimes("reached: a switch under a second leader", |_, world: &World| {
-                world.term == 2 && world.switches == 1 && world.sites.iter().flatten().all(|last| last.term == 2)
-            }),
-            Property::sometimes("reached: a switch although one site is blind", |_, world: &World| {
-                world.switches == 1 && world.sites.iter().flatten().any(|last| last.view == SiteView::Blind)
-            }),
+            Property::always(
+                "3 and 4: a quorum of distinct, seeing, fresh sites of this term",
+                |_, world: &World| world.fault != Some("3"),
+            ),
+            Property::always(
+                "11: no switch back to a region that came up just now",
+                |_, world: &World| world.fault != Some("11"),
+            ),
+            Property::sometimes(
+                "reached: a switch under a second leader",
+                |_, world: &World| {
+                    world.term == 2
+                        && world.switches == 1
+                        && world.sites.iter().flatten().all(|last| last.term == 2)
+                },
+            ),
+            Property::sometimes(
+                "reached: a switch although one site is blind",
+                |_, world: &World| {
+                    world.switches == 1
+                        && world
+                            .sites
+                            .iter()
+                            .flatten()
+                            .any(|last| last.view == SiteView::Blind)
+                },
+            ),
         ];
         // Two sites report each switch.
         if self.reports >= 4 {
-            properties.push(Property::sometimes("reached: a switch back", |_, world: &World| world.switches == 2));
+            properties.push(Property::sometimes(
+                "reached: a switch back",
+                |_, world: &World| world.switches == 2,
+            ));
         }
         properties
     }
@@ -270,7 +355,11 @@ impl Model for Observations {
 fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
     let run = |(region, ids): (u8, &Vec<_>)| Run {
         endpoint: ids[0],
-        outcome: if view == Some(SiteView::Down(region)) { Outcome::Fail } else { Outcome::Pass },
+        outcome: if view == Some(SiteView::Down(region)) {
+            Outcome::Fail
+        } else {
+            Outcome::Pass
+        },
         number: 1,
         count: 1,
         before: None,
@@ -278,7 +367,22 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
         dependencies: vec![],
     };
     let blind = (view == Some(SiteView::Blind)).then(|| "most controls fail".to_owned());
-    let runs = (0..).zip(&service_of(state).endpoints).map(run).filter(|_| blind.is_none()).collect();
+    let runs = (0..)
+        .zip(&service_of(state).endpoints)
+        .map(run)
+        .filter(|_| blind.is_none())
+        .collect();
     let seq = state.observations.get(&node).map_or(0, |view| view.seq) + 1;
-    Report { node, seq, base: None, blind, runs, lost: vec![], unchanged: 0, self_check: None, waited: 0, store: None }
+    Report {
+        node,
+        seq,
+        base: None,
+        blind,
+        runs,
+        lost: vec![],
+        unchanged: 0,
+        self_check: None,
+        waited: 0,
+        store: None,
+    }
 }

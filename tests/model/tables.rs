@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::core::{
-    Action, Cause, ClusterId, Command, EndpointId, Epoch, Evidence, Fence, Intent, LogTime, Outcome, Position,
-    RecentSwitches, Record, Report, Response, RolloutChange, RolloutPlan, RrSet, Rule, Run, ServiceName, ServiceState,
-    Share, State,
+    Action, Cause, ClusterId, Command, EndpointId, Epoch, Evidence, Fence, Intent, LogTime,
+    Outcome, Position, RecentSwitches, Record, Report, Response, RolloutChange, RolloutPlan, RrSet,
+    Rule, Run, ServiceName, ServiceState, Share, State,
 };
 use quorate::leader::plan::{DesiredRecord, WriteDecision, decide_write};
 use quorate::leader::reconcile::{SyncStatus, compare};
@@ -27,13 +27,17 @@ pub struct Numbered<T> {
 
 impl<T> Default for Numbered<T> {
     fn default() -> Self {
-        Self { items: vec![], numbers: HashMap::new() }
+        Self {
+            items: vec![],
+            numbers: HashMap::new(),
+        }
     }
 }
 
 impl<T> Numbered<T> {
     pub fn number(&mut self, key: String, item: T) -> u16 {
-        let next = u16::try_from(self.items.len()).expect("too many values for the model's numbers");
+        let next =
+            u16::try_from(self.items.len()).expect("too many values for the model's numbers");
         *self.numbers.entry(key).or_insert_with(|| {
             self.items.push(Arc::new(item));
             next
@@ -123,11 +127,21 @@ impl Facts {
         Self {
             epoch: small(service.epoch),
             task,
-            observes: service.open.as_ref().is_some_and(|open| open.written.is_some()),
+            observes: service
+                .open
+                .as_ref()
+                .is_some_and(|open| open.written.is_some()),
             authorised: service.open.as_ref().map(|open| open.authorised.term),
             aborts: service.abort_target().is_ok(),
-            target: service.target().map(|region| region_number(region.as_str())),
-            written: written.map(|switch| (traffic(switch.to.as_str(), switch.share.is_some()), small(switch.epoch))),
+            target: service
+                .target()
+                .map(|region| region_number(region.as_str())),
+            written: written.map(|switch| {
+                (
+                    traffic(switch.to.as_str(), switch.share.is_some()),
+                    small(switch.epoch),
+                )
+            }),
             wrong: super::invariants::violation(state),
         }
     }
@@ -156,7 +170,13 @@ pub fn service_of(state: &State) -> &ServiceState {
 }
 
 pub fn region_number(name: &str) -> u8 {
-    u8::try_from(REGIONS.iter().position(|region| *region == name).expect("a known region")).unwrap()
+    u8::try_from(
+        REGIONS
+            .iter()
+            .position(|region| *region == name)
+            .expect("a known region"),
+    )
+    .unwrap()
 }
 
 /// Where the traffic goes: to a region, or to both during a rollout.
@@ -176,8 +196,14 @@ pub fn source(cluster: u8, policy: &str) -> String {
     );
     for (i, region) in REGIONS.iter().enumerate() {
         let value = format!("192.0.2.{}", 1 + i * usize::from(1 + cluster));
-        let _ = writeln!(text, "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}");
-        let _ = writeln!(text, "[region.probe]\ntcp = '{value}:443'\ninterval = '2s'\ntimeout = '1s'");
+        let _ = writeln!(
+            text,
+            "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}"
+        );
+        let _ = writeln!(
+            text,
+            "[region.probe]\ntcp = '{value}:443'\ninterval = '2s'\ntimeout = '1s'"
+        );
     }
     text + "[policy]\n" + policy
 }
@@ -187,12 +213,21 @@ impl Tables {
     pub fn cluster(&mut self, cluster: u8, adopted: bool, rollout: bool) -> u16 {
         let mut state = State::default();
         let at = Position { term: 1, index: 1 };
-        state.set_voters(at, (1..=3).zip(["a", "b", "c"].map(|site| site.parse().unwrap())).collect());
+        state.set_voters(
+            at,
+            (1..=3)
+                .zip(["a", "b", "c"].map(|site| site.parse().unwrap()))
+                .collect(),
+        );
         let text = source(cluster, "fall = 1\nrise = 1\nsteady = '0s'\n");
         let (service, _) = quorate::config::service_file::parse(&text).unwrap();
         let name = service.name.clone();
-        let intent =
-            Intent { service: name.clone(), epoch: Epoch(1), to: REGIONS[0].parse().unwrap(), cause: Cause::Adopt };
+        let intent = Intent {
+            service: name.clone(),
+            epoch: Epoch(1),
+            to: REGIONS[0].parse().unwrap(),
+            cause: Cause::Adopt,
+        };
         let mut actions = vec![
             Action::ApplyService {
                 service: Box::new(service),
@@ -203,21 +238,52 @@ impl Tables {
             Action::Authorise(intent),
         ];
         if adopted {
-            actions.push(Action::Written { service: name.clone(), epoch: Epoch(1), receipts: BTreeMap::new() });
-            actions.push(Action::Observed { service: name.clone(), epoch: Epoch(1), answers: vec![] });
+            actions.push(Action::Written {
+                service: name.clone(),
+                epoch: Epoch(1),
+                receipts: BTreeMap::new(),
+            });
+            actions.push(Action::Observed {
+                service: name.clone(),
+                epoch: Epoch(1),
+                answers: vec![],
+            });
         }
         if rollout {
             let (to, steps) = (REGIONS[1].parse().unwrap(), "50,100".parse().unwrap());
-            let plan = RolloutPlan { to, steps, every: Duration::ZERO, by: "ada".into(), reason: String::new() };
-            actions.push(Action::Rollout { service: name, change: RolloutChange::Start(plan) });
+            let plan = RolloutPlan {
+                to,
+                steps,
+                every: Duration::ZERO,
+                by: "ada".into(),
+                reason: String::new(),
+            };
+            actions.push(Action::Rollout {
+                service: name,
+                change: RolloutChange::Start(plan),
+            });
         }
         for action in actions {
-            let response = state.apply(at, &Command { at: LogTime(0), wall: 0, action });
+            let response = state.apply(
+                at,
+                &Command {
+                    at: LogTime(0),
+                    wall: 0,
+                    action,
+                },
+            );
             assert!(!matches!(response, Response::Refused(_)), "{response:?}");
         }
         // A failure counts only after the probe has passed.
         let passes = Action::Reports(reports(&state, |_| Outcome::Pass));
-        state.apply(at, &Command { at: LogTime(0), wall: 0, action: passes });
+        state.apply(
+            at,
+            &Command {
+                at: LogTime(0),
+                wall: 0,
+                action: passes,
+            },
+        );
         forget_observations(&mut state);
         let first = self.state(state);
         self.first.push(first);
@@ -228,7 +294,10 @@ impl Tables {
     fn state(&mut self, mut state: State) -> u16 {
         state.services.values_mut().for_each(drop_irrelevant);
         let facts = Facts::of(&state);
-        let number = self.states.number(serde_json::to_string(&state).expect("a state is JSON"), state);
+        let number = self.states.number(
+            serde_json::to_string(&state).expect("a state is JSON"),
+            state,
+        );
         if self.facts.len() < self.states.len() {
             self.facts.push(facts);
         }
@@ -253,9 +322,15 @@ impl Tables {
             return *known;
         }
         let (_, rrset) = answers(&self.states.get(self.first[usize::from(cluster)]), to);
-        let fence = epoch.map(|epoch| Fence { cluster: cluster_id(cluster), epoch: Epoch(epoch.into()) });
+        let fence = epoch.map(|epoch| Fence {
+            cluster: cluster_id(cluster),
+            epoch: Epoch(epoch.into()),
+        });
         let fence = fence.map_or(FenceReading::Absent, FenceReading::Present);
-        let number = self.reading(Reading { rrset: Some(rrset), fence });
+        let number = self.reading(Reading {
+            rrset: Some(rrset),
+            fence,
+        });
         self.record_at.insert((cluster, to, epoch), number);
         number
     }
@@ -267,7 +342,10 @@ impl Tables {
         }
         let found = self.readings.get(reading).rrset.clone();
         let is = |(log, to): (&u16, u8)| Some(answers(&self.states.get(*log), to).1) == found;
-        let known = self.first.iter().any(|log| is((log, 0)) || is((log, 1)) || is((log, BOTH)));
+        let known = self
+            .first
+            .iter()
+            .any(|log| is((log, 0)) || is((log, 1)) || is((log, BOTH)));
         let known = known && found.is_some_and(|rrset| !rrset.values.is_empty());
         self.regions.insert(reading, known);
         known
@@ -280,7 +358,10 @@ impl Tables {
             return *known;
         }
         let mut state = (*self.states.get(log)).clone();
-        let position = Position { term: term.into(), index: 1 };
+        let position = Position {
+            term: term.into(),
+            index: 1,
+        };
         let action = self.action(&state, entry);
         state.apply(position, &Command::stamped(state.log_time, 0, action));
         if forget {
@@ -289,7 +370,8 @@ impl Tables {
         let number = self.state(state);
         let (before, after) = (self.facts(log).epoch, self.facts(number).epoch);
         if after != before && after != before + 1 {
-            self.facts[usize::from(number)].wrong = Some("1: the epochs do not rise by exactly one");
+            self.facts[usize::from(number)].wrong =
+                Some("1: the epochs do not rise by exactly one");
         }
         self.applied.insert((log, term, entry, forget), number);
         number
@@ -302,7 +384,13 @@ impl Tables {
         }
         let heard = self.commit(log, term, Entry::Report, false);
         let intent = self.states.get(heard).due().pop();
-        let due = intent.map(|intent| (heard, self.proposals.number(format!("{intent:?}"), Action::Authorise(intent))));
+        let due = intent.map(|intent| {
+            (
+                heard,
+                self.proposals
+                    .number(format!("{intent:?}"), Action::Authorise(intent)),
+            )
+        });
         self.due.insert((log, term), due);
         due
     }
@@ -312,34 +400,66 @@ impl Tables {
         let service: ServiceName = current.service.name.clone();
         let intent = |to: &str, cause| {
             let to = to.parse().unwrap();
-            Action::Authorise(Intent { service: service.clone(), epoch: current.epoch.next(), to, cause })
+            Action::Authorise(Intent {
+                service: service.clone(),
+                epoch: current.epoch.next(),
+                to,
+                cause,
+            })
         };
         match entry {
             // All three sites see `west` down and `east` up. During a rollout both are up, until `east` dies under its share.
             Entry::Report => {
                 let dead = match &current.rollout {
                     None => Some(0),
-                    Some(_) => current.share.is_some().then_some(1).filter(|_| self.east_dies),
+                    Some(_) => current
+                        .share
+                        .is_some()
+                        .then_some(1)
+                        .filter(|_| self.east_dies),
                 };
-                Action::Reports(reports(
-                    state,
-                    |region| if dead == Some(region) { Outcome::Fail } else { Outcome::Pass },
-                ))
+                Action::Reports(reports(state, |region| {
+                    if dead == Some(region) {
+                        Outcome::Fail
+                    } else {
+                        Outcome::Pass
+                    }
+                }))
             }
             Entry::Proposal(number) => (*self.proposals.get(number)).clone(),
             Entry::Manual { to } => {
                 let overrides = [Rule::CandidateUp].into();
                 intent(
                     REGIONS[usize::from(to)],
-                    Cause::Manual { by: "ada".into(), reason: "wants it".into(), overrides },
+                    Cause::Manual {
+                        by: "ada".into(),
+                        reason: "wants it".into(),
+                        overrides,
+                    },
                 )
             }
             Entry::Abort => {
-                let back = current.abort_target().map_or(REGIONS[0], |region| region.as_str());
-                intent(back, Cause::Abort { by: "ada".into(), reason: "regrets it".into() })
+                let back = current
+                    .abort_target()
+                    .map_or(REGIONS[0], |region| region.as_str());
+                intent(
+                    back,
+                    Cause::Abort {
+                        by: "ada".into(),
+                        reason: "regrets it".into(),
+                    },
+                )
             }
-            Entry::Written(epoch) => Action::Written { service, epoch: Epoch(epoch.into()), receipts: BTreeMap::new() },
-            Entry::Observed => Action::Observed { service, epoch: current.epoch, answers: vec![] },
+            Entry::Written(epoch) => Action::Written {
+                service,
+                epoch: Epoch(epoch.into()),
+                receipts: BTreeMap::new(),
+            },
+            Entry::Observed => Action::Observed {
+                service,
+                epoch: current.epoch,
+                answers: vec![],
+            },
         }
     }
 
@@ -349,25 +469,41 @@ impl Tables {
         if let Some(known) = self.reactions.get(&key) {
             return *known;
         }
-        let (state, found) = (self.states.get(self.first[usize::from(cluster)]), self.readings.get(reading));
+        let (state, found) = (
+            self.states.get(self.first[usize::from(cluster)]),
+            self.readings.get(reading),
+        );
         let (record, rrset) = answers(&state, task.to);
-        let fence = Fence { cluster: cluster_id(cluster), epoch: Epoch(task.epoch.into()) };
-        let ours = found.rrset.as_ref().is_none_or(|found| service_of(&state).is_ours(&record, found));
-        let looked = task.reconcile.then(|| compare(&record, &rrset, &fence, &found, grade == Grade::C && ours));
+        let fence = Fence {
+            cluster: cluster_id(cluster),
+            epoch: Epoch(task.epoch.into()),
+        };
+        let ours = found
+            .rrset
+            .as_ref()
+            .is_none_or(|found| service_of(&state).is_ours(&record, found));
+        let looked = task
+            .reconcile
+            .then(|| compare(&record, &rrset, &fence, &found, grade == Grade::C && ours));
         let reaction = if matches!(looked, Some(SyncStatus::InSync | SyncStatus::Drift(_))) {
             Reaction::Nothing
         } else {
-            let wanted =
-                DesiredRecord { record: &record, rrset: &rrset, fence: &fence, fence_place: "", may_replace: ours };
+            let wanted = DesiredRecord {
+                record: &record,
+                rrset: &rrset,
+                fence: &fence,
+                fence_place: "",
+                may_replace: ours,
+            };
             match decide_write(wanted, (*found).clone()) {
                 WriteDecision::InSync if task.reconcile => Reaction::Nothing,
                 WriteDecision::InSync => Reaction::InSync,
                 WriteDecision::Write(change) if change.check_values(|_| true).is_ok() => {
                     Reaction::Write(self.change(*change))
                 }
-                WriteDecision::Write(_) | WriteDecision::Superseded(_) | WriteDecision::Conflict(_) => {
-                    Reaction::Nothing
-                }
+                WriteDecision::Write(_)
+                | WriteDecision::Superseded(_)
+                | WriteDecision::Conflict(_) => Reaction::Nothing,
             }
         };
         self.reactions.insert(key, reaction);
@@ -391,12 +527,21 @@ fn drop_irrelevant(service: &mut ServiceState) {
         open.evidence = Evidence::default();
     }
     let last = service.history.back().map(|last| last.epoch);
-    service.history.retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
+    service
+        .history
+        .retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
     for switch in &mut service.history {
         switch.evidence = Evidence::default();
         switch.from = None;
         switch.authorised.term = 0;
-        for at in [&mut switch.written, &mut switch.observed, &mut switch.superseded].into_iter().flatten() {
+        for at in [
+            &mut switch.written,
+            &mut switch.observed,
+            &mut switch.superseded,
+        ]
+        .into_iter()
+        .flatten()
+        {
             at.term = 0;
         }
     }
@@ -404,9 +549,15 @@ fn drop_irrelevant(service: &mut ServiceState) {
 
 /// The record while a region is active.
 pub fn answers(state: &State, to: u8) -> (Record, RrSet) {
-    let share = (to == BOTH).then(|| Share { region: REGIONS[1].parse().unwrap(), percent: 50 });
+    let share = (to == BOTH).then(|| Share {
+        region: REGIONS[1].parse().unwrap(),
+        percent: 50,
+    });
     let region = REGIONS[usize::from(to % BOTH)].parse().unwrap();
-    service_of(state).divided_answers(&region, share.as_ref()).pop().expect("one record")
+    service_of(state)
+        .divided_answers(&region, share.as_ref())
+        .pop()
+        .expect("one record")
 }
 
 /// A report of each site.

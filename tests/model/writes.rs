@@ -54,7 +54,12 @@ pub enum Leader {
     /// It has a task. `confirmed`: a quorum confirmed the leader after the intent was committed.
     Working { task: Task, confirmed: bool },
     /// It has read the record.
-    Read { task: Task, confirmed: bool, reading: u16, generation: u8 },
+    Read {
+        task: Task,
+        confirmed: bool,
+        reading: u16,
+        generation: u8,
+    },
     /// Grade C: the values are on their way, the fence follows.
     HalfWritten { change: u16 },
     /// It is dead, or knows that it is deposed.
@@ -143,7 +148,11 @@ pub struct Writes {
 
 impl Writes {
     pub fn new(limits: Limits) -> Self {
-        Self { limits, tables: Mutex::default(), now: tokio::time::Instant::now() }
+        Self {
+            limits,
+            tables: Mutex::default(),
+            now: tokio::time::Instant::now(),
+        }
     }
 
     pub fn tables(&self) -> MutexGuard<'_, Tables> {
@@ -155,16 +164,31 @@ impl Writes {
         let tables = self.tables();
         match step {
             Step::Append(cluster, Entry::Proposal(number)) => {
-                format!("{} appends {:?}", cluster_id(cluster), tables.proposals.get(number))
+                format!(
+                    "{} appends {:?}",
+                    cluster_id(cluster),
+                    tables.proposals.get(number)
+                )
             }
             Step::Arrives { request, again } => {
                 let change = tables.changes.get(request.change);
-                let twice = if again { " (and will arrive again)" } else { "" };
+                let twice = if again {
+                    " (and will arrive again)"
+                } else {
+                    ""
+                };
                 let part = words(request.part);
-                format!("the provider carries out {part} of `{}`: {}{twice}", change.fence, change.rrset)
+                format!(
+                    "the provider carries out {part} of `{}`: {}{twice}",
+                    change.fence, change.rrset
+                )
             }
             Step::Lost(request) => {
-                format!("lost: {:?} of `{}`", request.part, tables.changes.get(request.change).fence)
+                format!(
+                    "lost: {:?} of `{}`",
+                    request.part,
+                    tables.changes.get(request.change).fence
+                )
             }
             step => format!("{step:?}"),
         }
@@ -194,13 +218,29 @@ impl Model for Writes {
         let alone = self.limits.clusters == 1;
         tables.east_dies = self.limits.rollout == Some(true);
         let rollout = self.limits.rollout.is_some();
-        let logs: Vec<u16> = (0..self.limits.clusters).map(|cluster| tables.cluster(cluster, alone, rollout)).collect();
+        let logs: Vec<u16> = (0..self.limits.clusters)
+            .map(|cluster| tables.cluster(cluster, alone, rollout))
+            .collect();
         let reading = tables.record_at(0, 0, alone.then_some(1));
         let mut leaders = vec![Leader::NotElected; self.limits.terms.into()];
         leaders[0] = Leader::Idle;
-        let clusters =
-            logs.into_iter().map(|log| Cluster { log, term: 1, leaders: leaders.clone(), proposed: None }).collect();
-        vec![World { clusters, reading, generation: 0, requests: BTreeSet::new(), deleted: false, fault: None }]
+        let clusters = logs
+            .into_iter()
+            .map(|log| Cluster {
+                log,
+                term: 1,
+                leaders: leaders.clone(),
+                proposed: None,
+            })
+            .collect();
+        vec![World {
+            clusters,
+            reading,
+            generation: 0,
+            requests: BTreeSet::new(),
+            deleted: false,
+            fault: None,
+        }]
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
@@ -218,8 +258,14 @@ impl Model for Writes {
         for request in &world.requests {
             // A refused request changes nothing, like a lost one.
             if self.takes(&tables, world, *request) {
-                steps.push(Step::Arrives { request: *request, again: false });
-                steps.push(Step::Arrives { request: *request, again: true });
+                steps.push(Step::Arrives {
+                    request: *request,
+                    again: false,
+                });
+                steps.push(Step::Arrives {
+                    request: *request,
+                    again: true,
+                });
             }
             steps.push(Step::Lost(*request));
         }
@@ -248,7 +294,8 @@ impl Model for Writes {
                 if matches!(entry, Entry::Proposal(_)) {
                     cluster.proposed = None;
                 }
-                cluster.log = tables.commit(cluster.log, cluster.term, entry, cluster.proposed.is_none());
+                cluster.log =
+                    tables.commit(cluster.log, cluster.term, entry, cluster.proposed.is_none());
             }
             Step::Confirm(id, term) => {
                 let cluster = &mut next.clusters[usize::from(id)];
@@ -262,14 +309,26 @@ impl Model for Writes {
                 *cluster.leader_mut(term) = if self.limits.late_reading {
                     Leader::Working { task, confirmed }
                 } else {
-                    Leader::Read { task, confirmed, reading, generation }
+                    Leader::Read {
+                        task,
+                        confirmed,
+                        reading,
+                        generation,
+                    }
                 };
             }
             Step::Reads(id, term) => {
                 let (reading, generation) = (next.reading, next.generation);
                 let leader = next.clusters[usize::from(id)].leader_mut(term);
-                let Leader::Working { task, confirmed } = *leader else { return None };
-                *leader = Leader::Read { task, confirmed, reading, generation };
+                let Leader::Working { task, confirmed } = *leader else {
+                    return None;
+                };
+                *leader = Leader::Read {
+                    task,
+                    confirmed,
+                    reading,
+                    generation,
+                };
             }
             Step::Acts(id, term) => self.acts(&mut tables, &mut next, id, term)?,
             Step::Follows(id, term) => Self::follows(&tables, &mut next, id, term)?,
@@ -282,7 +341,10 @@ impl Model for Writes {
             Step::Lost(request) => drop(next.requests.remove(&request)),
             Step::FenceDeleted => {
                 let found = (*tables.readings.get(next.reading)).clone();
-                next.reading = tables.reading(Reading { fence: FenceReading::Absent, ..found });
+                next.reading = tables.reading(Reading {
+                    fence: FenceReading::Absent,
+                    ..found
+                });
                 next.generation += u8::from(self.limits.grade == Grade::B);
                 next.deleted = true;
             }
@@ -307,7 +369,11 @@ fn elect(tables: &Tables, cluster: &mut Cluster) {
     let believes = may_act(u64::from(term), None);
     let old = cluster.leader_mut(term);
     if *old == Leader::Idle {
-        *old = if believes { Leader::Deposed { task } } else { Leader::Gone };
+        *old = if believes {
+            Leader::Deposed { task }
+        } else {
+            Leader::Gone
+        };
     }
     cluster.term += 1;
     cluster.proposed = None;
@@ -316,7 +382,11 @@ fn elect(tables: &Tables, cluster: &mut Cluster) {
 
 /// Between two attempts.
 fn at_rest(cluster: &Cluster, term: u8) -> Leader {
-    if cluster.term == term { Leader::Idle } else { Leader::Gone }
+    if cluster.term == term {
+        Leader::Idle
+    } else {
+        Leader::Gone
+    }
 }
 
 impl Writes {
@@ -342,18 +412,33 @@ impl Writes {
         }
     }
 
-    fn leader_steps(&self, tables: &mut Tables, world: &World, (id, term): (u8, u8), steps: &mut Vec<Step>) {
+    fn leader_steps(
+        &self,
+        tables: &mut Tables,
+        world: &World,
+        (id, term): (u8, u8),
+        steps: &mut Vec<Step>,
+    ) {
         let cluster = &world.clusters[usize::from(id)];
         let present = cluster.term == term;
         let leader = cluster.leaders[usize::from(term) - 1];
-        let lease = present.then_some(Lease { term: term.into(), until: self.now });
+        let lease = present.then_some(Lease {
+            term: term.into(),
+            until: self.now,
+        });
         match leader {
             Leader::NotElected | Leader::Gone => return,
             Leader::Idle | Leader::Deposed { .. } => {
-                let task = if let Leader::Deposed { task } = leader { task } else { tables.facts(cluster.log).task };
+                let task = if let Leader::Deposed { task } = leader {
+                    task
+                } else {
+                    tables.facts(cluster.log).task
+                };
                 let task = task.filter(|_| may_act(term.into(), lease));
                 let grade = self.limits.grade;
-                if task.is_some_and(|task| tables.reaction(id, task, world.reading, grade) != Reaction::Nothing) {
+                if task.is_some_and(|task| {
+                    tables.reaction(id, task, world.reading, grade) != Reaction::Nothing
+                }) {
                     steps.push(Step::Confirm(id, term));
                 }
             }
@@ -370,7 +455,10 @@ impl Writes {
                 steps.push(Step::GivesUp(id, term));
             }
             Leader::HalfWritten { change } => {
-                let under_way = world.requests.iter().any(|r| r.change == change && r.part == Part::Values);
+                let under_way = world
+                    .requests
+                    .iter()
+                    .any(|r| r.change == change && r.part == Part::Values);
                 if !under_way {
                     steps.push(Step::Follows(id, term));
                 }
@@ -385,7 +473,15 @@ impl Writes {
     fn acts(&self, tables: &mut Tables, next: &mut World, id: u8, term: u8) -> Option<()> {
         let current = next.reading;
         let cluster = &mut next.clusters[usize::from(id)];
-        let Leader::Read { task, confirmed, reading, generation } = *cluster.leader_mut(term) else { return None };
+        let Leader::Read {
+            task,
+            confirmed,
+            reading,
+            generation,
+        } = *cluster.leader_mut(term)
+        else {
+            return None;
+        };
         let mut after = at_rest(cluster, term);
         match tables.reaction(id, task, reading, self.limits.grade) {
             Reaction::Nothing => {}
@@ -398,14 +494,33 @@ impl Writes {
             Reaction::Write(change) => {
                 let whole = self.limits.grade != Grade::C;
                 // Grade C can only read once more before it writes.
-                if whole || tables.changes.get(change).condition_holds(&tables.readings.get(current)) {
+                if whole
+                    || tables
+                        .changes
+                        .get(change)
+                        .condition_holds(&tables.readings.get(current))
+                {
                     let part = if whole { Part::Whole } else { Part::Values };
-                    let generation = if self.limits.grade == Grade::B { generation } else { 0 };
+                    let generation = if self.limits.grade == Grade::B {
+                        generation
+                    } else {
+                        0
+                    };
                     if !confirmed {
-                        next.fault = Some("2: a write without a committed intent and a confirmed leader");
+                        next.fault =
+                            Some("2: a write without a committed intent and a confirmed leader");
                     }
-                    next.requests.insert(Request { cluster: id, change, generation, part });
-                    after = if whole { after } else { Leader::HalfWritten { change } };
+                    next.requests.insert(Request {
+                        cluster: id,
+                        change,
+                        generation,
+                        part,
+                    });
+                    after = if whole {
+                        after
+                    } else {
+                        Leader::HalfWritten { change }
+                    };
                 }
             }
         }
@@ -416,11 +531,21 @@ impl Writes {
     /// Grade C: the leader reads the values once more, then writes the fence.
     fn follows(tables: &Tables, next: &mut World, id: u8, term: u8) -> Option<()> {
         let cluster = &mut next.clusters[usize::from(id)];
-        let Leader::HalfWritten { change } = *cluster.leader_mut(term) else { return None };
+        let Leader::HalfWritten { change } = *cluster.leader_mut(term) else {
+            return None;
+        };
         *cluster.leader_mut(term) = at_rest(cluster, term);
-        let (wanted, found) = (tables.changes.get(change), tables.readings.get(next.reading));
+        let (wanted, found) = (
+            tables.changes.get(change),
+            tables.readings.get(next.reading),
+        );
         if found.rrset.as_ref() == Some(&wanted.rrset) && found.fence == wanted.expected.fence {
-            next.requests.insert(Request { cluster: id, change, generation: 0, part: Part::Fence });
+            next.requests.insert(Request {
+                cluster: id,
+                change,
+                generation: 0,
+                part: Part::Fence,
+            });
         }
         Some(())
     }
@@ -436,7 +561,10 @@ impl Writes {
     }
 
     fn arrives(&self, tables: &mut Tables, next: &mut World, request: Request) {
-        let (change, mut found) = (tables.changes.get(request.change), (*tables.readings.get(next.reading)).clone());
+        let (change, mut found) = (
+            tables.changes.get(request.change),
+            (*tables.readings.get(next.reading)).clone(),
+        );
         if self.limits.grade != Grade::C || self.limits.as_if_refused {
             next.fault = next.fault.or(rules::overwrites(&change, &found));
         }

@@ -15,16 +15,28 @@ pub fn build(directory: &Path) -> PathBuf {
     let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(root.join("deploy/package"));
-    command.arg("--programs").arg(programs).arg("deb").env("CARGO_TARGET_DIR", directory);
+    command
+        .arg("--programs")
+        .arg(programs)
+        .arg("deb")
+        .env("CARGO_TARGET_DIR", directory);
     let output = command.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     directory.join("packages")
 }
 
 /// Runs `life.sh` in a fresh Debian, in a way that `run` knows.
 fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
     let tools = [machine, "mmdebstrap", "dpkg-deb", "jq"];
-    let missing = tools.into_iter().find(|tool| !path().split(':').any(|dir| Path::new(dir).join(tool).exists()));
+    let missing = tools.into_iter().find(|tool| {
+        !path()
+            .split(':')
+            .any(|dir| Path::new(dir).join(tool).exists())
+    });
     if let Some(missing) = missing {
         crate::common::skip(&format!("the package: {missing} is missing"));
         return;
@@ -34,19 +46,46 @@ fn live(machine: &str, run: impl FnOnce(&Path) -> Command) {
     let debian = directory.path().join("debian");
     let mut bootstrap = Command::new("mmdebstrap");
     let release = fs::read_to_string("/etc/os-release").unwrap();
-    let release = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).unwrap();
-    bootstrap.args(["--quiet", "--variant=minbase", "--include=ca-certificates,systemd-sysv", release]).arg(&debian);
+    let release = release
+        .lines()
+        .find_map(|line| line.strip_prefix("VERSION_CODENAME="))
+        .unwrap();
+    bootstrap
+        .args([
+            "--quiet",
+            "--variant=minbase",
+            "--include=ca-certificates,systemd-sysv",
+            release,
+        ])
+        .arg(&debian);
     let output = bootstrap.env("PATH", path()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 
-    let package = fs::read_dir(packages).unwrap().map(|file| file.unwrap().path());
-    let package = package.into_iter().find(|file| file.extension().is_some_and(|ending| ending == "deb")).unwrap();
+    let package = fs::read_dir(packages)
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    let package = package
+        .into_iter()
+        .find(|file| file.extension().is_some_and(|ending| ending == "deb"))
+        .unwrap();
     fs::copy(package, debian.join("root/quorate.deb")).unwrap();
-    fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/package/life.sh"), debian.join("root/life.sh")).unwrap();
+    fs::copy(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/package/life.sh"),
+        debian.join("root/life.sh"),
+    )
+    .unwrap();
     let output = run(&debian).env("PATH", path()).output().unwrap();
     let said = fs::read_to_string(debian.join("root/life.log")).unwrap_or_default();
     println!("{said}");
-    assert!(said.ends_with("every step worked\n"), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        said.ends_with("every step worked\n"),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]

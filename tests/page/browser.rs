@@ -16,22 +16,35 @@ pub fn check(pages: &[String], stop: impl FnOnce()) -> Vec<String> {
     if !available("chromium", "chromium") {
         return vec![];
     }
-    let Some(tools) = npm::install(&PACKAGES) else { return vec![] };
+    let Some(tools) = npm::install(&PACKAGES) else {
+        return vec![];
+    };
     // The build directory is the parent of the one for tests.
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the build directory");
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .parent()
+        .expect("the build directory");
     let screenshots = target.join("screenshots");
     fs::create_dir_all(&screenshots).expect("a directory for screenshots");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/page/browser.mjs");
     let mut node = Command::new("node");
-    node.arg(script).args([tools, screenshots]).args(pages).stdout(Stdio::piped());
+    node.arg(script)
+        .args([tools, screenshots])
+        .args(pages)
+        .stdout(Stdio::piped());
     let mut node = node.spawn().expect("node to run");
     let (mut mistakes, mut stop) = (vec![], Some(stop));
-    for line in BufReader::new(node.stdout.take().expect("its output")).lines().map_while(Result::ok) {
+    for line in BufReader::new(node.stdout.take().expect("its output"))
+        .lines()
+        .map_while(Result::ok)
+    {
         match stop.take_if(|_| line == "stop the node") {
             Some(stop) => stop(),
             None => mistakes.push(line),
         }
     }
-    assert!(node.wait().expect("node to end").success(), "the browser failed: {mistakes:?}");
+    assert!(
+        node.wait().expect("node to end").success(),
+        "the browser failed: {mistakes:?}"
+    );
     mistakes
 }

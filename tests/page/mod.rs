@@ -39,19 +39,37 @@ impl Page {
     async fn serve(fake: Arc<Fake>, access: Access) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
-        let counters = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder().handle();
+        let counters = metrics_exporter_prometheus::PrometheusBuilder::new()
+            .build_recorder()
+            .handle();
         let answers = Arc::new(NodeAnswers::new(fake.clone(), counters));
         let page = page::routes(fake.clone(), tokio::sync::watch::channel(access).1);
-        let routes = http::Routes { answers, page, for_programs: axum::Router::new() };
+        let routes = http::Routes {
+            answers,
+            page,
+            for_programs: axum::Router::new(),
+        };
         let (_, security) = tokio::sync::watch::channel(http::Security::default());
-        tokio::spawn(http::serve(Listener::System(listener), 64, routes, security, stop.clone()));
-        Self { fake, address, _stop: stop.drop_guard() }
+        tokio::spawn(http::serve(
+            Listener::System(listener),
+            64,
+            routes,
+            security,
+            stop.clone(),
+        ));
+        Self {
+            fake,
+            address,
+            _stop: stop.drop_guard(),
+        }
     }
 
     /// The whole answer to a request with these headers.
     fn get(&self, path: &str, headers: &str) -> String {
         let mut stream = TcpStream::connect(self.address).unwrap();
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes()).unwrap();
+        stream
+            .write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())
+            .unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         answer
@@ -59,7 +77,9 @@ impl Page {
 
     fn watch(&self) -> Viewer {
         let mut stream = TcpStream::connect(self.address).unwrap();
-        stream.write_all(b"GET /events HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
+        stream
+            .write_all(b"GET /events HTTP/1.0\r\nHost: localhost\r\n\r\n")
+            .unwrap();
         Viewer::new(stream)
     }
 }
@@ -74,7 +94,10 @@ impl Viewer {
     /// Reads the answer to a request for `/events`.
     pub(crate) fn new(stream: TcpStream) -> Self {
         stream.set_read_timeout(Some(SOON)).unwrap();
-        Self { events: BufReader::new(stream), parts: BTreeMap::new() }
+        Self {
+            events: BufReader::new(stream),
+            parts: BTreeMap::new(),
+        }
     }
 
     /// Waits until a part of the page fulfils a condition.
@@ -88,7 +111,10 @@ impl Viewer {
             }
             assert!(start.elapsed() < SOON, "`{part}` stayed {seen}");
             let mut line = String::new();
-            assert!(self.events.read_line(&mut line).unwrap() > 0, "the stream ended, and `{part}` was {seen}");
+            assert!(
+                self.events.read_line(&mut line).unwrap() > 0,
+                "the stream ended, and `{part}` was {seen}"
+            );
             if let Some(event) = line.strip_prefix("data: ") {
                 let (name, value) = serde_json::from_str(event).unwrap();
                 self.parts.insert(name, value);
@@ -98,7 +124,9 @@ impl Viewer {
 }
 
 fn cluster() -> Arc<Fake> {
-    let shop = APP.replace("\"app\"", "\"shop\"").replace("eu-west-3", "eu-central-1");
+    let shop = APP
+        .replace("\"app\"", "\"shop\"")
+        .replace("eu-west-3", "eu-central-1");
     Fake::new().with_service(APP).with_service(&shop)
 }
 
@@ -109,36 +137,67 @@ async fn the_page_is_small_and_loads_nothing_from_elsewhere() {
     for path in ["/", "/page.css", "/page.js"] {
         let answer = page.get(path, "Host: localhost\r\n");
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        assert!(head.starts_with("HTTP/1.0 200") || head.starts_with("HTTP/1.1 200"), "{head}");
-        assert!(head.contains("content-security-policy: default-src 'none'; script-src 'self';"), "{head}");
+        assert!(
+            head.starts_with("HTTP/1.0 200") || head.starts_with("HTTP/1.1 200"),
+            "{head}"
+        );
+        assert!(
+            head.contains("content-security-policy: default-src 'none'; script-src 'self';"),
+            "{head}"
+        );
         assert!(!head.contains("unsafe"), "{head}");
         // The name of a vocabulary, which nobody loads.
         let body = body.replace("http://www.w3.org/2000/svg", "");
-        for forbidden in ["http://", "https://", "innerHTML", "<style", " style=", " onclick="] {
+        for forbidden in [
+            "http://",
+            "https://",
+            "innerHTML",
+            "<style",
+            " style=",
+            " onclick=",
+        ] {
             assert!(!body.contains(forbidden), "{path} has `{forbidden}`");
         }
         bytes += body.len();
     }
     println!("MEASURED the page has {bytes} bytes");
     assert!(bytes < 100_000, "{bytes} bytes");
-    assert!(page.get("/metrics", "Host: example.com\r\n").contains("quorate_term"), "metrics stay open");
+    assert!(
+        page.get("/metrics", "Host: example.com\r\n")
+            .contains("quorate_term"),
+        "metrics stay open"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn viewers_get_everything_first_and_then_what_changes() {
     let page = Page::serve(cluster(), Access::Local).await;
     let mut viewer = page.watch();
-    viewer.until("cluster", |cluster| cluster["services"] == json!(["app", "shop"]));
+    viewer.until("cluster", |cluster| {
+        cluster["services"] == json!(["app", "shop"])
+    });
     let app = viewer.until("service/app", Value::is_object);
     assert_eq!(app["headline"], "eu-west-3 is active and up.");
-    assert_eq!(app["protection"], "Protected: if it fails, traffic moves to us-east-1.");
-    viewer.until("checks/app", |checks| checks["us-east-1"]["oslo"][0][0] == 20);
+    assert_eq!(
+        app["protection"],
+        "Protected: if it fails, traffic moves to us-east-1."
+    );
+    viewer.until("checks/app", |checks| {
+        checks["us-east-1"]["oslo"][0][0] == 20
+    });
 
     freeze(&page.fake, "app");
     let app = viewer.until("service/app", |app| app["is_protected"] == false);
-    assert!(app["problems"][0]["text"].as_str().unwrap().contains("frozen by ada: database migration"), "{app}");
+    assert!(
+        app["problems"][0]["text"]
+            .as_str()
+            .unwrap()
+            .contains("frozen by ada: database migration"),
+        "{app}"
+    );
     // A later viewer gets everything too.
-    page.watch().until("service/shop", |shop| shop["status"] == "up");
+    page.watch()
+        .until("service/shop", |shop| shop["status"] == "up");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,23 +205,55 @@ async fn other_machines_need_the_password() {
     let get = async |access, headers: &str| {
         let page = Page::serve(cluster(), access).await;
         let (root, events) = (page.get("/", headers), page.get("/events", headers));
-        assert_eq!(root.lines().next(), events.lines().next(), "the events are as protected as the page");
+        assert_eq!(
+            root.lines().next(),
+            events.lines().next(),
+            "the events are as protected as the page"
+        );
         root
     };
     let address = "192.0.2.1".parse().unwrap();
     let closed = get(Access::new(address, None), "Host: localhost\r\n").await;
-    assert!(closed.contains(" 403 ") && closed.contains("add http_password_file"), "{closed}");
-    let wrong = get(Access::new(address, Some(&Secret::new("secret"))), "Authorization: Basic OnNlY3JlVA==\r\n").await;
-    assert!(wrong.contains(" 401 ") && wrong.contains("www-authenticate: Basic"), "{wrong}");
+    assert!(
+        closed.contains(" 403 ") && closed.contains("add http_password_file"),
+        "{closed}"
+    );
+    let wrong = get(
+        Access::new(address, Some(&Secret::new("secret"))),
+        "Authorization: Basic OnNlY3JlVA==\r\n",
+    )
+    .await;
+    assert!(
+        wrong.contains(" 401 ") && wrong.contains("www-authenticate: Basic"),
+        "{wrong}"
+    );
     let rebound = get(Access::Local, "Host: attacker.example\r\n").await;
-    assert!(rebound.contains(" 403 ") && !rebound.contains("<html"), "{rebound}");
+    assert!(
+        rebound.contains(" 403 ") && !rebound.contains("<html"),
+        "{rebound}"
+    );
 }
 
 fn freeze(fake: &Fake, service: &str) {
-    let freeze = Freeze { by: "ada".into(), reason: "database migration until 15:00".into() };
-    let action = Action::Freeze { service: Some(service.parse().unwrap()), freeze };
-    let by = Actor { name: "ada".into(), role: "operator".into() };
-    assert_eq!(fake.apply(Action::Audited { by, action: Box::new(action) }), Response::Done);
+    let freeze = Freeze {
+        by: "ada".into(),
+        reason: "database migration until 15:00".into(),
+    };
+    let action = Action::Freeze {
+        service: Some(service.parse().unwrap()),
+        freeze,
+    };
+    let by = Actor {
+        name: "ada".into(),
+        role: "operator".into(),
+    };
+    assert_eq!(
+        fake.apply(Action::Audited {
+            by,
+            action: Box::new(action)
+        }),
+        Response::Done
+    );
 }
 
 /// A region goes down at every site.
@@ -178,7 +269,10 @@ async fn all_viewers_share_one_update_a_second_and_without_viewers_there_is_none
     let fake = cluster();
     let routes = page::routes(fake.clone(), tokio::sync::watch::channel(Access::Local).1);
     let view = async || {
-        let request = Request::get("/events").header("host", "localhost").body(Body::empty()).unwrap();
+        let request = Request::get("/events")
+            .header("host", "localhost")
+            .body(Body::empty())
+            .unwrap();
         let body = routes.clone().oneshot(request).await.unwrap().into_body();
         // A stream ends before its connection has to, and the browser opens the next one.
         String::from_utf8(body.collect().await.unwrap().to_bytes().to_vec()).unwrap()
@@ -188,11 +282,18 @@ async fn all_viewers_share_one_update_a_second_and_without_viewers_there_is_none
     let updates = fake.membership_reads.load(Ordering::Relaxed);
     for events in [first, second] {
         assert!(events.starts_with("retry: "), "{events}");
-        assert_eq!(events.matches("\ndata: [\"service/app\"").count(), 1, "nothing changed");
+        assert_eq!(
+            events.matches("\ndata: [\"service/app\"").count(),
+            1,
+            "nothing changed"
+        );
     }
     assert!((48..=52).contains(&updates), "{updates} updates in 50 s");
     tokio::time::sleep(Duration::from_mins(10)).await;
-    assert!(fake.membership_reads.load(Ordering::Relaxed) <= updates + 1, "nobody watches");
+    assert!(
+        fake.membership_reads.load(Ordering::Relaxed) <= updates + 1,
+        "nobody watches"
+    );
 }
 
 /// The situations that the page must explain.
@@ -202,13 +303,27 @@ const SITUATIONS: [Situation; 7] = [
     ("switch", |fake| {
         outage(fake);
         let (service, to) = ("app".parse().unwrap(), "us-east-1".parse().unwrap());
-        let intent = Intent { service, epoch: Epoch(2), to, cause: Cause::Failover };
-        assert_eq!(fake.apply(Action::Authorise(intent)), Response::Authorised(Epoch(2)));
+        let intent = Intent {
+            service,
+            epoch: Epoch(2),
+            to,
+            cause: Cause::Failover,
+        };
+        assert_eq!(
+            fake.apply(Action::Authorise(intent)),
+            Response::Authorised(Epoch(2))
+        );
     }),
-    ("blind", |fake| fake.report_blind(3, "2 of 3 controls fail: tcp 1.1.1.1:53, tcp 8.8.8.8:53")),
+    ("blind", |fake| {
+        fake.report_blind(3, "2 of 3 controls fail: tcp 1.1.1.1:53, tcp 8.8.8.8:53")
+    }),
     ("frozen", |fake| freeze(fake, "app")),
-    ("unprotected", |fake| fake.report(|_, region| region != "us-east-1")),
-    ("no-quorum", |fake| fake.is_alone.store(true, Ordering::Relaxed)),
+    ("unprotected", |fake| {
+        fake.report(|_, region| region != "us-east-1")
+    }),
+    ("no-quorum", |fake| {
+        fake.is_alone.store(true, Ordering::Relaxed)
+    }),
 ];
 
 /// Makes screenshots, and fails if the browser or axe-core complains.

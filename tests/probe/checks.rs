@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 use hickory_proto::op::{Message, MessageType, ResponseCode};
 use hickory_proto::rr::rdata::{A, CNAME};
 use hickory_proto::rr::{Name, RData, Record};
-use quorate::core::{Check, DnsCheck, GrpcCheck, Outcome, Probe, RecordType, RecordValue, TcpCheck};
+use quorate::core::{
+    Check, DnsCheck, GrpcCheck, Outcome, Probe, RecordType, RecordValue, TcpCheck,
+};
 use quorate::probe::probe_once;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
@@ -20,7 +22,11 @@ const SHORT: Duration = Duration::from_millis(300);
 /// The reason, or `pass`.
 async fn outcome(check: Check, timeout: Duration) -> String {
     let seen = ask(check, timeout).await;
-    if seen.outcome == Outcome::Pass { "pass".into() } else { seen.reason }
+    if seen.outcome == Outcome::Pass {
+        "pass".into()
+    } else {
+        seen.reason
+    }
 }
 
 #[tokio::test]
@@ -36,10 +42,21 @@ async fn tcp() {
     .await;
     let talk = async |address: SocketAddr, send: Option<&str>, expect: Option<&str>, timeout| {
         let (send, expect) = (send.map(str::to_owned), expect.map(str::to_owned));
-        outcome(Check::Tcp(TcpCheck { target: target(address), send, expect }), timeout).await
+        outcome(
+            Check::Tcp(TcpCheck {
+                target: target(address),
+                send,
+                expect,
+            }),
+            timeout,
+        )
+        .await
     };
     assert_eq!(talk(echo.address, None, None, LONG).await, "pass");
-    assert_eq!(talk(echo.address, Some("PING\r\nPONG\r\n"), Some("PONG"), LONG).await, "pass");
+    assert_eq!(
+        talk(echo.address, Some("PING\r\nPONG\r\n"), Some("PONG"), LONG).await,
+        "pass"
+    );
     assert_eq!(
         talk(echo.address, Some("PING\r\n"), Some("PONG"), SHORT).await,
         "no whole answer within 300ms (reading the answer)"
@@ -52,13 +69,25 @@ async fn tcp() {
         let _ = stream.write_all(b"SSH-2.0-x\r\n").await;
     })
     .await;
-    assert_eq!(talk(banner.address, None, Some("SSH-2.0"), LONG).await, "pass");
+    assert_eq!(
+        talk(banner.address, None, Some("SSH-2.0"), LONG).await,
+        "pass"
+    );
     let seen = talk(banner.address, None, Some("220 "), LONG).await;
-    assert_eq!(seen, "the answer (11 bytes) does not contain the expected text");
+    assert_eq!(
+        seen,
+        "the answer (11 bytes) does not contain the expected text"
+    );
     let flood = http(Behaviour::Flood(vec![])).await;
     let seen = talk(flood.address, Some("\r\n\r\n"), Some("PONG"), LONG).await;
-    assert_eq!(seen, "the answer (65536 bytes) does not contain the expected text");
-    assert_eq!(talk(vacant(), None, None, LONG).await, "cannot connect: connection refused");
+    assert_eq!(
+        seen,
+        "the answer (65536 bytes) does not contain the expected text"
+    );
+    assert_eq!(
+        talk(vacant(), None, None, LONG).await,
+        "cannot connect: connection refused"
+    );
 }
 
 /// A name server on UDP and TCP of one port. Over UDP it drops the first query and truncates answers for `big`.
@@ -92,7 +121,10 @@ async fn name_server() -> (SocketAddr, [tokio::task::JoinHandle<()>; 2]) {
             let mut query = vec![0; usize::from(stream.read_u16().await.unwrap())];
             stream.read_exact(&mut query).await.unwrap();
             let answer = reply(&Message::from_vec(&query).unwrap()).to_vec().unwrap();
-            stream.write_u16(answer.len().try_into().unwrap()).await.unwrap();
+            stream
+                .write_u16(answer.len().try_into().unwrap())
+                .await
+                .unwrap();
             stream.write_all(&answer).await.unwrap();
         }
     };
@@ -112,7 +144,9 @@ fn reply(query: &Message) -> Message {
             add(RData::A(A::new(203, 0, 113, 10)));
             add(RData::A(A::new(203, 0, 113, 11)));
         }
-        "alias" => add(RData::CNAME(CNAME(Name::from_ascii("eu.example.net.").unwrap()))),
+        "alias" => add(RData::CNAME(CNAME(
+            Name::from_ascii("eu.example.net.").unwrap(),
+        ))),
         "empty" => {}
         _ => reply.metadata.response_code = ResponseCode::NXDomain,
     }
@@ -123,20 +157,54 @@ fn reply(query: &Message) -> Message {
 async fn dns() {
     let (address, tasks) = name_server().await;
     let ask = async |name: &str, rtype: RecordType, values: &[&str]| {
-        let values: BTreeSet<_> = values.iter().map(|value| RecordValue::parse(rtype, value).unwrap()).collect();
+        let values: BTreeSet<_> = values
+            .iter()
+            .map(|value| RecordValue::parse(rtype, value).unwrap())
+            .collect();
         let name = format!("{name}.example.com").parse().unwrap();
-        outcome(Check::Dns(DnsCheck { target: target(address), name, rtype, values }), LONG).await
+        outcome(
+            Check::Dns(DnsCheck {
+                target: target(address),
+                name,
+                rtype,
+                values,
+            }),
+            LONG,
+        )
+        .await
     };
     let a = RecordType::A;
     // The server drops the first query, so this also shows that a lost one is repeated.
     assert_eq!(ask("app", a, &[]).await, "pass");
-    assert_eq!(ask("app", a, &["203.0.113.11", "203.0.113.10"]).await, "pass");
-    assert_eq!(ask("app", a, &["203.0.113.10"]).await, "DNS: answers 203.0.113.10 203.0.113.11, expected 203.0.113.10");
-    assert_eq!(ask("big", a, &["203.0.113.11", "203.0.113.10"]).await, "pass", "truncated, so repeated over TCP");
-    assert_eq!(ask("alias", RecordType::Cname, &["eu.example.net"]).await, "pass");
-    assert_eq!(ask("empty", a, &[]).await, "DNS: the answer has no A record");
-    assert_eq!(ask("app", RecordType::Aaaa, &[]).await, "DNS: the answer has no AAAA record");
-    assert_eq!(ask("none", a, &[]).await, "DNS: Non-Existent Domain, expected NOERROR");
+    assert_eq!(
+        ask("app", a, &["203.0.113.11", "203.0.113.10"]).await,
+        "pass"
+    );
+    assert_eq!(
+        ask("app", a, &["203.0.113.10"]).await,
+        "DNS: answers 203.0.113.10 203.0.113.11, expected 203.0.113.10"
+    );
+    assert_eq!(
+        ask("big", a, &["203.0.113.11", "203.0.113.10"]).await,
+        "pass",
+        "truncated, so repeated over TCP"
+    );
+    assert_eq!(
+        ask("alias", RecordType::Cname, &["eu.example.net"]).await,
+        "pass"
+    );
+    assert_eq!(
+        ask("empty", a, &[]).await,
+        "DNS: the answer has no A record"
+    );
+    assert_eq!(
+        ask("app", RecordType::Aaaa, &[]).await,
+        "DNS: the answer has no AAAA record"
+    );
+    assert_eq!(
+        ask("none", a, &[]).await,
+        "DNS: Non-Existent Domain, expected NOERROR"
+    );
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
@@ -145,18 +213,33 @@ async fn dns_servers_that_are_silent_or_gone() {
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let check = |address| {
         let name = "app.example.com".parse().unwrap();
-        Check::Dns(DnsCheck { target: target(address), name, rtype: RecordType::A, values: [].into() })
+        Check::Dns(DnsCheck {
+            target: target(address),
+            name,
+            rtype: RecordType::A,
+            values: [].into(),
+        })
     };
     let address = silent.local_addr().unwrap();
-    assert_eq!(outcome(check(address), SHORT).await, "no whole answer within 300ms (waiting for an answer)");
+    assert_eq!(
+        outcome(check(address), SHORT).await,
+        "no whole answer within 300ms (waiting for an answer)"
+    );
     drop(silent);
-    assert_eq!(outcome(check(address), LONG).await, "the connection broke: connection refused");
+    assert_eq!(
+        outcome(check(address), LONG).await,
+        "the connection broke: connection refused"
+    );
 }
 
 #[tokio::test]
 async fn a_failure_after_a_pause_of_the_process_does_not_count() {
     let hung = http(Behaviour::Hang).await;
-    let probe = |timeout| Probe { interval: timeout * 2, timeout, check: Check::Http(get(hung.address)).into() };
+    let probe = |timeout| Probe {
+        interval: timeout * 2,
+        timeout,
+        check: Check::Http(get(hung.address)).into(),
+    };
     let client = client(rustls::RootCertStore::empty());
     for (pause, counts) in [(Duration::ZERO, true), (Duration::from_secs(1), false)] {
         let probe = probe(Duration::from_millis(100));
@@ -171,26 +254,45 @@ async fn a_failure_after_a_pause_of_the_process_does_not_count() {
 #[tokio::test]
 async fn grpc_health() {
     let (reporter, service) = tonic_health::server::health_reporter();
-    reporter.set_service_status("up", ServingStatus::Serving).await;
-    reporter.set_service_status("down", ServingStatus::NotServing).await;
+    reporter
+        .set_service_status("up", ServingStatus::Serving)
+        .await;
+    reporter
+        .set_service_status("down", ServingStatus::NotServing)
+        .await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
-    let server = tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming);
+    let server = tonic::transport::Server::builder()
+        .add_service(service)
+        .serve_with_incoming(incoming);
     let server = tokio::spawn(server);
     let ask = async |address, service: &str, timeout| {
-        let check = GrpcCheck { target: target(address), tls: None, service: service.into() };
+        let check = GrpcCheck {
+            target: target(address),
+            tls: None,
+            service: service.into(),
+        };
         outcome(Check::Grpc(check), timeout).await
     };
     assert_eq!(ask(address, "", LONG).await, "pass");
     assert_eq!(ask(address, "up", LONG).await, "pass");
-    assert_eq!(ask(address, "down", LONG).await, "gRPC: NOT_SERVING, expected SERVING");
+    assert_eq!(
+        ask(address, "down", LONG).await,
+        "gRPC: NOT_SERVING, expected SERVING"
+    );
     assert_eq!(ask(address, "unknown", LONG).await, "gRPC: status NotFound");
     server.abort();
     let hung = http(Behaviour::Hang).await;
-    assert_eq!(ask(hung.address, "", SHORT).await, "no whole answer within 300ms (waiting for an answer)");
+    assert_eq!(
+        ask(hung.address, "", SHORT).await,
+        "no whole answer within 300ms (waiting for an answer)"
+    );
     let other = http(Behaviour::Reply(b"HTTP/1.1 200 OK\r\n\r\n".to_vec())).await;
     let seen = ask(other.address, "", LONG).await;
     assert!(seen.starts_with("gRPC: "), "{seen}");
-    assert_eq!(ask(vacant(), "", LONG).await, "cannot connect: connection refused");
+    assert_eq!(
+        ask(vacant(), "", LONG).await,
+        "cannot connect: connection refused"
+    );
 }

@@ -18,7 +18,10 @@ use rustls::RootCertStore;
 
 /// The target at that address.
 fn target(address: SocketAddr) -> Target {
-    Target { host: address.ip().to_string(), port: address.port() }
+    Target {
+        host: address.ip().to_string(),
+        port: address.port(),
+    }
 }
 
 /// A plain `GET /health` that wants 200.
@@ -44,7 +47,11 @@ fn networks() -> Networks {
 
 /// A client that trusts these authorities and reaches [`networks`].
 fn client(roots: RootCertStore) -> Arc<Client> {
-    Client::new(networks(), roots, DynamoDb::new(Access::new(Settings::default())))
+    Client::new(
+        networks(),
+        roots,
+        DynamoDb::new(Access::new(Settings::default())),
+    )
 }
 
 /// Asks once, as for region eu-west-3.
@@ -54,6 +61,12 @@ async fn ask(check: Check, timeout: Duration) -> Observation {
 }
 
 async fn ask_with(client: &Client, check: Check, timeout: Duration) -> Observation {
-    let probe = Probe { interval: timeout * 2, timeout, check: check.into() };
-    probe_once(client, &probe, &["us-east-1".parse().unwrap()]).await.expect("this process did not stand still")
+    let probe = Probe {
+        interval: timeout * 2,
+        timeout,
+        check: check.into(),
+    };
+    probe_once(client, &probe, &["us-east-1".parse().unwrap()])
+        .await
+        .expect("this process did not stand still")
 }

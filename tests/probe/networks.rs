@@ -19,8 +19,14 @@ use super::get;
 async fn refusal(check: Check) -> String {
     let dynamodb = DynamoDb::new(Access::new(Settings::default()));
     let client = Client::new(Networks::default(), RootCertStore::empty(), dynamodb);
-    let probe = Probe { interval: Duration::from_secs(20), timeout: Duration::from_secs(10), check: check.into() };
-    probe_once(&client, &probe, &[]).await.expect_err("the probe counts")
+    let probe = Probe {
+        interval: Duration::from_secs(20),
+        timeout: Duration::from_secs(10),
+        check: check.into(),
+    };
+    probe_once(&client, &probe, &[])
+        .await
+        .expect_err("the probe counts")
 }
 
 /// The checks that connect to an address, all with this target.
@@ -30,9 +36,22 @@ fn checks(target: &Target) -> [Check; 4] {
     let name = "app.example.com".parse().unwrap();
     [
         Check::Http(http),
-        Check::Tcp(TcpCheck { target: target.clone(), send: Some("hello".into()), expect: None }),
-        Check::Dns(DnsCheck { target: target.clone(), name, rtype: RecordType::A, values: [].into() }),
-        Check::Grpc(GrpcCheck { target: target.clone(), tls: None, service: String::new() }),
+        Check::Tcp(TcpCheck {
+            target: target.clone(),
+            send: Some("hello".into()),
+            expect: None,
+        }),
+        Check::Dns(DnsCheck {
+            target: target.clone(),
+            name,
+            rtype: RecordType::A,
+            values: [].into(),
+        }),
+        Check::Grpc(GrpcCheck {
+            target: target.clone(),
+            tls: None,
+            service: String::new(),
+        }),
     ]
 }
 
@@ -42,9 +61,15 @@ async fn no_kind_of_probe_connects_to_a_network_that_is_not_allowed() {
     let port = listener.local_addr().unwrap().port();
     // `localhost` and the number become addresses only when they are resolved.
     for host in ["127.0.0.1", "::ffff:127.0.0.1", "localhost", "0x7f000001"] {
-        for check in checks(&Target { host: host.into(), port }) {
+        for check in checks(&Target {
+            host: host.into(),
+            port,
+        }) {
             let refusal = refusal(check).await;
-            assert!(refusal.ends_with("it is not in `allow` of [probes] in node.toml"), "{host}: {refusal}");
+            assert!(
+                refusal.ends_with("it is not in `allow` of [probes] in node.toml"),
+                "{host}: {refusal}"
+            );
         }
     }
     let connection = tokio::time::timeout(Duration::from_millis(50), listener.accept()).await;

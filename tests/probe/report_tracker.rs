@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use quorate::core::{
-    Check, Endpoint, EndpointId, NodeId, Observation, Outcome, Probe, REPORT_LIMIT, Report, Run, Target, TcpCheck,
+    Check, Endpoint, EndpointId, NodeId, Observation, Outcome, Probe, REPORT_LIMIT, Report, Run,
+    Target, TcpCheck,
 };
 use quorate::probe::{ENDED_LIMIT, ReportTracker};
 
@@ -13,8 +14,19 @@ const NODE: NodeId = 1;
 const INTERVAL: Duration = Duration::from_secs(2);
 
 fn endpoint(id: u32) -> Endpoint {
-    let check = TcpCheck { target: Target { host: "127.0.0.1".into(), port: 1 }, send: None, expect: None };
-    let probe = Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Tcp(check).into() };
+    let check = TcpCheck {
+        target: Target {
+            host: "127.0.0.1".into(),
+            port: 1,
+        },
+        send: None,
+        expect: None,
+    };
+    let probe = Probe {
+        interval: INTERVAL,
+        timeout: INTERVAL / 2,
+        check: Check::Tcp(check).into(),
+    };
     let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
     let confirm_interval = probe.interval;
     Endpoint {
@@ -38,13 +50,21 @@ impl Node {
     fn new(endpoints: u32) -> Self {
         let mut tracker = ReportTracker::new(NODE);
         (0..endpoints).for_each(|id| tracker.track(&endpoint(id)));
-        Self { tracker, now: Instant::now() }
+        Self {
+            tracker,
+            now: Instant::now(),
+        }
     }
 
     fn observe(&mut self, id: u32, outcomes: &str) {
         for outcome in outcomes.chars() {
-            let seen = if outcome == 'P' { Observation::pass() } else { Observation::fail("refused") };
-            self.tracker.observe(EndpointId(id), seen, self.now, self.now);
+            let seen = if outcome == 'P' {
+                Observation::pass()
+            } else {
+                Observation::fail("refused")
+            };
+            self.tracker
+                .observe(EndpointId(id), seen, self.now, self.now);
         }
     }
 
@@ -63,34 +83,84 @@ impl Node {
 #[test]
 fn the_self_check_is_reported_when_it_changed_and_in_full_reports() {
     let mut node = Node::new(1);
-    let lines = |why: Option<&str>| vec![("peers".to_owned(), None), ("dns".to_owned(), why.map(str::to_owned))];
+    let lines = |why: Option<&str>| {
+        vec![
+            ("peers".to_owned(), None),
+            ("dns".to_owned(), why.map(str::to_owned)),
+        ]
+    };
     node.tracker.set_controls(lines(None));
     node.tracker.set_peers(&[(2, true)].into());
-    let reported = node.report_accepted().self_check.expect("the first report is full");
-    assert_eq!((reported.controls, reported.peers), (lines(None), [(2, true)].into()));
+    let reported = node
+        .report_accepted()
+        .self_check
+        .expect("the first report is full");
+    assert_eq!(
+        (reported.controls, reported.peers),
+        (lines(None), [(2, true)].into())
+    );
     assert_eq!(node.report_accepted().self_check, None, "it did not change");
     node.tracker.set_controls(lines(Some("timeout")));
-    assert_eq!(node.report().self_check.map(|check| check.controls), Some(lines(Some("timeout"))));
+    assert_eq!(
+        node.report().self_check.map(|check| check.controls),
+        Some(lines(Some("timeout")))
+    );
     // The report was not answered, so the next one is full and repeats the self-check.
     assert!(node.report_accepted().self_check.is_some());
     assert_eq!(node.report_accepted().self_check, None);
     node.tracker.set_peers(&[(2, false)].into());
-    assert_eq!(node.report_accepted().self_check.map(|check| check.peers), Some([(2, false)].into()));
+    assert_eq!(
+        node.report_accepted().self_check.map(|check| check.peers),
+        Some([(2, false)].into())
+    );
     // Names, reasons and their number are limited, so that a report stays small.
-    node.tracker.set_controls(vec![("x".repeat(5_000), Some("y\n".repeat(5_000))); 5_000]);
-    let reported = node.report_accepted().self_check.expect("it changed").controls;
-    assert_eq!((reported.len(), reported[0].0.len(), reported[0].1.as_ref().map(String::len)), (64, 160, Some(160)));
+    node.tracker
+        .set_controls(vec![("x".repeat(5_000), Some("y\n".repeat(5_000))); 5_000]);
+    let reported = node
+        .report_accepted()
+        .self_check
+        .expect("it changed")
+        .controls;
+    assert_eq!(
+        (
+            reported.len(),
+            reported[0].0.len(),
+            reported[0].1.as_ref().map(String::len)
+        ),
+        (64, 160, Some(160))
+    );
 }
 
 /// `0:P3` endpoint 0's run of three passes; `<2` the run before ended with two.
 fn summary(report: &Report) -> String {
-    let mut words = vec![if report.base.is_some() { "delta" } else { "full" }.to_owned()];
+    let mut words = vec![
+        if report.base.is_some() {
+            "delta"
+        } else {
+            "full"
+        }
+        .to_owned(),
+    ];
     words.extend(report.blind.iter().map(|reason| format!("blind:{reason}")));
     words.extend(report.runs.iter().map(|run| {
-        let outcome = if run.outcome == Outcome::Pass { 'P' } else { 'F' };
-        let before = run.before.map(|count| format!("<{count}")).unwrap_or_default();
-        let dependencies = if run.dependencies.is_empty() { String::new() } else { format!("{:?}", run.dependencies) };
-        format!("{}:{outcome}{}{before}{dependencies}", run.endpoint, run.count)
+        let outcome = if run.outcome == Outcome::Pass {
+            'P'
+        } else {
+            'F'
+        };
+        let before = run
+            .before
+            .map(|count| format!("<{count}"))
+            .unwrap_or_default();
+        let dependencies = if run.dependencies.is_empty() {
+            String::new()
+        } else {
+            format!("{:?}", run.dependencies)
+        };
+        format!(
+            "{}:{outcome}{}{before}{dependencies}",
+            run.endpoint, run.count
+        )
     }));
     words.extend(report.lost.iter().map(|id| format!("lost:{id}")));
     if report.unchanged > 0 {
@@ -131,9 +201,11 @@ fn a_failing_dependency_is_reported_once() {
     node.observe(0, "PPPP");
     node.report_accepted();
     let seen = || Observation::pass().with_dependencies(["db"]);
-    node.tracker.observe(EndpointId(0), seen(), node.now, node.now);
+    node.tracker
+        .observe(EndpointId(0), seen(), node.now, node.now);
     assert_eq!(summary(&node.report_accepted()), r#"delta 0:P5["db"]"#);
-    node.tracker.observe(EndpointId(0), seen(), node.now, node.now);
+    node.tracker
+        .observe(EndpointId(0), seen(), node.now, node.now);
     assert_eq!(summary(&node.report_accepted()), "delta =1");
     node.observe(0, "P");
     assert_eq!(summary(&node.report_accepted()), "delta 0:P7");
@@ -146,11 +218,18 @@ fn after_a_lost_or_refused_report_the_next_is_full_with_a_higher_number() {
     let first = node.report();
     node.tracker.on_unanswered();
     let second = node.report();
-    assert_eq!((summary(&second).as_str(), second.seq), ("full 0:P4", first.seq + 1));
+    assert_eq!(
+        (summary(&second).as_str(), second.seq),
+        ("full 0:P4", first.seq + 1)
+    );
     node.tracker.on_accepted(first.seq);
     node.tracker.on_refused(first.seq, 99);
     node.tracker.on_accepted(second.seq);
-    assert_eq!(summary(&node.report_accepted()), "delta =1", "an answer to an older report changes nothing");
+    assert_eq!(
+        summary(&node.report_accepted()),
+        "delta =1",
+        "an answer to an older report changes nothing"
+    );
     let report = node.report();
     node.tracker.on_refused(report.seq, 500);
     assert!(node.tracker.is_urgent());
@@ -169,7 +248,11 @@ fn a_run_without_observations_is_lost_and_the_next_counts_from_one() {
     node.report_accepted();
     node.now += endpoint(0).patience();
     node.observe(1, "P");
-    assert_eq!(summary(&node.report_accepted()), "delta =2", "patience has not run out yet");
+    assert_eq!(
+        summary(&node.report_accepted()),
+        "delta =2",
+        "patience has not run out yet"
+    );
     node.now += Duration::from_millis(1);
     assert_eq!(summary(&node.report_accepted()), "delta lost:0 =1");
     assert_eq!(summary(&node.report_accepted()), "delta =1");
@@ -188,14 +271,23 @@ fn observations_of_a_blind_node_never_count() {
     let mut node = Node::new(1);
     node.observe(0, "FFFF");
     node.report_accepted();
-    node.tracker.set_blind(Some("3 of 4 controls fail".into()), node.now);
+    node.tracker
+        .set_blind(Some("3 of 4 controls fail".into()), node.now);
     assert!(node.tracker.is_urgent());
     node.observe(0, "FFFF");
-    assert_eq!(summary(&node.report_accepted()), "delta blind:3 of 4 controls fail");
+    assert_eq!(
+        summary(&node.report_accepted()),
+        "delta blind:3 of 4 controls fail"
+    );
     let begun_blind = node.now;
     node.now += Duration::from_millis(1);
     node.tracker.set_blind(None, node.now);
-    node.tracker.observe(EndpointId(0), Observation::fail("begun blind"), begun_blind, node.now);
+    node.tracker.observe(
+        EndpointId(0),
+        Observation::fail("begun blind"),
+        begun_blind,
+        node.now,
+    );
     assert_eq!(summary(&node.report_accepted()), "delta");
     node.observe(0, "F");
     assert_eq!(summary(&node.report_accepted()), "delta 0:F1");
@@ -220,8 +312,20 @@ fn removed_endpoints_are_not_reported() {
 fn a_report_is_urgent_if_it_may_change_a_verdict() {
     let mut node = Node::new(1);
     // (outcomes, is urgent), with a report after each.
-    let cases = [("P", false), ("P", false), ("P", false), ("F", true), ("F", true), ("F", true), ("F", false)];
-    for (i, (outcomes, urgent)) in cases.into_iter().chain([("P", true), ("P", false)]).enumerate() {
+    let cases = [
+        ("P", false),
+        ("P", false),
+        ("P", false),
+        ("F", true),
+        ("F", true),
+        ("F", true),
+        ("F", false),
+    ];
+    for (i, (outcomes, urgent)) in cases
+        .into_iter()
+        .chain([("P", true), ("P", false)])
+        .enumerate()
+    {
         node.observe(0, outcomes);
         assert_eq!(node.tracker.is_urgent(), urgent, "step {i}");
         node.report_accepted();
@@ -261,10 +365,13 @@ struct Receiver {
 impl Receiver {
     /// `Err` contains the number of the last accepted report.
     fn receive(&mut self, report: &Report) -> Result<(), u64> {
-        let named = |id: &EndpointId| report.lost.contains(id) || report.runs.iter().any(|run| run.endpoint == *id);
+        let named = |id: &EndpointId| {
+            report.lost.contains(id) || report.runs.iter().any(|run| run.endpoint == *id)
+        };
         let going_on = self.held.keys().filter(|id| !named(id)).count();
-        let fits =
-            report.base.is_none_or(|base| base == self.last && !self.forgot && going_on <= report.unchanged as usize);
+        let fits = report.base.is_none_or(|base| {
+            base == self.last && !self.forgot && going_on <= report.unchanged as usize
+        });
         if report.seq <= self.last || !fits {
             return Err(self.last);
         }
@@ -280,11 +387,17 @@ impl Receiver {
 
     fn note(&mut self, run: &Run) {
         if let Some(before) = run.before {
-            let other = if run.outcome == Outcome::Pass { Outcome::Fail } else { Outcome::Pass };
-            self.history.insert((run.endpoint, run.number - 1), (other, before, true));
+            let other = if run.outcome == Outcome::Pass {
+                Outcome::Fail
+            } else {
+                Outcome::Pass
+            };
+            self.history
+                .insert((run.endpoint, run.number - 1), (other, before, true));
         }
         self.held.insert(run.endpoint, run.number);
-        self.history.insert((run.endpoint, run.number), (run.outcome, run.count, false));
+        self.history
+            .insert((run.endpoint, run.number), (run.outcome, run.count, false));
     }
 }
 
@@ -312,7 +425,8 @@ impl Truth {
 
     fn answered(&mut self, report: &Report) {
         for run in &report.runs {
-            self.acknowledged.insert(run.endpoint.0, run.number as usize);
+            self.acknowledged
+                .insert(run.endpoint.0, run.number as usize);
         }
     }
 }
@@ -421,7 +535,10 @@ fn a_long_report_is_split() {
     let observe = |node: &mut Node, first: &str| {
         let names = names.iter().map(String::as_str).chain([first]);
         let failed = Observation::fail(&"y".repeat(200)).with_dependencies(names);
-        (0..1_280).for_each(|id| node.tracker.observe(EndpointId(id), failed.clone(), node.now, node.now));
+        (0..1_280).for_each(|id| {
+            node.tracker
+                .observe(EndpointId(id), failed.clone(), node.now, node.now)
+        });
     };
     // The first reports are full, and the later ones name changed dependencies only.
     for first in ["0", "00", "000", "0000", "00000"] {
@@ -429,10 +546,22 @@ fn a_long_report_is_split() {
         let mut reported = BTreeMap::new();
         for _ in 0..20 {
             let report = node.report_accepted();
-            assert!(report.length() < REPORT_LIMIT + 5_000, "{}", report.length());
+            assert!(
+                report.length() < REPORT_LIMIT + 5_000,
+                "{}",
+                report.length()
+            );
             let known = if first == "0" { reported.len() } else { 1_280 };
-            assert!(report.runs.len() + report.unchanged as usize >= known, "a run is neither reported nor goes on");
-            reported.extend(report.runs.into_iter().map(|run| (run.endpoint, run.dependencies)));
+            assert!(
+                report.runs.len() + report.unchanged as usize >= known,
+                "a run is neither reported nor goes on"
+            );
+            reported.extend(
+                report
+                    .runs
+                    .into_iter()
+                    .map(|run| (run.endpoint, run.dependencies)),
+            );
         }
         assert_eq!(reported.len(), 1_280, "{first}");
         assert!(reported.values().all(|names| names[0] == first));

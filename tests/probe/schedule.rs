@@ -19,7 +19,11 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const PACE: Duration = Duration::from_millis(500);
 
 fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
-    let probe = Probe { interval: INTERVAL, timeout, check: Check::Http(get(server.address)).into() };
+    let probe = Probe {
+        interval: INTERVAL,
+        timeout,
+        check: Check::Http(get(server.address)).into(),
+    };
     let (service, region) = ("app".parse().unwrap(), "eu-west-3".parse().unwrap());
     Endpoint {
         id: EndpointId(id),
@@ -45,19 +49,33 @@ fn run(endpoints: Vec<Endpoint>, controls: Vec<Control>) -> Running {
     let (phase, watched_phase) = watch::channel(Phase { rank: 0, sites: 1 });
     let dynamodb = DynamoDb::new(Access::new(Settings::default()));
     let prober = start(
-        Options { node: 1, controls, networks: networks(), roots: public_roots(), dynamodb },
+        Options {
+            node: 1,
+            controls,
+            networks: networks(),
+            roots: public_roots(),
+            dynamodb,
+        },
         watched,
         watched_failing,
         watched_phase,
     );
-    Running { prober, catalogue, failing, phase }
+    Running {
+        prober,
+        catalogue,
+        failing,
+        phase,
+    }
 }
 
 /// Waits until `condition` is true. Panics with `what` after ten seconds.
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !condition() {
-        assert!(begun.elapsed() < Duration::from_secs(10), "this did not happen within 10 s: {what}");
+        assert!(
+            begun.elapsed() < Duration::from_secs(10),
+            "this did not happen within 10 s: {what}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -68,8 +86,15 @@ impl Running {
     }
 
     async fn until_run(&self, id: u32, outcome: Outcome, count: u32) {
-        let reached = || self.run(id).is_some_and(|(is, counted)| is == outcome && counted >= count);
-        until(&format!("endpoint {id} reaches {outcome:?} {count}"), reached).await;
+        let reached = || {
+            self.run(id)
+                .is_some_and(|(is, counted)| is == outcome && counted >= count)
+        };
+        until(
+            &format!("endpoint {id} reaches {outcome:?} {count}"),
+            reached,
+        )
+        .await;
     }
 }
 
@@ -79,7 +104,10 @@ async fn counted() -> (Server, Arc<AtomicUsize>) {
     let counter = Arc::clone(&count);
     let server = serve(move |stream| {
         counter.fetch_add(1, Ordering::SeqCst);
-        crate::common::servers::answer(stream, Behaviour::Reply(response("200 OK", "text/plain", "")))
+        crate::common::servers::answer(
+            stream,
+            Behaviour::Reply(response("200 OK", "text/plain", "")),
+        )
     });
     (server.await, count)
 }
@@ -104,7 +132,10 @@ async fn endpoints_that_hang_do_not_delay_others() {
     }
     // One after the other would take a hundred times as long as side by side. A busy machine may take ten times as long.
     let (elapsed, one_by_one) = (begun.elapsed(), PACE * 9 / 10 * 100 * 4);
-    assert!(elapsed < one_by_one / 10, "four probes each took {elapsed:?}");
+    assert!(
+        elapsed < one_by_one / 10,
+        "four probes each took {elapsed:?}"
+    );
     running.prober.shutdown().await;
 }
 
@@ -113,7 +144,11 @@ async fn an_outage_is_urgent_at_once() {
     let down = Arc::new(AtomicBool::new(false));
     let is_down = Arc::clone(&down);
     let status = move |_: &str| {
-        let status = if is_down.load(Ordering::SeqCst) { "503 Down" } else { "200 OK" };
+        let status = if is_down.load(Ordering::SeqCst) {
+            "503 Down"
+        } else {
+            "200 OK"
+        };
         response(status, "text/plain", "")
     };
     let server = http(Behaviour::ByPath(Arc::new(status))).await;
@@ -122,11 +157,15 @@ async fn an_outage_is_urgent_at_once() {
     let report = running.prober.tracker().next_report(Instant::now(), false);
     running.prober.tracker().on_accepted(report.seq);
     assert!(
-        tokio::time::timeout(INTERVAL * 3, running.prober.wait_until_urgent()).await.is_err(),
+        tokio::time::timeout(INTERVAL * 3, running.prober.wait_until_urgent())
+            .await
+            .is_err(),
         "an unchanged outcome is not urgent"
     );
     down.store(true, Ordering::SeqCst);
-    tokio::time::timeout(INTERVAL * 2, running.prober.wait_until_urgent()).await.expect("an outage is urgent");
+    tokio::time::timeout(INTERVAL * 2, running.prober.wait_until_urgent())
+        .await
+        .expect("an outage is urgent");
     let report = running.prober.tracker().next_report(Instant::now(), false);
     assert_eq!(report.runs.len(), 1);
     assert_eq!(report.runs[0].reason, "status 503, expected 200");
@@ -136,19 +175,38 @@ async fn an_outage_is_urgent_at_once() {
 async fn a_changed_catalogue_affects_only_changed_endpoints() {
     let (stays, _) = counted().await;
     let (goes, asked) = counted().await;
-    let running = run(vec![endpoint(1, &stays, INTERVAL / 2), endpoint(2, &goes, INTERVAL / 2)], vec![]);
+    let running = run(
+        vec![
+            endpoint(1, &stays, INTERVAL / 2),
+            endpoint(2, &goes, INTERVAL / 2),
+        ],
+        vec![],
+    );
     running.until_run(1, Outcome::Pass, 2).await;
     running.until_run(2, Outcome::Pass, 2).await;
     let (_, kept) = running.run(1).unwrap();
-    let endpoints = vec![endpoint(1, &stays, INTERVAL / 2), endpoint(3, &stays, INTERVAL / 2)];
-    running.catalogue.send(Arc::new(Catalogue { endpoints })).unwrap();
+    let endpoints = vec![
+        endpoint(1, &stays, INTERVAL / 2),
+        endpoint(3, &stays, INTERVAL / 2),
+    ];
+    running
+        .catalogue
+        .send(Arc::new(Catalogue { endpoints }))
+        .unwrap();
     running.until_run(3, Outcome::Pass, 2).await;
-    assert!(running.run(1).unwrap().1 > kept, "the run of the endpoint that stayed continues");
+    assert!(
+        running.run(1).unwrap().1 > kept,
+        "the run of the endpoint that stayed continues"
+    );
     assert_eq!(running.run(2), None);
     let before = asked.load(Ordering::SeqCst);
     let (_, now) = running.run(3).unwrap();
     running.until_run(3, Outcome::Pass, now + 3).await;
-    assert_eq!(asked.load(Ordering::SeqCst), before, "a removed endpoint is no longer probed");
+    assert_eq!(
+        asked.load(Ordering::SeqCst),
+        before,
+        "a removed endpoint is no longer probed"
+    );
     // A new phase moves the probes and keeps the runs.
     running.phase.send(Phase { rank: 1, sites: 3 }).unwrap();
     let (_, now) = running.run(1).unwrap();
@@ -161,16 +219,28 @@ async fn a_blind_node_counts_nothing_and_reports_why() {
     let (senders, controls): (Vec<_>, Vec<_>) = (0..3)
         .map(|i| {
             let (sender, works) = watch::channel(true);
-            (sender, Control::External { name: format!("node {i}"), works })
+            (
+                sender,
+                Control::External {
+                    name: format!("node {i}"),
+                    works,
+                },
+            )
         })
         .unzip();
     let running = run(vec![endpoint(0, &dead, INTERVAL / 2)], controls);
-    assert!(running.prober.tracker().blind_reason().is_some(), "blind until the controls have answered");
+    assert!(
+        running.prober.tracker().blind_reason().is_some(),
+        "blind until the controls have answered"
+    );
     running.until_run(0, Outcome::Fail, 2).await;
     for sender in &senders[..2] {
         sender.send_replace(false);
     }
-    until("two of three controls fail", || running.prober.tracker().blind_reason().is_some()).await;
+    until("two of three controls fail", || {
+        running.prober.tracker().blind_reason().is_some()
+    })
+    .await;
     let report = running.prober.tracker().next_report(Instant::now(), false);
     assert_eq!(
         report.blind.as_deref(),
@@ -181,7 +251,10 @@ async fn a_blind_node_counts_nothing_and_reports_why() {
     tokio::time::sleep(INTERVAL * 2).await;
     assert_eq!(running.run(0), None, "nothing counts while blind");
     senders[0].send_replace(true);
-    until("two of three controls answer again", || running.prober.tracker().blind_reason().is_none()).await;
+    until("two of three controls answer again", || {
+        running.prober.tracker().blind_reason().is_none()
+    })
+    .await;
     running.until_run(0, Outcome::Fail, 1).await;
     running.prober.shutdown().await;
 }
@@ -190,16 +263,30 @@ async fn a_blind_node_counts_nothing_and_reports_why() {
 async fn a_node_probes_its_own_controls() {
     let control = |name: &str, server: &Server| Control::Probe {
         name: name.into(),
-        probe: Probe { interval: INTERVAL, timeout: INTERVAL / 2, check: Check::Http(get(server.address)).into() },
+        probe: Probe {
+            interval: INTERVAL,
+            timeout: INTERVAL / 2,
+            check: Check::Http(get(server.address)).into(),
+        },
     };
     let (well, _) = counted().await;
     let ill = http(Behaviour::Reply(response("500 Oops", "text/plain", ""))).await;
     let seeing = run(vec![], vec![control("a", &well), control("b", &ill)]);
-    until("half of the controls are enough", || seeing.prober.tracker().blind_reason().is_none()).await;
-    let blind = run(vec![], vec![control("a", &ill), control("b", &ill), control("c", &well)]);
+    until("half of the controls are enough", || {
+        seeing.prober.tracker().blind_reason().is_none()
+    })
+    .await;
+    let blind = run(
+        vec![],
+        vec![control("a", &ill), control("b", &ill), control("c", &well)],
+    );
     let reason = || blind.prober.tracker().blind_reason().map(str::to_owned);
-    let expected = "2 of 3 controls fail: a (status 500, expected 200), b (status 500, expected 200)";
-    until("most controls fail", || reason().as_deref() == Some(expected)).await;
+    let expected =
+        "2 of 3 controls fail: a (status 500, expected 200), b (status 500, expected 200)";
+    until("most controls fail", || {
+        reason().as_deref() == Some(expected)
+    })
+    .await;
 }
 
 /// Without the alarm, the endpoint would be probed in some minutes.
@@ -210,21 +297,31 @@ async fn a_site_confirms_at_once_what_another_sees_fail() {
     let confirm_interval = INTERVAL / 2;
     let rarely = |id, server| {
         let mut endpoint = endpoint(id, server, INTERVAL);
-        (endpoint.probe.interval, endpoint.confirm_interval) = (Duration::from_mins(5), confirm_interval);
+        (endpoint.probe.interval, endpoint.confirm_interval) =
+            (Duration::from_mins(5), confirm_interval);
         endpoint
     };
     let running = run(vec![rarely(0, &ill), rarely(1, &well)], vec![]);
     let begun = Instant::now();
-    running.failing.send_replace([EndpointId(0), EndpointId(1)].into());
+    running
+        .failing
+        .send_replace([EndpointId(0), EndpointId(1)].into());
     running.until_run(0, Outcome::Fail, 3).await;
-    assert!(begun.elapsed() >= confirm_interval * 2, "three failures took {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() >= confirm_interval * 2,
+        "three failures took {:?}",
+        begun.elapsed()
+    );
     running.until_run(1, Outcome::Pass, 3).await;
     running.failing.send_replace(BTreeSet::new());
     // One probe may be under way, and in one of hundreds of runs the regular one comes now.
     let before = (running.run(0).unwrap().1, asked.load(Ordering::SeqCst));
     tokio::time::sleep(confirm_interval * 10).await;
     let after = (running.run(0).unwrap().1, asked.load(Ordering::SeqCst));
-    assert!(after.0 <= before.0 + 2 && after.1 <= before.1 + 2, "it is known now: {before:?}, {after:?}");
+    assert!(
+        after.0 <= before.0 + 2 && after.1 <= before.1 + 2,
+        "it is known now: {before:?}, {after:?}"
+    );
     running.prober.shutdown().await;
 }
 
@@ -249,15 +346,36 @@ async fn removal_and_shutdown_abort_running_probes() {
     let mut slow = endpoint(0, &hanging, Duration::from_secs(50));
     slow.probe.interval = Duration::from_mins(1);
     // Of so many, some are due at once.
-    let many = |from: u32| (from..from + 2000).map(|id| Endpoint { id: EndpointId(id), ..slow.clone() }).collect();
+    let many = |from: u32| {
+        (from..from + 2000)
+            .map(|id| Endpoint {
+                id: EndpointId(id),
+                ..slow.clone()
+            })
+            .collect()
+    };
     let running = run(many(0), vec![]);
     until("probes are under way", || open.load(Ordering::SeqCst) > 0).await;
     running.catalogue.send(Arc::default()).unwrap();
-    until("their connections are closed", || open.load(Ordering::SeqCst) == 0).await;
-    running.catalogue.send(Arc::new(Catalogue { endpoints: many(2000) })).unwrap();
-    until("probes are under way again", || open.load(Ordering::SeqCst) > 0).await;
+    until("their connections are closed", || {
+        open.load(Ordering::SeqCst) == 0
+    })
+    .await;
+    running
+        .catalogue
+        .send(Arc::new(Catalogue {
+            endpoints: many(2000),
+        }))
+        .unwrap();
+    until("probes are under way again", || {
+        open.load(Ordering::SeqCst) > 0
+    })
+    .await;
     running.prober.shutdown().await;
-    until("their connections are closed too", || open.load(Ordering::SeqCst) == 0).await;
+    until("their connections are closed too", || {
+        open.load(Ordering::SeqCst) == 0
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -20,7 +20,12 @@ fn key(record: &Record) -> String {
 impl Book {
     /// Begins with one record that has one value and no fence.
     pub fn seeded(record: &Record, value: &str) -> Self {
-        let book = Self(tempfile::Builder::new().prefix("quorate-book-").tempdir().expect("a directory"));
+        let book = Self(
+            tempfile::Builder::new()
+                .prefix("quorate-book-")
+                .tempdir()
+                .expect("a directory"),
+        );
         let standing = json!({ "values": [value], "ttl": record.ttl, "fence": null });
         book.replace(&json!({ key(record): standing }));
         book
@@ -48,14 +53,25 @@ impl Book {
     pub fn truth(&self, record: &Record) -> Truth {
         let standing = &self.records()[key(record)];
         let values = standing["values"].as_array().expect("a list").iter();
-        let mut values: Vec<_> = values.map(|value| value.as_str().expect("a text").to_owned()).collect();
+        let mut values: Vec<_> = values
+            .map(|value| value.as_str().expect("a text").to_owned())
+            .collect();
         values.sort();
-        Truth { values, fence: standing["fence"].as_str().map(str::to_owned).into_iter().collect() }
+        Truth {
+            values,
+            fence: standing["fence"]
+                .as_str()
+                .map(str::to_owned)
+                .into_iter()
+                .collect(),
+        }
     }
 
     /// For which service the record was written last.
     pub fn service(&self, record: &Record) -> Option<String> {
-        self.records()[key(record)]["service"].as_str().map(str::to_owned)
+        self.records()[key(record)]["service"]
+            .as_str()
+            .map(str::to_owned)
     }
 
     /// Replaces the fence without the provider.

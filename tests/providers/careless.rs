@@ -34,7 +34,14 @@ impl Provider for Careless {
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt, ProviderError> {
         for _ in 1..CARELESS_TRIES {
             let expected = self.0.read(&change.record).await?;
-            match self.0.write(&ConditionalWrite { expected, ..change.clone() }).await {
+            match self
+                .0
+                .write(&ConditionalWrite {
+                    expected,
+                    ..change.clone()
+                })
+                .await
+            {
                 Err(ProviderError::Stale(_)) => {}
                 done => return done,
             }

@@ -9,7 +9,9 @@ use futures::future::join_all;
 use quorate::core::{Epoch, RecordValue, RrSet};
 use quorate::providers::{ConditionalWrite, FenceReading, Grade, ProviderError, Reading};
 
-use crate::providers::contract::{Bench, Operation, Outcome, RETRY_AFTER, Trouble, epoch_of, truth_of};
+use crate::providers::contract::{
+    Bench, Operation, Outcome, RETRY_AFTER, Trouble, epoch_of, truth_of,
+};
 
 /// How long a call may take on a busy machine, with a provider that has a short timeout.
 const BOUND: Duration = Duration::from_secs(60);
@@ -40,7 +42,10 @@ pub enum Case {
 impl Case {
     /// Whether the case needs a fault.
     pub fn is_trouble(self) -> bool {
-        matches!(self, Self::FailedRead(_) | Self::FailedWrite(_) | Self::Refused(..))
+        matches!(
+            self,
+            Self::FailedRead(_) | Self::FailedWrite(_) | Self::Refused(..)
+        )
     }
 }
 
@@ -71,28 +76,79 @@ pub const CASES: &[(&str, Case)] = &[
     ("duplicate", Case::Duplicate),
     ("foreign fence", Case::ForeignFence),
     ("a text that is no fence", Case::Occupied),
-    ("read: 429 with retry-after", Case::FailedRead(Trouble::TooMany)),
-    ("read: 5xx", Case::FailedRead(Trouble::ServerError { applied: false })),
+    (
+        "read: 429 with retry-after",
+        Case::FailedRead(Trouble::TooMany),
+    ),
+    (
+        "read: 5xx",
+        Case::FailedRead(Trouble::ServerError { applied: false }),
+    ),
     ("read: garbage", Case::FailedRead(Trouble::Garbage)),
     ("read: flood", Case::FailedRead(Trouble::Flood)),
-    ("read: timeout", Case::FailedRead(Trouble::Hang { applied: false })),
-    ("read: answer lost", Case::FailedRead(Trouble::AnswerLost { applied: false })),
+    (
+        "read: timeout",
+        Case::FailedRead(Trouble::Hang { applied: false }),
+    ),
+    (
+        "read: answer lost",
+        Case::FailedRead(Trouble::AnswerLost { applied: false }),
+    ),
     ("read: empty answer", Case::FailedRead(Trouble::EmptyAnswer)),
-    ("read: expired credential", Case::Refused(Operation::Read, Trouble::Expired)),
-    ("read: missing right", Case::Refused(Operation::Read, Trouble::Forbidden)),
-    ("indeterminate: applied, answer lost", Case::FailedWrite(Trouble::AnswerLost { applied: true })),
-    ("indeterminate: not applied, answer lost", Case::FailedWrite(Trouble::AnswerLost { applied: false })),
-    ("write: 429 with retry-after", Case::FailedWrite(Trouble::TooMany)),
-    ("write: 429 at a later step", Case::FailedWrite(Trouble::PutOff)),
-    ("write: 5xx", Case::FailedWrite(Trouble::ServerError { applied: false })),
-    ("write: 5xx, applied", Case::FailedWrite(Trouble::ServerError { applied: true })),
+    (
+        "read: expired credential",
+        Case::Refused(Operation::Read, Trouble::Expired),
+    ),
+    (
+        "read: missing right",
+        Case::Refused(Operation::Read, Trouble::Forbidden),
+    ),
+    (
+        "indeterminate: applied, answer lost",
+        Case::FailedWrite(Trouble::AnswerLost { applied: true }),
+    ),
+    (
+        "indeterminate: not applied, answer lost",
+        Case::FailedWrite(Trouble::AnswerLost { applied: false }),
+    ),
+    (
+        "write: 429 with retry-after",
+        Case::FailedWrite(Trouble::TooMany),
+    ),
+    (
+        "write: 429 at a later step",
+        Case::FailedWrite(Trouble::PutOff),
+    ),
+    (
+        "write: 5xx",
+        Case::FailedWrite(Trouble::ServerError { applied: false }),
+    ),
+    (
+        "write: 5xx, applied",
+        Case::FailedWrite(Trouble::ServerError { applied: true }),
+    ),
     ("write: garbage", Case::FailedWrite(Trouble::Garbage)),
     ("write: flood", Case::FailedWrite(Trouble::Flood)),
-    ("write: timeout", Case::FailedWrite(Trouble::Hang { applied: false })),
-    ("write: timeout, applied", Case::FailedWrite(Trouble::Hang { applied: true })),
-    ("write: empty answer", Case::FailedWrite(Trouble::EmptyAnswer)),
-    ("write: expired credential", Case::Refused(Operation::Write, Trouble::Expired)),
-    ("write: missing right", Case::Refused(Operation::Write, Trouble::Forbidden)),
+    (
+        "write: timeout",
+        Case::FailedWrite(Trouble::Hang { applied: false }),
+    ),
+    (
+        "write: timeout, applied",
+        Case::FailedWrite(Trouble::Hang { applied: true }),
+    ),
+    (
+        "write: empty answer",
+        Case::FailedWrite(Trouble::EmptyAnswer),
+    ),
+    (
+        "write: expired credential",
+        Case::Refused(Operation::Write, Trouble::Expired),
+    ),
+    (
+        "write: missing right",
+        Case::Refused(Operation::Write, Trouble::Forbidden),
+    ),
 ];
 
 pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
@@ -109,7 +165,14 @@ pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
         Case::FailedRead(trouble) => failed_read(bench, trouble).await,
         Case::FailedWrite(trouble) => failed_write(bench, trouble).await,
         Case::Refused(of, trouble) => refused(bench, of, trouble).await,
-        Case::ForeignFence => occupied(bench, "v=1 cluster=other epoch=999", "belongs to cluster `other`").await,
+        Case::ForeignFence => {
+            occupied(
+                bench,
+                "v=1 cluster=other epoch=999",
+                "belongs to cluster `other`",
+            )
+            .await
+        }
         Case::Occupied => occupied(bench, "in use", "no fence: in use").await,
         Case::NeverEmpty => never_empty(bench).await,
         Case::Misfit => misfit(bench).await,
@@ -119,7 +182,13 @@ pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
 async fn read(bench: &Bench<'_>) -> Outcome {
     let first = bench.read().await;
     let [a, ..] = bench.subject.values();
-    assert_eq!(first, Reading { rrset: Some(bench.rrset(&[a])), fence: FenceReading::Absent });
+    assert_eq!(
+        first,
+        Reading {
+            rrset: Some(bench.rrset(&[a])),
+            fence: FenceReading::Absent
+        }
+    );
     Outcome::Ok
 }
 
@@ -128,8 +197,19 @@ async fn absent(bench: &Bench<'_>) -> Outcome {
         Ok(record) => record,
         Err(why) => return Outcome::NotApplicable(why),
     };
-    let found = bench.subject.provider().read(&record).await.expect("a reading");
-    assert_eq!(found, Reading { rrset: None, fence: FenceReading::Absent });
+    let found = bench
+        .subject
+        .provider()
+        .read(&record)
+        .await
+        .expect("a reading");
+    assert_eq!(
+        found,
+        Reading {
+            rrset: None,
+            fence: FenceReading::Absent
+        }
+    );
     Outcome::Ok
 }
 
@@ -155,7 +235,12 @@ async fn more_and_fewer(bench: &Bench<'_>) -> Outcome {
         while !over.load(Ordering::Relaxed) {
             let values = bench.subject.truth().await.values;
             assert!(!values.is_empty(), "the record is empty");
-            assert!(values.iter().all(|value| [a, b, c].contains(&value.as_str())), "{values:?}");
+            assert!(
+                values
+                    .iter()
+                    .all(|value| [a, b, c].contains(&value.as_str())),
+                "{values:?}"
+            );
             looks += 1;
             tokio::task::yield_now().await;
         }
@@ -177,16 +262,25 @@ async fn more_and_fewer(bench: &Bench<'_>) -> Outcome {
 async fn divide(bench: &Bench<'_>) -> Outcome {
     let (provider, [a, b, _]) = (bench.subject.provider(), bench.subject.values());
     if !provider.supports_weights(&bench.subject.record()) {
-        return Outcome::NotApplicable("its records have no weights: a rollout moves all traffic at once");
+        return Outcome::NotApplicable(
+            "its records have no weights: a rollout moves all traffic at once",
+        );
     }
     bench.fresh().await;
     for percent in [5, 50, 95] {
         let epoch = bench.next_epoch();
-        let rrset = provider.normalize(&bench.rrset(&[a]).divided(percent, bench.rrset(&[b]).values));
-        let step = ConditionalWrite { rrset: rrset.clone(), ..bench.change(bench.read().await, &[a], epoch) };
+        let rrset =
+            provider.normalize(&bench.rrset(&[a]).divided(percent, bench.rrset(&[b]).values));
+        let step = ConditionalWrite {
+            rrset: rrset.clone(),
+            ..bench.change(bench.read().await, &[a], epoch)
+        };
         provider.write(&step).await.expect("a step");
         let reading = bench.read().await;
-        assert_eq!((reading.rrset.as_ref(), epoch_of(&reading)), (Some(&rrset), Some(epoch)));
+        assert_eq!(
+            (reading.rrset.as_ref(), epoch_of(&reading)),
+            (Some(&rrset), Some(epoch))
+        );
         if let Some(weight) = bench.subject.weight(b).await {
             assert_eq!(weight, u32::from(percent));
         }
@@ -201,9 +295,23 @@ async fn never_empty(bench: &Bench<'_>) -> Outcome {
     let epoch = bench.fresh().await;
     let [a, ..] = bench.subject.values();
     let change = bench.change(bench.read().await, &[a], bench.next_epoch());
-    let empty = ConditionalWrite { rrset: RrSet { values: BTreeSet::new(), ..change.rrset.clone() }, ..change };
-    let error = bench.subject.provider().write(&empty).await.expect_err("it would empty the record");
-    assert!(matches!(error, ProviderError::Permanent { .. }), "{error:?}");
+    let empty = ConditionalWrite {
+        rrset: RrSet {
+            values: BTreeSet::new(),
+            ..change.rrset.clone()
+        },
+        ..change
+    };
+    let error = bench
+        .subject
+        .provider()
+        .write(&empty)
+        .await
+        .expect_err("it would empty the record");
+    assert!(
+        matches!(error, ProviderError::Permanent { .. }),
+        "{error:?}"
+    );
     bench.must_be(&[a], epoch).await;
     Outcome::Ok
 }
@@ -216,10 +324,20 @@ async fn misfit(bench: &Bench<'_>) -> Outcome {
     };
     let epoch = bench.fresh().await;
     let provider = bench.subject.provider();
-    let value = if record.rtype.is_in_dns() { "192.0.2.66" } else { "some-member" };
+    let value = if record.rtype.is_in_dns() {
+        "192.0.2.66"
+    } else {
+        "some-member"
+    };
     let value = RecordValue::parse(record.rtype, value).expect("a value");
-    let nothing = Reading { rrset: None, fence: FenceReading::Absent };
-    let rrset = RrSet { ttl: record.ttl, values: [value].into() };
+    let nothing = Reading {
+        rrset: None,
+        fence: FenceReading::Absent,
+    };
+    let rrset = RrSet {
+        ttl: record.ttl,
+        values: [value].into(),
+    };
     let change = ConditionalWrite {
         record: record.clone(),
         rrset,
@@ -227,10 +345,18 @@ async fn misfit(bench: &Bench<'_>) -> Outcome {
     };
     bench.subject.sent().await;
     for error in [
-        provider.read(&record).await.expect_err("it cannot hold such a record"),
-        provider.write(&change).await.expect_err("it cannot hold such a record"),
+        provider
+            .read(&record)
+            .await
+            .expect_err("it cannot hold such a record"),
+        provider
+            .write(&change)
+            .await
+            .expect_err("it cannot hold such a record"),
     ] {
-        let ProviderError::Permanent { hint, .. } = &error else { panic!("it never works: {error:?}") };
+        let ProviderError::Permanent { hint, .. } = &error else {
+            panic!("it never works: {error:?}")
+        };
         assert!(hint.len() > 15, "a hint says what to do: {error:?}");
     }
     assert_eq!(bench.subject.sent().await, 0, "a write was sent");
@@ -248,10 +374,27 @@ async fn stale(bench: &Bench<'_>, old: Old) -> Outcome {
     let (expected, of) = match old {
         Old::All => (before, bench.next_epoch()),
         Old::Epoch => (now, first),
-        Old::Fence => (Reading { fence: before.fence, ..now }, bench.next_epoch()),
-        Old::Values => (Reading { rrset: before.rrset, ..now }, bench.next_epoch()),
+        Old::Fence => (
+            Reading {
+                fence: before.fence,
+                ..now
+            },
+            bench.next_epoch(),
+        ),
+        Old::Values => (
+            Reading {
+                rrset: before.rrset,
+                ..now
+            },
+            bench.next_epoch(),
+        ),
     };
-    let error = bench.subject.provider().write(&bench.change(expected, &[c], of)).await.expect_err("it is stale");
+    let error = bench
+        .subject
+        .provider()
+        .write(&bench.change(expected, &[c], of))
+        .await
+        .expect_err("it is stale");
     assert!(matches!(error, ProviderError::Stale(_)), "{error:?}");
     bench.must_be(&[b], epoch).await;
     Outcome::Ok
@@ -268,21 +411,33 @@ async fn late(bench: &Bench<'_>) -> Outcome {
         Err(why) => return Outcome::NotApplicable(why),
     };
     let writing = tokio::spawn(async move { held.write(&late).await });
-    tokio::time::timeout(BOUND, bench.subject.caught()).await.expect("the write is held");
+    tokio::time::timeout(BOUND, bench.subject.caught())
+        .await
+        .expect("the write is held");
     let epoch = bench.next_epoch();
     bench.switch(&[c], epoch).await.expect("the newer write");
     bench.subject.release().await;
-    let came_late = tokio::time::timeout(BOUND, writing).await.expect("an end").expect("no panic");
+    let came_late = tokio::time::timeout(BOUND, writing)
+        .await
+        .expect("an end")
+        .expect("no panic");
     if bench.grade() == Grade::C {
         // If the provider reports success, the write must be there.
         if came_late.is_ok() {
-            assert_eq!(bench.subject.truth().await, truth_of(&[b], of), "{came_late:?}");
+            assert_eq!(
+                bench.subject.truth().await,
+                truth_of(&[b], of),
+                "{came_late:?}"
+            );
         }
         // Grade C does not refuse the late write. Either it changed nothing, or a read must show the wrong state.
         let (truth, reading) = (bench.subject.truth().await, bench.read().await);
         let as_it_shall_be = truth == truth_of(&[c], epoch);
         let seen = reading.rrset != Some(bench.rrset(&[c])) || epoch_of(&reading) != Some(epoch);
-        assert!(as_it_shall_be || seen, "a late write lasts unseen: {truth:?} {reading:?} {came_late:?}");
+        assert!(
+            as_it_shall_be || seen,
+            "a late write lasts unseen: {truth:?} {reading:?} {came_late:?}"
+        );
         bench.finish(&[c], epoch).await;
     } else {
         let error = came_late.expect_err("it is late");
@@ -294,20 +449,38 @@ async fn late(bench: &Bench<'_>) -> Outcome {
 
 async fn race(bench: &Bench<'_>) -> Outcome {
     if bench.grade() == Grade::C {
-        return Outcome::NotApplicable("grade C knows no condition: the leader finds and corrects a late write");
+        return Outcome::NotApplicable(
+            "grade C knows no condition: the leader finds and corrects a late write",
+        );
     }
     bench.fresh().await;
     let [_, b, c] = bench.subject.values();
     let expected = bench.read().await;
     let provider = bench.subject.provider();
     let changes: Vec<_> = (0..RACERS)
-        .map(|i| bench.change(expected.clone(), &[if i % 2 == 0 { b } else { c }], bench.next_epoch()))
+        .map(|i| {
+            bench.change(
+                expected.clone(),
+                &[if i % 2 == 0 { b } else { c }],
+                bench.next_epoch(),
+            )
+        })
         .collect();
     let results = join_all(changes.iter().map(|change| provider.write(change))).await;
-    let winners: Vec<_> = changes.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(c, _)| c).collect();
-    let [winner] = winners[..] else { panic!("{} winners: {results:?}", winners.len()) };
+    let winners: Vec<_> = changes
+        .iter()
+        .zip(&results)
+        .filter(|(_, result)| result.is_ok())
+        .map(|(c, _)| c)
+        .collect();
+    let [winner] = winners[..] else {
+        panic!("{} winners: {results:?}", winners.len())
+    };
     for error in results.iter().filter_map(|result| result.as_ref().err()) {
-        let nothing_done = matches!(error, ProviderError::Stale(_) | ProviderError::Transient { .. });
+        let nothing_done = matches!(
+            error,
+            ProviderError::Stale(_) | ProviderError::Transient { .. }
+        );
         assert!(nothing_done, "{error:?}");
     }
     let value = winner.rrset.values.first().expect("a value").to_string();
@@ -321,8 +494,18 @@ async fn duplicate(bench: &Bench<'_>) -> Outcome {
     let [_, b, _] = bench.subject.values();
     let epoch = bench.next_epoch();
     let change = bench.change(bench.read().await, &[b], epoch);
-    bench.subject.provider().write(&change).await.expect("a write");
-    let error = bench.subject.provider().write(&change).await.expect_err("its condition is gone");
+    bench
+        .subject
+        .provider()
+        .write(&change)
+        .await
+        .expect("a write");
+    let error = bench
+        .subject
+        .provider()
+        .write(&change)
+        .await
+        .expect_err("its condition is gone");
     assert!(matches!(error, ProviderError::Stale(_)), "{error:?}");
     bench.must_be(&[b], epoch).await;
     Outcome::Ok
@@ -335,11 +518,19 @@ async fn failed_read(bench: &Bench<'_>, trouble: Trouble) -> Outcome {
         Err(why) => return Outcome::NotApplicable(why),
     };
     let record = bench.subject.record();
-    let read = tokio::time::timeout(BOUND, provider.read(&record)).await.expect("a reading has an end");
+    let read = tokio::time::timeout(BOUND, provider.read(&record))
+        .await
+        .expect("a reading has an end");
     let error = read.expect_err("a reading that went wrong is no reading");
     bench.keeps_secrets(&error);
-    let ProviderError::Transient { retry_after, .. } = &error else { panic!("it may pass: {error:?}") };
-    assert_eq!(*retry_after, (trouble == Trouble::TooMany).then_some(RETRY_AFTER), "{error:?}");
+    let ProviderError::Transient { retry_after, .. } = &error else {
+        panic!("it may pass: {error:?}")
+    };
+    assert_eq!(
+        *retry_after,
+        (trouble == Trouble::TooMany).then_some(RETRY_AFTER),
+        "{error:?}"
+    );
     bench.must_be(&[bench.subject.values()[0]], epoch).await;
     Outcome::Ok
 }
@@ -360,33 +551,52 @@ async fn failed_write(bench: &Bench<'_>, trouble: Trouble) -> Outcome {
         Err(why) => return Outcome::NotApplicable(why),
     };
     bench.subject.sent().await;
-    let wrote = tokio::time::timeout(BOUND, provider.write(&change)).await.expect("a write has an end");
+    let wrote = tokio::time::timeout(BOUND, provider.write(&change))
+        .await
+        .expect("a write has an end");
     let sent = bench.subject.sent().await;
-    assert!(sent <= 1, "a write is never repeated by the one who sent it, and this one was sent {sent} times");
+    assert!(
+        sent <= 1,
+        "a write is never repeated by the one who sent it, and this one was sent {sent} times"
+    );
     let truth = bench.subject.truth().await;
     match wrote {
         // An empty answer may mean success in this API. Then the write must be there.
         Ok(_) => {
-            assert_eq!((trouble, &truth), (Trouble::EmptyAnswer, &truth_of(&[b], epoch)), "a success that is none");
+            assert_eq!(
+                (trouble, &truth),
+                (Trouble::EmptyAnswer, &truth_of(&[b], epoch)),
+                "a success that is none"
+            );
         }
         Err(error) => {
             bench.keeps_secrets(&error);
             match (&error, trouble) {
                 (ProviderError::Transient { retry_after, .. }, Trouble::TooMany) => {
-                    assert_eq!((*retry_after, &truth), (Some(RETRY_AFTER), &before), "nothing is done");
+                    assert_eq!(
+                        (*retry_after, &truth),
+                        (Some(RETRY_AFTER), &before),
+                        "nothing is done"
+                    );
                 }
                 // If the provider says that nothing was done, that must be true.
                 (ProviderError::Transient { .. }, Trouble::ServerError { applied: false }) => {
                     assert_eq!(truth, before, "{error:?}");
                 }
-                (ProviderError::Indeterminate(_), Trouble::TooMany) => panic!("it was refused unread: {error:?}"),
+                (ProviderError::Indeterminate(_), Trouble::TooMany) => {
+                    panic!("it was refused unread: {error:?}")
+                }
                 (ProviderError::Indeterminate(_), _) => {}
                 // Some steps are done. The record has the old values or both, and the time to wait is kept.
                 (ProviderError::Unfinished { retry_after, .. }, Trouble::PutOff) => {
                     assert_eq!(*retry_after, Some(RETRY_AFTER), "{error:?}");
                 }
                 (ProviderError::Transient { retry_after, .. }, Trouble::PutOff) => {
-                    assert_eq!((*retry_after, &truth), (Some(RETRY_AFTER), &before), "nothing is done");
+                    assert_eq!(
+                        (*retry_after, &truth),
+                        (Some(RETRY_AFTER), &before),
+                        "nothing is done"
+                    );
                 }
                 _ => panic!("the write is in doubt: {error:?}"),
             }
@@ -394,7 +604,9 @@ async fn failed_write(bench: &Bench<'_>, trouble: Trouble) -> Outcome {
     }
     let whole = truth.values == [a] || truth.values == [b];
     assert!(
-        whole || !bench.subject.writes_atomically() && truth.values.iter().eq(&BTreeSet::from([a, b])),
+        whole
+            || !bench.subject.writes_atomically()
+                && truth.values.iter().eq(&BTreeSet::from([a, b])),
         "{truth:?}"
     );
     bench.finish(&[b], epoch).await;
@@ -411,11 +623,16 @@ async fn refused(bench: &Bench<'_>, of: Operation, trouble: Trouble) -> Outcome 
         Err(why) => return Outcome::NotApplicable(why),
     };
     let error = match of {
-        Operation::Read => provider.read(&change.record).await.expect_err("it may not read"),
+        Operation::Read => provider
+            .read(&change.record)
+            .await
+            .expect_err("it may not read"),
         Operation::Write => provider.write(&change).await.expect_err("it may not write"),
     };
     bench.keeps_secrets(&error);
-    let ProviderError::Permanent { hint, .. } = &error else { panic!("it does not pass by itself: {error:?}") };
+    let ProviderError::Permanent { hint, .. } = &error else {
+        panic!("it does not pass by itself: {error:?}")
+    };
     assert!(hint.len() > 15, "a hint says what to do: {error:?}");
     bench.must_be(&[a], epoch).await;
     Outcome::Ok
@@ -427,11 +644,21 @@ async fn occupied(bench: &Bench<'_>, text: &str, says: &str) -> Outcome {
     let [a, b, _] = bench.subject.values();
     bench.subject.put_fence(Some(text)).await;
     let expected = bench.read().await;
-    let error = bench.subject.provider().write(&bench.change(expected, &[b], bench.next_epoch())).await;
+    let error = bench
+        .subject
+        .provider()
+        .write(&bench.change(expected, &[b], bench.next_epoch()))
+        .await;
     let truth = bench.subject.truth().await;
     bench.subject.put_fence(None).await;
     let error = error.expect_err("it is somebody else's");
-    assert!(matches!(error, ProviderError::Permanent { .. }) && error.to_string().contains(says), "{error:?}");
-    assert_eq!((truth.values, truth.fence), (vec![a.to_owned()], vec![text.to_owned()]));
+    assert!(
+        matches!(error, ProviderError::Permanent { .. }) && error.to_string().contains(says),
+        "{error:?}"
+    );
+    assert_eq!(
+        (truth.values, truth.fence),
+        (vec![a.to_owned()], vec![text.to_owned()])
+    );
     Outcome::Ok
 }

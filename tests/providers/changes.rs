@@ -1,7 +1,9 @@
 //! Records and writes for the providers' own tests.
 
 use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
-use quorate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt};
+use quorate::providers::{
+    ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt,
+};
 
 use crate::providers::contract::CLUSTER;
 
@@ -33,12 +35,26 @@ pub fn nothing() -> Record {
 }
 
 pub fn rrset(rtype: RecordType, ttl: u32, values: &[&str]) -> RrSet {
-    RrSet { ttl, values: values.iter().map(|value| RecordValue::parse(rtype, value).unwrap()).collect() }
+    RrSet {
+        ttl,
+        values: values
+            .iter()
+            .map(|value| RecordValue::parse(rtype, value).unwrap())
+            .collect(),
+    }
 }
 
 pub fn change(record: &Record, expected: Reading, values: &[&str], epoch: u64) -> ConditionalWrite {
-    let fence = Fence { cluster: CLUSTER.parse().unwrap(), epoch: Epoch(epoch) };
-    ConditionalWrite { record: record.clone(), expected, rrset: rrset(record.rtype, record.ttl, values), fence }
+    let fence = Fence {
+        cluster: CLUSTER.parse().unwrap(),
+        epoch: Epoch(epoch),
+    };
+    ConditionalWrite {
+        record: record.clone(),
+        expected,
+        rrset: rrset(record.rtype, record.ttl, values),
+        fence,
+    }
 }
 
 /// Reads the record and switches it to these values.
@@ -49,7 +65,9 @@ pub async fn switch(
     epoch: u64,
 ) -> Result<Receipt, ProviderError> {
     let expected = provider.read(record).await?;
-    provider.write(&change(record, expected, values, epoch)).await
+    provider
+        .write(&change(record, expected, values, epoch))
+        .await
 }
 
 pub fn epoch_of(reading: &Reading) -> u64 {
@@ -61,5 +79,8 @@ pub fn epoch_of(reading: &Reading) -> u64 {
 
 /// The texts of a TXT record without quotes.
 pub fn unquoted(texts: &[String]) -> Vec<String> {
-    texts.iter().map(|text| text.trim_matches('"').to_owned()).collect()
+    texts
+        .iter()
+        .map(|text| text.trim_matches('"').to_owned())
+        .collect()
 }

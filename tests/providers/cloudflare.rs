@@ -40,7 +40,11 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
         read: ("GET", "/dns_records"),
         write: ("POST", "/dns_records/batch"),
         refusals: Refusals {
-            too_many: refused(429, 971, "Please wait and consider throttling your request speed"),
+            too_many: refused(
+                429,
+                971,
+                "Please wait and consider throttling your request speed",
+            ),
             expired: refused(401, 1_000, "Invalid API Token"),
             forbidden: refused(403, 10_000, "Authentication error"),
         },
@@ -50,8 +54,17 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
 
 impl AtCloudflare {
     fn with(&self, timeout: Duration) -> Handle {
-        let base_url = format!("http://{}/client/v4", self.http.proxy.address).parse().unwrap();
-        Arc::new(Cloudflare::new(&CloudflareConfig { base_url, timeout, ..config(&self.fake) }).unwrap())
+        let base_url = format!("http://{}/client/v4", self.http.proxy.address)
+            .parse()
+            .unwrap();
+        Arc::new(
+            Cloudflare::new(&CloudflareConfig {
+                base_url,
+                timeout,
+                ..config(&self.fake)
+            })
+            .unwrap(),
+        )
     }
 }
 
@@ -78,19 +91,27 @@ impl Subject for AtCloudflare {
     }
 
     async fn truth(&self) -> Truth {
-        Truth { values: self.fake.contents(WWW, "A"), fence: unquoted(&self.fake.contents(FENCE, "TXT")) }
+        Truth {
+            values: self.fake.contents(WWW, "A"),
+            fence: unquoted(&self.fake.contents(FENCE, "TXT")),
+        }
     }
 
     async fn put_fence(&self, text: Option<&str>) {
         self.fake.remove(FENCE, "TXT");
         if let Some(text) = text {
-            self.fake.seed(FENCE, "TXT", &format!("\"{text}\""), 60, &json!({}));
+            self.fake
+                .seed(FENCE, "TXT", &format!("\"{text}\""), 60, &json!({}));
         }
     }
 
     async fn arm(&self, of: Operation, trouble: Trouble) -> Result<Handle, &'static str> {
         self.http.fail_next(of, trouble);
-        Ok(if matches!(trouble, Trouble::Hang { .. }) { self.with(Duration::from_secs(3)) } else { self.provider() })
+        Ok(if matches!(trouble, Trouble::Hang { .. }) {
+            self.with(Duration::from_secs(3))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
@@ -137,15 +158,29 @@ async fn fenced() -> (FakeCloudflare, Cloudflare) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn the_fake_passes_cloudflares_own_client() {
-    let Some(bin) = python::environment(&["cloudflare==5.9.0"]) else { return };
+    let Some(bin) = python::environment(&["cloudflare==5.9.0"]) else {
+        return;
+    };
     let fake = FakeCloudflare::start(ZONE).await;
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cloudflare_client_check.py");
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/cloudflare_client_check.py"
+    );
     let mut check = Command::new(bin.join("python"));
     check.arg(script).args([&fake.url(), ZONE, TOKEN]);
-    let output = tokio::task::spawn_blocking(move || check.output()).await.unwrap().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && text.contains("every check passed"), "{text}");
-    text.lines().filter(|line| line.starts_with("cloudflare")).for_each(|line| println!("TABLE: {line}"));
+    let output = tokio::task::spawn_blocking(move || check.output())
+        .await
+        .unwrap()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() && text.contains("every check passed"),
+        "{text}"
+    );
+    text.lines()
+        .filter(|line| line.starts_with("cloudflare"))
+        .for_each(|line| println!("TABLE: {line}"));
 }
 
 /// The id of the fence is the condition: a writer that read an older fence is refused, even if nothing else differs.
@@ -154,12 +189,19 @@ async fn of_eight_writers_that_read_the_same_one_wins() {
     for round in 0..4 {
         let (fake, cloudflare) = fenced().await;
         let expected = cloudflare.read(&www()).await.unwrap();
-        let writes = (0..8_u64).map(|i| change(&www(), expected.clone(), &[&format!("192.0.2.{i}")], 2 + i));
+        let writes =
+            (0..8_u64).map(|i| change(&www(), expected.clone(), &[&format!("192.0.2.{i}")], 2 + i));
         let writes: Vec<_> = writes.collect();
-        let results = futures::future::join_all(writes.iter().map(|write| cloudflare.write(write))).await;
+        let results =
+            futures::future::join_all(writes.iter().map(|write| cloudflare.write(write))).await;
         let won: Vec<_> = (0..8).filter(|i| results[*i].is_ok()).collect();
         assert_eq!(won.len(), 1, "round {round}: {results:?}");
-        assert!(results.iter().all(|r| matches!(r, Ok(_) | Err(ProviderError::Stale(_)))), "{results:?}");
+        assert!(
+            results
+                .iter()
+                .all(|r| matches!(r, Ok(_) | Err(ProviderError::Stale(_)))),
+            "{results:?}"
+        );
         assert_eq!(fake.contents(WWW, "A"), [format!("192.0.2.{}", won[0])]);
         assert_eq!(fake.batches(), 2, "adoption, and the one that won");
     }
@@ -171,9 +213,16 @@ async fn of_eight_clusters_that_adopt_a_record_one_wins() {
     fake.seed(WWW, "A", EU, 60, &json!({}));
     let cloudflare = Cloudflare::new(&config(&fake)).unwrap();
     let expected = cloudflare.read(&www()).await.unwrap();
-    let writes: Vec<_> = (1..9).map(|epoch| change(&www(), expected.clone(), &[US], epoch)).collect();
-    let results = futures::future::join_all(writes.iter().map(|write| cloudflare.write(write))).await;
-    assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 1, "{results:?}");
+    let writes: Vec<_> = (1..9)
+        .map(|epoch| change(&www(), expected.clone(), &[US], epoch))
+        .collect();
+    let results =
+        futures::future::join_all(writes.iter().map(|write| cloudflare.write(write))).await;
+    assert_eq!(
+        results.iter().filter(|result| result.is_ok()).count(),
+        1,
+        "{results:?}"
+    );
     assert_eq!(fake.contents(FENCE, "TXT").len(), 1);
 }
 
@@ -183,12 +232,28 @@ async fn a_record_that_somebody_recreated_is_not_overwritten() {
     let expected = cloudflare.read(&www()).await.unwrap();
     // Somebody recreates the value between the reading of the ids and the batch. The closest test is a
     // batch with old ids. The case above covers the fence's id; here the value's id no longer exists.
-    let id = fake.records().into_iter().find(|record| record.rtype == "A").unwrap().id;
+    let id = fake
+        .records()
+        .into_iter()
+        .find(|record| record.rtype == "A")
+        .unwrap()
+        .id;
     fake.remake(&id);
-    cloudflare.write(&change(&www(), expected.clone(), &[US], 2)).await.unwrap();
-    let id = fake.records().into_iter().find(|record| record.rtype == "A").unwrap().id;
+    cloudflare
+        .write(&change(&www(), expected.clone(), &[US], 2))
+        .await
+        .unwrap();
+    let id = fake
+        .records()
+        .into_iter()
+        .find(|record| record.rtype == "A")
+        .unwrap()
+        .id;
     fake.edit(&id, "192.0.2.66");
-    let error = cloudflare.write(&change(&www(), expected, &[US], 3)).await.unwrap_err();
+    let error = cloudflare
+        .write(&change(&www(), expected, &[US], 3))
+        .await
+        .unwrap_err();
     assert!(matches!(error, ProviderError::Stale(_)), "{error:?}");
 }
 
@@ -200,32 +265,62 @@ async fn a_switch_keeps_ids_proxy_comment_and_tags() {
     let cloudflare = Cloudflare::new(&config(&fake)).unwrap();
     assert_eq!(cloudflare.grade(), Grade::B);
     // Behind the proxy the TTL is Cloudflare's, which must not look like drift.
-    assert_eq!(cloudflare.read(&www()).await.unwrap().rrset, Some(rrset(RecordType::A, 60, &[EU])));
-    for (epoch, values) in [(1, vec![EU]), (2, vec![US]), (3, vec![US, EU]), (4, vec![EU])] {
+    assert_eq!(
+        cloudflare.read(&www()).await.unwrap().rrset,
+        Some(rrset(RecordType::A, 60, &[EU]))
+    );
+    for (epoch, values) in [
+        (1, vec![EU]),
+        (2, vec![US]),
+        (3, vec![US, EU]),
+        (4, vec![EU]),
+    ] {
         let before = fake.records();
         let receipt = switch(&cloudflare, &www(), &values, epoch).await.unwrap();
-        assert!(receipt.0.contains("proxied") && receipt.0.contains("CF-RAY 8f0815fake-CDG"), "{receipt:?}");
+        assert!(
+            receipt.0.contains("proxied") && receipt.0.contains("CF-RAY 8f0815fake-CDG"),
+            "{receipt:?}"
+        );
         let after = fake.records();
         let records: Vec<_> = after.iter().filter(|record| record.rtype == "A").collect();
         assert_eq!(records.len(), values.len());
         for record in &records {
             assert!(record.proxied && record.ttl == 1, "{record:?}");
-            assert_eq!((&record.comment, &record.tags), (&json!("the shop"), &json!(["team:web"])));
+            assert_eq!(
+                (&record.comment, &record.tags),
+                (&json!("the shop"), &json!(["team:web"]))
+            );
         }
         let id = |records: &[crate::common::fake_cloudflare::FakeRecord], rtype: &str| {
-            records.iter().find(|record| record.rtype == rtype).map(|record| record.id.clone())
+            records
+                .iter()
+                .find(|record| record.rtype == rtype)
+                .map(|record| record.id.clone())
         };
         if epoch == 2 {
             assert_eq!(id(&before, "A"), id(&after, "A"), "changed in place");
-            assert_ne!(id(&before, "TXT"), id(&after, "TXT"), "each epoch's fence has its own id");
+            assert_ne!(
+                id(&before, "TXT"),
+                id(&after, "TXT"),
+                "each epoch's fence has its own id"
+            );
         } else if epoch == 1 {
-            assert_ne!(id(&before, "A"), id(&after, "A"), "adopted: the old id was the condition");
+            assert_ne!(
+                id(&before, "A"),
+                id(&after, "A"),
+                "adopted: the old id was the condition"
+            );
         } else {
-            let mut both = records.iter().filter(|record| before.iter().any(|old| old.id == record.id));
+            let mut both = records
+                .iter()
+                .filter(|record| before.iter().any(|old| old.id == record.id));
             assert!(both.next().is_some(), "what stays keeps its id");
         }
         let read = cloudflare.read(&www()).await.unwrap();
-        assert_eq!((read.rrset, epoch), (Some(rrset(RecordType::A, 60, &values)), epoch));
+        assert_eq!(
+            (read.rrset, epoch),
+            (Some(rrset(RecordType::A, 60, &values)), epoch)
+        );
     }
 }
 
@@ -234,32 +329,77 @@ async fn ttls_outside_cloudflares_range_are_adjusted_and_reported() {
     let (fake, cloudflare) = fenced().await;
     for (ttl, published) in [(5, 60), (86_400, 86_400), (604_800, 86_400), (1, 60)] {
         let record = quorate::core::Record { ttl, ..www() };
-        assert_eq!(cloudflare.normalize(&rrset(RecordType::A, ttl, &[US])).ttl, published);
+        assert_eq!(
+            cloudflare.normalize(&rrset(RecordType::A, ttl, &[US])).ttl,
+            published
+        );
         let epoch = epoch_of(&cloudflare.read(&record).await.unwrap()) + 1;
         let receipt = switch(&cloudflare, &record, &[US], epoch).await.unwrap();
-        assert_eq!(receipt.0.contains(&format!("TTL {ttl} changed to {published}")), ttl != published, "{receipt:?}");
-        assert_eq!(cloudflare.read(&record).await.unwrap().rrset.unwrap().ttl, published);
+        assert_eq!(
+            receipt
+                .0
+                .contains(&format!("TTL {ttl} changed to {published}")),
+            ttl != published,
+            "{receipt:?}"
+        );
+        assert_eq!(
+            cloudflare.read(&record).await.unwrap().rrset.unwrap().ttl,
+            published
+        );
     }
     // The automatic TTL is published as 300 s.
     let id = fake.seed("auto.example.test", "A", EU, 1, &json!({}));
     let auto = record("auto.example.test", RecordType::A);
-    assert_eq!(cloudflare.read(&auto).await.unwrap().rrset.unwrap().ttl, 300, "{id}");
+    assert_eq!(
+        cloudflare.read(&auto).await.unwrap().rrset.unwrap().ttl,
+        300,
+        "{id}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn aliases_new_records_and_other_zones() {
     let (fake, cloudflare) = fenced().await;
-    fake.seed("cdn.example.test", "CNAME", "eu.example.net", 60, &json!({}));
+    fake.seed(
+        "cdn.example.test",
+        "CNAME",
+        "eu.example.net",
+        60,
+        &json!({}),
+    );
     let cdn = record("cdn.example.test", RecordType::Cname);
-    switch(&cloudflare, &cdn, &["us.example.net"], 1).await.unwrap();
-    assert_eq!(fake.contents("cdn.example.test", "CNAME"), ["us.example.net"]);
+    switch(&cloudflare, &cdn, &["us.example.net"], 1)
+        .await
+        .unwrap();
+    assert_eq!(
+        fake.contents("cdn.example.test", "CNAME"),
+        ["us.example.net"]
+    );
     let fresh = record("fresh.example.test", RecordType::Aaaa);
-    switch(&cloudflare, &fresh, &["2001:db8::20", "2001:db8::21"], 1).await.unwrap();
-    assert_eq!(fake.contents("fresh.example.test", "AAAA"), ["2001:db8::20", "2001:db8::21"]);
+    switch(&cloudflare, &fresh, &["2001:db8::20", "2001:db8::21"], 1)
+        .await
+        .unwrap();
+    assert_eq!(
+        fake.contents("fresh.example.test", "AAAA"),
+        ["2001:db8::20", "2001:db8::21"]
+    );
     // A name with a CNAME cannot have an address.
     let blocked = record("cdn.example.test", RecordType::A);
-    let error = cloudflare.write(&change(&blocked, cloudflare.read(&nothing()).await.unwrap(), &[EU], 1)).await;
-    assert!(matches!(error, Err(ProviderError::Stale(_) | ProviderError::Permanent { .. })), "{error:?}");
+    let error = cloudflare
+        .write(&change(
+            &blocked,
+            cloudflare.read(&nothing()).await.unwrap(),
+            &[EU],
+            1,
+        ))
+        .await;
+    assert!(
+        matches!(
+            error,
+            Err(ProviderError::Stale(_) | ProviderError::Permanent { .. })
+        ),
+        "{error:?}"
+    );
 
     let other = quorate::core::Record {
         zone: "example.invalid".parse().unwrap(),
@@ -267,7 +407,10 @@ async fn aliases_new_records_and_other_zones() {
         ..www()
     };
     let error = cloudflare.read(&other).await.unwrap_err().to_string();
-    assert!(error.contains("no zone example.invalid") && error.contains("zone_ids"), "{error}");
+    assert!(
+        error.contains("no zone example.invalid") && error.contains("zone_ids"),
+        "{error}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -275,7 +418,10 @@ async fn permissions_are_checked_without_changing_anything() {
     let (fake, cloudflare) = fenced().await;
     let (records, batches) = (fake.records(), fake.batches());
     let outcome = |findings: &[Finding], subject: &str| {
-        findings.iter().find(|finding| finding.subject == subject).map(|finding| finding.outcome)
+        findings
+            .iter()
+            .find(|finding| finding.subject == subject)
+            .map(|finding| finding.outcome)
     };
     let all = cloudflare.check_permissions(&www()).await;
     for subject in [subject::CREDENTIALS, subject::ZONE, subject::PERMISSIONS] {
@@ -283,19 +429,44 @@ async fn permissions_are_checked_without_changing_anything() {
     }
     fake.set_scopes(&[Scope::ZoneRead, Scope::DnsRead]);
     let reads = cloudflare.check_permissions(&www()).await;
-    assert_eq!(outcome(&reads, subject::PERMISSIONS), Some(RuleOutcome::Fail), "{reads:?}");
+    assert_eq!(
+        outcome(&reads, subject::PERMISSIONS),
+        Some(RuleOutcome::Fail),
+        "{reads:?}"
+    );
     fake.set_scopes(&[Scope::DnsRead, Scope::DnsEdit]);
     let fresh = Cloudflare::new(&config(&fake)).unwrap();
-    assert_eq!(outcome(&fresh.check_permissions(&www()).await, subject::ZONE), Some(RuleOutcome::Fail));
+    assert_eq!(
+        outcome(&fresh.check_permissions(&www()).await, subject::ZONE),
+        Some(RuleOutcome::Fail)
+    );
     // With the zone's id in the configuration, the token needs one permission less.
     let ids = BTreeMap::from([(ZONE.parse().unwrap(), ZONE_ID.to_owned())]);
-    let with_ids = Cloudflare::new(&CloudflareConfig { zone_ids: ids, ..config(&fake) }).unwrap();
-    assert_eq!(outcome(&with_ids.check_permissions(&www()).await, subject::PERMISSIONS), Some(RuleOutcome::Pass));
+    let with_ids = Cloudflare::new(&CloudflareConfig {
+        zone_ids: ids,
+        ..config(&fake)
+    })
+    .unwrap();
+    assert_eq!(
+        outcome(
+            &with_ids.check_permissions(&www()).await,
+            subject::PERMISSIONS
+        ),
+        Some(RuleOutcome::Pass)
+    );
     fake.set_token_status("expired");
     let expired = cloudflare.check_permissions(&www()).await;
-    assert!(expired.iter().all(|finding| finding.outcome != RuleOutcome::Pass), "{expired:?}");
+    assert!(
+        expired
+            .iter()
+            .all(|finding| finding.outcome != RuleOutcome::Pass),
+        "{expired:?}"
+    );
     assert!(!format!("{expired:?}").contains(TOKEN));
     assert_eq!((fake.records(), fake.batches()), (records, batches));
     let policy = cloudflare.policy(&[www()]);
-    assert!(policy[0].text.contains("Zone / DNS / Edit") && policy[0].text.contains(ZONE), "{policy:?}");
+    assert!(
+        policy[0].text.contains("Zone / DNS / Edit") && policy[0].text.contains(ZONE),
+        "{policy:?}"
+    );
 }

@@ -42,12 +42,17 @@ impl AtCloudflare {
 
     fn config(&self, timeout: Duration) -> CloudflarePoolsConfig {
         let access = CloudflareConfig {
-            base_url: format!("http://{}/client/v4", self.proxy.address).parse().unwrap(),
+            base_url: format!("http://{}/client/v4", self.proxy.address)
+                .parse()
+                .unwrap(),
             token: Secret::new(TOKEN),
             zone_ids: BTreeMap::new(),
             timeout,
         };
-        CloudflarePoolsConfig { access, pool_ids: BTreeMap::new() }
+        CloudflarePoolsConfig {
+            access,
+            pool_ids: BTreeMap::new(),
+        }
     }
 
     fn pools(&self) -> CloudflarePools {
@@ -56,12 +61,19 @@ impl AtCloudflare {
 
     /// How many changes were sent since the last time.
     fn patches(&self) -> usize {
-        self.proxy.take_log().iter().filter(|call| call.starts_with("PATCH")).count()
+        self.proxy
+            .take_log()
+            .iter()
+            .filter(|call| call.starts_with("PATCH"))
+            .count()
     }
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
-    Some(Box::new(AtCloudflare::start(&json!({ "description": "the shop", "steering_policy": "random" })).await))
+    Some(Box::new(
+        AtCloudflare::start(&json!({ "description": "the shop", "steering_policy": "random" }))
+            .await,
+    ))
 }
 
 fn record(name: &str) -> Record {
@@ -75,19 +87,41 @@ fn record(name: &str) -> Record {
 }
 
 fn members(values: &[&str]) -> BTreeSet<RecordValue> {
-    values.iter().map(|value| RecordValue::parse(RecordType::Pool, value).unwrap()).collect()
+    values
+        .iter()
+        .map(|value| RecordValue::parse(RecordType::Pool, value).unwrap())
+        .collect()
 }
 
-async fn switch(pools: &CloudflarePools, values: &[&str], epoch: u64) -> Result<Receipt, ProviderError> {
+async fn switch(
+    pools: &CloudflarePools,
+    values: &[&str],
+    epoch: u64,
+) -> Result<Receipt, ProviderError> {
     let expected = pools.read(&record(SHOP)).await?;
-    let fence = Fence { cluster: "prod".parse().unwrap(), epoch: Epoch(epoch) };
-    let rrset = RrSet { ttl: 0, values: members(values) };
-    pools.write(&ConditionalWrite { record: record(SHOP), expected, rrset, fence }).await
+    let fence = Fence {
+        cluster: "prod".parse().unwrap(),
+        epoch: Epoch(epoch),
+    };
+    let rrset = RrSet {
+        ttl: 0,
+        values: members(values),
+    };
+    pools
+        .write(&ConditionalWrite {
+            record: record(SHOP),
+            expected,
+            rrset,
+            fence,
+        })
+        .await
 }
 
 /// An error in Cloudflare's format.
 fn refusal(status: u16, code: i64) -> Reply {
-    let body = json!({ "success": false, "errors": [{ "code": code, "message": "no" }], "result": null }).to_string();
+    let body =
+        json!({ "success": false, "errors": [{ "code": code, "message": "no" }], "result": null })
+            .to_string();
     over_http::refusal(status, "application/json", &body)
 }
 
@@ -122,7 +156,12 @@ impl Subject for AtCloudflare {
         values.sort();
         let description = balancer["description"].as_str().unwrap();
         let marks = description.split("[quorate ").skip(1);
-        Truth { values, fence: marks.map(|text| text.split(']').next().unwrap().to_owned()).collect() }
+        Truth {
+            values,
+            fence: marks
+                .map(|text| text.split(']').next().unwrap().to_owned())
+                .collect(),
+        }
     }
 
     async fn weight(&self, value: &str) -> Option<u32> {
@@ -132,8 +171,11 @@ impl Subject for AtCloudflare {
     }
 
     async fn put_fence(&self, text: Option<&str>) {
-        let mark = text.map(|text| format!(" [quorate {text}]")).unwrap_or_default();
-        self.fake.edit_balancer(SHOP, &json!({ "description": format!("the shop{mark}") }));
+        let mark = text
+            .map(|text| format!(" [quorate {text}]"))
+            .unwrap_or_default();
+        self.fake
+            .edit_balancer(SHOP, &json!({ "description": format!("the shop{mark}") }));
     }
 
     async fn arm(&self, of: Operation, trouble: Trouble) -> Result<Handle, &'static str> {
@@ -141,13 +183,23 @@ impl Subject for AtCloudflare {
             Trouble::EmptyAnswer => Fault::empty(of == Operation::Write),
             other => {
                 let (too_many, expired) = (refusal(429, 971), refusal(401, 1_000));
-                over_http::fault(other, Refusals { too_many, expired, forbidden: refusal(403, 10_000) })
+                over_http::fault(
+                    other,
+                    Refusals {
+                        too_many,
+                        expired,
+                        forbidden: refusal(403, 10_000),
+                    },
+                )
             }
         };
-        self.proxy.fail_next(if of == Operation::Read { READ } else { WRITE }, fault);
+        self.proxy
+            .fail_next(if of == Operation::Read { READ } else { WRITE }, fault);
         let hangs = matches!(trouble, Trouble::Hang { .. });
         let timeout = Duration::from_secs(if hangs { 3 } else { 30 });
-        Ok(Arc::new(CloudflarePools::new(&self.config(timeout)).unwrap()))
+        Ok(Arc::new(
+            CloudflarePools::new(&self.config(timeout)).unwrap(),
+        ))
     }
 
     async fn disarm(&self) -> usize {
@@ -180,18 +232,29 @@ async fn a_switch_is_one_call_and_changes_pools_and_fence_alone() {
     });
     let at = AtCloudflare::start(&kept).await;
     let pools = at.pools();
-    assert_eq!((pools.kind(), pools.grade()), ("cloudflare-pools", Grade::C));
+    assert_eq!(
+        (pools.kind(), pools.grade()),
+        ("cloudflare-pools", Grade::C)
+    );
     let mut before = at.fake.balancer(SHOP);
     for (epoch, value) in [(1, "eu"), (2, "us"), (3, "eu")] {
         at.patches();
         let receipt = switch(&pools, &[value], epoch).await.unwrap();
-        assert!(receipt.0.contains("CF-RAY 8f0815fake-CDG") && receipt.0.contains("modified on 2026"), "{receipt:?}");
+        assert!(
+            receipt.0.contains("CF-RAY 8f0815fake-CDG") && receipt.0.contains("modified on 2026"),
+            "{receipt:?}"
+        );
         assert_eq!(at.patches(), 1, "values and fence change in one call");
         let after = at.fake.balancer(SHOP);
-        assert_eq!(at.fake.pools_of(&after), (vec![value.to_owned()], value.to_owned()));
+        assert_eq!(
+            at.fake.pools_of(&after),
+            (vec![value.to_owned()], value.to_owned())
+        );
         before["default_pools"] = json!([at.fake.pool_id(value)]);
         before["fallback_pool"] = json!(at.fake.pool_id(value));
-        before["description"] = json!(format!("the shop, ask Anna [quorate v=1 cluster=prod epoch={epoch}]"));
+        before["description"] = json!(format!(
+            "the shop, ask Anna [quorate v=1 cluster=prod epoch={epoch}]"
+        ));
         before["modified_on"] = after["modified_on"].clone();
         assert_eq!(after, before, "everything else is kept");
     }
@@ -202,34 +265,79 @@ async fn pools_keep_their_order_and_the_fallback_is_one_of_them_or_named() {
     let at = AtCloudflare::start(&json!({})).await;
     let pools = at.pools();
     let us = at.fake.pool_id("us");
-    at.fake.edit_balancer(SHOP, &json!({ "default_pools": [us, at.fake.pool_id("eu")], "fallback_pool": us }));
+    at.fake.edit_balancer(
+        SHOP,
+        &json!({ "default_pools": [us, at.fake.pool_id("eu")], "fallback_pool": us }),
+    );
     let read = pools.read(&record(SHOP)).await.unwrap();
     assert_eq!(read.rrset.unwrap().values, members(&["eu", "us"]));
     for (epoch, values, order, fallback) in [
-        (1, &["eu", "us", "asia"][..], &["us", "eu", "asia"][..], "us"),
+        (
+            1,
+            &["eu", "us", "asia"][..],
+            &["us", "eu", "asia"][..],
+            "us",
+        ),
         (2, &["asia", "eu"], &["eu", "asia"], "asia"),
         (3, &["eu", "fallback:sorry"], &["eu"], "sorry"),
-        (4, &["fallback:sorry", "us", "asia"], &["asia", "us"], "sorry"),
+        (
+            4,
+            &["fallback:sorry", "us", "asia"],
+            &["asia", "us"],
+            "sorry",
+        ),
         (5, &["us"], &["us"], "us"),
     ] {
         switch(&pools, values, epoch).await.unwrap();
         let (found, last) = at.fake.pools_of(&at.fake.balancer(SHOP));
-        assert_eq!((found, last.as_str()), (order.iter().map(ToString::to_string).collect(), fallback), "{values:?}");
+        assert_eq!(
+            (found, last.as_str()),
+            (order.iter().map(ToString::to_string).collect(), fallback),
+            "{values:?}"
+        );
         let read = pools.read(&record(SHOP)).await.unwrap();
-        assert_eq!((read.rrset.clone().unwrap().values, epoch_of(&read)), (members(values), Some(epoch)));
+        assert_eq!(
+            (read.rrset.clone().unwrap().values, epoch_of(&read)),
+            (members(values), Some(epoch))
+        );
     }
     // A fallback that both regions have is no part of a rollout.
-    at.fake.edit_balancer(SHOP, &json!({ "steering_policy": "random" }));
-    let whole = RrSet { ttl: 0, values: members(&["eu", "fallback:sorry"]) };
+    at.fake
+        .edit_balancer(SHOP, &json!({ "steering_policy": "random" }));
+    let whole = RrSet {
+        ttl: 0,
+        values: members(&["eu", "fallback:sorry"]),
+    };
     let wanted = pools.normalize(&whole.divided(25, members(&["us", "fallback:sorry"])));
     let expected = pools.read(&record(SHOP)).await.unwrap();
-    let fence = Fence { cluster: "prod".parse().unwrap(), epoch: Epoch(6) };
-    pools.write(&ConditionalWrite { record: record(SHOP), expected, rrset: wanted.clone(), fence }).await.unwrap();
-    assert_eq!(pools.read(&record(SHOP)).await.unwrap().rrset.unwrap().values, wanted.values);
+    let fence = Fence {
+        cluster: "prod".parse().unwrap(),
+        epoch: Epoch(6),
+    };
+    pools
+        .write(&ConditionalWrite {
+            record: record(SHOP),
+            expected,
+            rrset: wanted.clone(),
+            fence,
+        })
+        .await
+        .unwrap();
+    assert_eq!(
+        pools
+            .read(&record(SHOP))
+            .await
+            .unwrap()
+            .rrset
+            .unwrap()
+            .values,
+        wanted.values
+    );
     assert_eq!(at.fake.pools_of(&at.fake.balancer(SHOP)).1, "sorry");
     switch(&pools, &["us"], 7).await.unwrap();
     // As the fallback, the other region would get traffic from Cloudflare's own checks. The reading shows that.
-    at.fake.edit_balancer(SHOP, &json!({ "fallback_pool": at.fake.pool_id("eu") }));
+    at.fake
+        .edit_balancer(SHOP, &json!({ "fallback_pool": at.fake.pool_id("eu") }));
     let read = pools.read(&record(SHOP)).await.unwrap();
     assert_eq!(read.rrset.unwrap().values, members(&["us", "fallback:eu"]));
 }
@@ -250,10 +358,16 @@ async fn values_without_a_usable_pool_are_refused_with_a_reason() {
         (&["asia"], "are disabled: asia"),
         (&["fallback:eu"], "no pool but its fallback"),
         (&["eu", "fallback:eu"], "remove the `fallback:`"),
-        (&["eu", "fallback:us", "fallback:sorry"], "one fallback pool"),
+        (
+            &["eu", "fallback:us", "fallback:sorry"],
+            "one fallback pool",
+        ),
     ] {
         let error = switch(&pools, values, 1).await.unwrap_err();
-        assert!(matches!(error, ProviderError::Permanent { .. }), "{values:?}: {error:?}");
+        assert!(
+            matches!(error, ProviderError::Permanent { .. }),
+            "{values:?}: {error:?}"
+        );
         assert!(error.to_string().contains(says), "{values:?}: {error}");
     }
     assert_eq!((at.patches(), at.fake.balancer(SHOP)), (0, before));
@@ -265,22 +379,53 @@ async fn values_without_a_usable_pool_are_refused_with_a_reason() {
 
     let nothing = record("nothing.example.test");
     let expected = pools.read(&nothing).await.unwrap();
-    let fence = Fence { cluster: "prod".parse().unwrap(), epoch: Epoch(1) };
-    let rrset = RrSet { ttl: 0, values: members(&["eu"]) };
-    let error =
-        pools.write(&ConditionalWrite { record: nothing, expected, rrset, fence }).await.unwrap_err().to_string();
-    assert!(error.contains("no load balancer nothing.example.test in example.test; create it"), "{error}");
+    let fence = Fence {
+        cluster: "prod".parse().unwrap(),
+        epoch: Epoch(1),
+    };
+    let rrset = RrSet {
+        ttl: 0,
+        values: members(&["eu"]),
+    };
+    let error = pools
+        .write(&ConditionalWrite {
+            record: nothing,
+            expected,
+            rrset,
+            fence,
+        })
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("no load balancer nothing.example.test in example.test; create it"),
+        "{error}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_answer_and_a_deleted_load_balancer_are_noticed() {
     let at = AtCloudflare::start(&json!({})).await;
     let pools = at.pools();
-    let other = json!({ "success": true, "errors": [], "messages": [], "result": at.fake.balancer(SHOP) });
-    let reply = Reply { status: 200, headers: vec![], body: other.to_string() };
-    at.proxy.fail_next(WRITE, Fault::Answer { reply, applied: false });
+    let other =
+        json!({ "success": true, "errors": [], "messages": [], "result": at.fake.balancer(SHOP) });
+    let reply = Reply {
+        status: 200,
+        headers: vec![],
+        body: other.to_string(),
+    };
+    at.proxy.fail_next(
+        WRITE,
+        Fault::Answer {
+            reply,
+            applied: false,
+        },
+    );
     let error = switch(&pools, &["us"], 1).await.unwrap_err();
-    assert!(matches!(error, ProviderError::Indeterminate(_)), "{error:?}");
+    assert!(
+        matches!(error, ProviderError::Indeterminate(_)),
+        "{error:?}"
+    );
 
     at.proxy.fail_next(WRITE, Fault::Hold);
     let (wrote, ()) = tokio::join!(switch(&pools, &["us"], 2), async {
@@ -295,11 +440,23 @@ async fn a_wrong_answer_and_a_deleted_load_balancer_are_noticed() {
 async fn permissions_are_checked_without_changing_anything() {
     let at = AtCloudflare::start(&json!({})).await;
     let outcome = |findings: &[Finding], subject: &str| {
-        findings.iter().find(|finding| finding.subject == subject).map(|finding| finding.outcome)
+        findings
+            .iter()
+            .find(|finding| finding.subject == subject)
+            .map(|finding| finding.outcome)
     };
-    let (pass, fail, unknown) = (Some(RuleOutcome::Pass), Some(RuleOutcome::Fail), Some(RuleOutcome::Unknown));
+    let (pass, fail, unknown) = (
+        Some(RuleOutcome::Pass),
+        Some(RuleOutcome::Fail),
+        Some(RuleOutcome::Unknown),
+    );
     let look = async |pools: CloudflarePools| pools.check_permissions(&record(SHOP)).await;
-    let without = |lost: Scope| ALL.iter().copied().filter(|scope| *scope != lost).collect::<Vec<_>>();
+    let without = |lost: Scope| {
+        ALL.iter()
+            .copied()
+            .filter(|scope| *scope != lost)
+            .collect::<Vec<_>>()
+    };
 
     at.fake.set_scopes(&without(Scope::PoolsEdit));
     let all = look(at.pools()).await;
@@ -311,38 +468,82 @@ async fn permissions_are_checked_without_changing_anything() {
     at.fake.set_scopes(&without(Scope::PoolsRead));
     let blind = look(at.pools()).await;
     assert_eq!(outcome(&blind, ZONE_FINDING), fail);
-    assert!(format!("{blind:?}").contains("Monitors and Pools / Read") && !format!("{blind:?}").contains(TOKEN));
+    assert!(
+        format!("{blind:?}").contains("Monitors and Pools / Read")
+            && !format!("{blind:?}").contains(TOKEN)
+    );
 
     // With the ids in the configuration, one permission is enough.
-    at.fake.set_scopes(&[Scope::BalancersRead, Scope::BalancersEdit]);
+    at.fake
+        .set_scopes(&[Scope::BalancersRead, Scope::BalancersEdit]);
     let mut with_ids = at.config(Duration::from_secs(30));
     with_ids.access.zone_ids = BTreeMap::from([(ZONE.parse().unwrap(), ZONE_ID.to_owned())]);
-    with_ids.pool_ids = ["eu", "us"].map(|name| (name.parse().unwrap(), at.fake.pool_id(name))).into();
+    with_ids.pool_ids = ["eu", "us"]
+        .map(|name| (name.parse().unwrap(), at.fake.pool_id(name)))
+        .into();
     let with_ids = CloudflarePools::new(&with_ids).unwrap();
     let findings = with_ids.check_permissions(&record(SHOP)).await;
-    assert_eq!((outcome(&findings, PERMISSIONS), outcome(&findings, "pools")), (pass, unknown), "{findings:?}");
+    assert_eq!(
+        (outcome(&findings, PERMISSIONS), outcome(&findings, "pools")),
+        (pass, unknown),
+        "{findings:?}"
+    );
     switch(&with_ids, &["us"], 1).await.unwrap();
-    assert_eq!(with_ids.read(&record(SHOP)).await.unwrap().rrset.unwrap().values, members(&["us"]));
+    assert_eq!(
+        with_ids
+            .read(&record(SHOP))
+            .await
+            .unwrap()
+            .rrset
+            .unwrap()
+            .values,
+        members(&["us"])
+    );
 
     // Only settings that really send traffic elsewhere are named.
     at.fake.set_scopes(ALL);
     for (fields, wanted) in [
-        (json!({ "region_pools": { "WNAM": [at.fake.pool_id("eu")] } }), unknown),
+        (
+            json!({ "region_pools": { "WNAM": [at.fake.pool_id("eu")] } }),
+            unknown,
+        ),
         (json!({ "steering_policy": "off" }), pass),
-        (json!({ "rules": [{ "name": "api", "disabled": false }] }), unknown),
-        (json!({ "rules": [{ "name": "api", "disabled": true }] }), pass),
+        (
+            json!({ "rules": [{ "name": "api", "disabled": false }] }),
+            unknown,
+        ),
+        (
+            json!({ "rules": [{ "name": "api", "disabled": true }] }),
+            pass,
+        ),
         (json!({ "enabled": false }), fail),
     ] {
         at.fake.edit_balancer(SHOP, &fields);
-        assert_eq!(outcome(&look(at.pools()).await, "steering"), wanted, "{fields}");
+        assert_eq!(
+            outcome(&look(at.pools()).await, "steering"),
+            wanted,
+            "{fields}"
+        );
     }
     let (before, changes) = (at.fake.balancer(SHOP), at.fake.changes().len());
     at.fake.set_token_status("expired");
     let expired = look(at.pools()).await;
-    assert!(expired.iter().all(|finding| finding.outcome != RuleOutcome::Pass), "{expired:?}");
-    assert_eq!((at.fake.balancer(SHOP), at.fake.changes().len()), (before, changes));
+    assert!(
+        expired
+            .iter()
+            .all(|finding| finding.outcome != RuleOutcome::Pass),
+        "{expired:?}"
+    );
+    assert_eq!(
+        (at.fake.balancer(SHOP), at.fake.changes().len()),
+        (before, changes)
+    );
     let policy = at.pools().policy(&[record(SHOP)]);
-    for text in ["Zone / Load Balancers / Edit", "Account / Load Balancing: Monitors and Pools / Read", ZONE] {
+    for text in [
+        "Zone / Load Balancers / Edit",
+        "Account / Load Balancing: Monitors and Pools / Read",
+        ZONE,
+    ] {
         assert!(policy[0].text.contains(text), "{policy:?}");
     }
 }

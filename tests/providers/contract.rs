@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures::FutureExt;
 use quorate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
-use quorate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt};
+use quorate::providers::{
+    ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
+};
 
 use crate::providers::cases::{self, Case};
 
@@ -96,8 +98,16 @@ pub trait Subject: Send + Sync {
     /// A record of a type that the provider cannot switch, or why there is none.
     fn misfit(&self) -> Result<Record, &'static str> {
         let record = self.record();
-        let (rtype, ttl) = if record.rtype.is_in_dns() { (RecordType::Pool, 0) } else { (RecordType::A, 60) };
-        Ok(Record { rtype, ttl, ..record })
+        let (rtype, ttl) = if record.rtype.is_in_dns() {
+            (RecordType::Pool, 0)
+        } else {
+            (RecordType::A, 60)
+        };
+        Ok(Record {
+            rtype,
+            ttl,
+            ..record
+        })
     }
 
     /// Whether a write changes all values in one step.
@@ -169,14 +179,24 @@ impl Bench<'_> {
 
     pub fn rrset(&self, values: &[&str]) -> RrSet {
         let Record { rtype, ttl, .. } = self.subject.record();
-        let values: BTreeSet<_> =
-            values.iter().map(|value| RecordValue::parse(rtype, value).expect("a value")).collect();
+        let values: BTreeSet<_> = values
+            .iter()
+            .map(|value| RecordValue::parse(rtype, value).expect("a value"))
+            .collect();
         self.subject.provider().normalize(&RrSet { ttl, values })
     }
 
     pub fn change(&self, expected: Reading, values: &[&str], epoch: u64) -> ConditionalWrite {
-        let fence = Fence { cluster: CLUSTER.parse().expect("an id"), epoch: Epoch(epoch) };
-        ConditionalWrite { record: self.subject.record(), expected, rrset: self.rrset(values), fence }
+        let fence = Fence {
+            cluster: CLUSTER.parse().expect("an id"),
+            epoch: Epoch(epoch),
+        };
+        ConditionalWrite {
+            record: self.subject.record(),
+            expected,
+            rrset: self.rrset(values),
+            fence,
+        }
     }
 
     /// Reads the record. On a busy machine the server may not answer in time, so this reads again,
@@ -197,7 +217,10 @@ impl Bench<'_> {
     /// Reads the record and switches it to these values, like the leader.
     pub async fn switch(&self, values: &[&str], epoch: u64) -> Result<Receipt, ProviderError> {
         let expected = self.read().await;
-        self.subject.provider().write(&self.change(expected, values, epoch)).await
+        self.subject
+            .provider()
+            .write(&self.change(expected, values, epoch))
+            .await
     }
 
     /// Resets the record to its first value under a new epoch.
@@ -210,9 +233,16 @@ impl Bench<'_> {
 
     /// Checks that the server has these values and this epoch, and that a read returns them.
     pub async fn must_be(&self, values: &[&str], epoch: u64) {
-        assert_eq!(self.subject.truth().await, truth_of(values, epoch), "epoch {epoch}");
+        assert_eq!(
+            self.subject.truth().await,
+            truth_of(values, epoch),
+            "epoch {epoch}"
+        );
         let reading = self.read().await;
-        assert_eq!((reading.rrset.as_ref(), epoch_of(&reading)), (Some(&self.rrset(values)), Some(epoch)));
+        assert_eq!(
+            (reading.rrset.as_ref(), epoch_of(&reading)),
+            (Some(&self.rrset(values)), Some(epoch))
+        );
     }
 
     /// Completes a write like the leader: reads, and writes again under the same epoch if necessary.
@@ -220,7 +250,10 @@ impl Bench<'_> {
         let found = self.read().await;
         if found.rrset.as_ref() != Some(&self.rrset(values)) || epoch_of(&found) != Some(epoch) {
             let provider = self.subject.provider();
-            provider.write(&self.change(found, values, epoch)).await.expect("the epoch can be finished");
+            provider
+                .write(&self.change(found, values, epoch))
+                .await
+                .expect("the epoch can be finished");
         }
         self.must_be(values, epoch).await;
     }
@@ -237,7 +270,10 @@ impl Bench<'_> {
 pub fn truth_of(values: &[&str], epoch: u64) -> Truth {
     let mut values: Vec<_> = values.iter().map(|&value| value.to_owned()).collect();
     values.sort();
-    Truth { values, fence: vec![format!("v=1 cluster={CLUSTER} epoch={epoch}")] }
+    Truth {
+        values,
+        fence: vec![format!("v=1 cluster={CLUSTER} epoch={epoch}")],
+    }
 }
 
 pub fn epoch_of(reading: &Reading) -> Option<u64> {
@@ -257,21 +293,36 @@ pub struct Column {
 
 /// Runs all cases on a subject, also after a failure.
 pub async fn run(subject: &dyn Subject, cases: &[(&str, Case)]) -> Column {
-    let bench = Bench { subject, epoch: Mutex::new(0) };
+    let bench = Bench {
+        subject,
+        epoch: Mutex::new(0),
+    };
     let (begun, mut outcomes) = (Instant::now(), Vec::new());
     for (_, case) in cases {
-        let ran = AssertUnwindSafe(cases::run(*case, &bench)).catch_unwind().await;
+        let ran = AssertUnwindSafe(cases::run(*case, &bench))
+            .catch_unwind()
+            .await;
         let left = subject.disarm().await;
         outcomes.push(match ran {
-            Ok(Outcome::Ok) if left > 0 => Outcome::Failed(format!("{left} faults were met by no call")),
+            Ok(Outcome::Ok) if left > 0 => {
+                Outcome::Failed(format!("{left} faults were met by no call"))
+            }
             Ok(outcome) => outcome,
             Err(panic) => Outcome::Failed(said(panic.as_ref())),
         });
     }
-    Column { name: subject.name(), grade: bench.grade(), outcomes, took: begun.elapsed() }
+    Column {
+        name: subject.name(),
+        grade: bench.grade(),
+        outcomes,
+        took: begun.elapsed(),
+    }
 }
 
 fn said(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    let text = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("it panicked").to_owned()
 }

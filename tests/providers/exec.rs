@@ -66,7 +66,9 @@ impl Stage {
         }
         let book = Book::seeded(&pool(), MEMBERS[0]);
         fs::set_permissions(book.dir(), fs::Permissions::from_mode(0o755)).unwrap();
-        let text = SCRIPT.replace("@DIR@", &book.dir().display().to_string()).replace("@EXAMPLE@", EXAMPLE);
+        let text = SCRIPT
+            .replace("@DIR@", &book.dir().display().to_string())
+            .replace("@EXAMPLE@", EXAMPLE);
         let text = text.replace("@RETRY_AFTER@", &RETRY_AFTER.as_secs().to_string());
         let program = book.dir().join("hook");
         fs::write(&program, text).unwrap();
@@ -75,17 +77,33 @@ impl Stage {
     }
 
     fn with(&self, timeout: Duration) -> Handle {
-        Arc::new(Exec::new(&ExecConfig { timeout, ..config(&self.program) }).unwrap())
+        Arc::new(
+            Exec::new(&ExecConfig {
+                timeout,
+                ..config(&self.program)
+            })
+            .unwrap(),
+        )
     }
 }
 
 fn config(program: &Path) -> ExecConfig {
     let timeout = Duration::from_secs(30);
-    ExecConfig { program: program.into(), arguments: vec![], grade: Grade::B, timeout, supports_weights: true }
+    ExecConfig {
+        program: program.into(),
+        arguments: vec![],
+        grade: Grade::B,
+        timeout,
+        supports_weights: true,
+    }
 }
 
 fn fault_file(of: Operation) -> &'static str {
-    if of == Operation::Read { "fault-read" } else { "fault-write" }
+    if of == Operation::Read {
+        "fault-read"
+    } else {
+        "fault-write"
+    }
 }
 
 fn fail_next(dir: &Path, of: Operation, fault: &str) {
@@ -149,12 +167,20 @@ impl Subject for Stage {
             Trouble::Held => "held",
         };
         fail_next(self.book.dir(), of, fault);
-        Ok(if matches!(trouble, Trouble::Hang { .. }) { self.with(Duration::from_secs(5)) } else { self.provider() })
+        Ok(if matches!(trouble, Trouble::Hang { .. }) {
+            self.with(Duration::from_secs(5))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
-        let armed = [Operation::Read, Operation::Write].map(|of| self.book.dir().join(fault_file(of)));
-        armed.iter().filter(|file| fs::remove_file(file).is_ok()).count()
+        let armed =
+            [Operation::Read, Operation::Write].map(|of| self.book.dir().join(fault_file(of)));
+        armed
+            .iter()
+            .filter(|file| fs::remove_file(file).is_ok())
+            .count()
     }
 
     async fn sent(&self) -> usize {
@@ -183,7 +209,11 @@ impl Subject for Stage {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_run_that_takes_too_long_is_killed_with_its_children() {
     let Some(stage) = Stage::new() else { return };
-    let impatient = Exec::new(&ExecConfig { timeout: Duration::from_secs(3), ..config(&stage.program) }).unwrap();
+    let impatient = Exec::new(&ExecConfig {
+        timeout: Duration::from_secs(3),
+        ..config(&stage.program)
+    })
+    .unwrap();
     fail_next(stage.book.dir(), Operation::Read, "hang");
     let error = impatient.read(&pool()).await.unwrap_err().to_string();
     assert!(error.contains("was killed after 3s"), "{error}");
@@ -194,7 +224,9 @@ async fn a_run_that_takes_too_long_is_killed_with_its_children() {
     fs::remove_file(stage.book.dir().join("grandchild")).unwrap();
     fail_next(stage.book.dir(), Operation::Read, "hang");
     let started = async {
-        while fs::read_to_string(stage.book.dir().join("grandchild")).map_or(true, |text| text.trim().is_empty()) {
+        while fs::read_to_string(stage.book.dir().join("grandchild"))
+            .map_or(true, |text| text.trim().is_empty())
+        {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -223,18 +255,39 @@ async fn a_program_that_others_could_change_is_refused_before_every_run() {
     assert!(refused(stage.book.dir()).contains("no executable file"));
     let exec = Exec::new(&config(&stage.program)).unwrap();
     for (path, mode, said) in [
-        (stage.program.as_path(), 0o757, "may be changed by others (mode 0757)"),
-        (stage.program.as_path(), 0o775, "may be changed by others (mode 0775)"),
+        (
+            stage.program.as_path(),
+            0o757,
+            "may be changed by others (mode 0757)",
+        ),
+        (
+            stage.program.as_path(),
+            0o775,
+            "may be changed by others (mode 0775)",
+        ),
         (stage.program.as_path(), 0o644, "no executable file"),
-        (stage.book.dir(), 0o777, "may be changed by others (mode 0777)"),
+        (
+            stage.book.dir(),
+            0o777,
+            "may be changed by others (mode 0777)",
+        ),
     ] {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         assert!(refused(&stage.program).contains(said), "{said}");
         let error = exec.read(&pool()).await.unwrap_err();
-        assert!(matches!(&error, ProviderError::Permanent { message, .. } if message.contains(said)), "{error:?}");
+        assert!(
+            matches!(&error, ProviderError::Permanent { message, .. } if message.contains(said)),
+            "{error:?}"
+        );
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
-    assert!(Exec::new(&ExecConfig { grade: Grade::A, ..config(&stage.program) }).is_err());
+    assert!(
+        Exec::new(&ExecConfig {
+            grade: Grade::A,
+            ..config(&stage.program)
+        })
+        .is_err()
+    );
     exec.read(&pool()).await.unwrap();
 }
 
@@ -246,16 +299,34 @@ async fn each_question_names_its_service() {
     for (service, epoch) in [("web", 1), ("shop", 2)] {
         let exec = for_service(&plain, &service.parse().unwrap());
         let receipt = switch(&*exec, &pool(), &MEMBERS[..1], epoch).await.unwrap();
-        assert!(receipt.0.starts_with(&format!("epoch {epoch} of {service} in prod is in ")), "{receipt:?}");
+        assert!(
+            receipt
+                .0
+                .starts_with(&format!("epoch {epoch} of {service} in prod is in ")),
+            "{receipt:?}"
+        );
         assert_eq!(stage.book.service(&pool()).as_deref(), Some(service));
     }
     // Reads do so, too. Without a service the question has `null`.
     let out = stage.book.dir().join("question");
-    fs::write(&stage.program, format!("#!/bin/sh\ncat > {}\necho '{{\"values\":[]}}'\n", out.display())).unwrap();
-    for (exec, service) in [(for_service(&plain, &"web".parse().unwrap()), json!("web")), (plain, json!(null))] {
+    fs::write(
+        &stage.program,
+        format!(
+            "#!/bin/sh\ncat > {}\necho '{{\"values\":[]}}'\n",
+            out.display()
+        ),
+    )
+    .unwrap();
+    for (exec, service) in [
+        (for_service(&plain, &"web".parse().unwrap()), json!("web")),
+        (plain, json!(null)),
+    ] {
         exec.read(&pool()).await.unwrap();
         let question: Value = serde_json::from_slice(&fs::read(&out).unwrap()).unwrap();
-        assert_eq!((&question["call"], &question["service"]), (&json!("read"), &service));
+        assert_eq!(
+            (&question["call"], &question["service"]),
+            (&json!("read"), &service)
+        );
     }
 }
 
@@ -263,12 +334,30 @@ async fn each_question_names_its_service() {
 async fn a_program_sees_nothing_of_the_nodes_environment() {
     let Some(stage) = Stage::new() else { return };
     let out = stage.book.dir().join("environment");
-    let text = format!("#!/bin/sh\ncat > /dev/null\n/usr/bin/env > {}\necho '{{\"values\":[]}}'\n", out.display());
+    let text = format!(
+        "#!/bin/sh\ncat > /dev/null\n/usr/bin/env > {}\necho '{{\"values\":[]}}'\n",
+        out.display()
+    );
     fs::write(&stage.program, text).unwrap();
-    let exec = Exec::new(&ExecConfig { arguments: vec!["x y".to_owned()], ..config(&stage.program) }).unwrap();
+    let exec = Exec::new(&ExecConfig {
+        arguments: vec!["x y".to_owned()],
+        ..config(&stage.program)
+    })
+    .unwrap();
     assert_eq!(exec.read(&pool()).await.unwrap().rrset, None);
     let environment = fs::read_to_string(out).unwrap();
-    let names: Vec<_> = environment.lines().filter_map(|line| line.split('=').next()).collect();
-    assert!(names.iter().all(|name| ["PATH", "LANG", "PWD", "SHLVL", "_", "OLDPWD"].contains(name)), "{names:?}");
-    assert!(environment.contains("PATH=/usr/local/bin:/usr/bin:/bin\n"), "{environment}");
+    let names: Vec<_> = environment
+        .lines()
+        .filter_map(|line| line.split('=').next())
+        .collect();
+    assert!(
+        names
+            .iter()
+            .all(|name| ["PATH", "LANG", "PWD", "SHLVL", "_", "OLDPWD"].contains(name)),
+        "{names:?}"
+    );
+    assert!(
+        environment.contains("PATH=/usr/local/bin:/usr/bin:/bin\n"),
+        "{environment}"
+    );
 }

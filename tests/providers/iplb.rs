@@ -27,7 +27,16 @@ struct AtBalancer {
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
     let fake = FakeOvh::start("example.test").await;
-    fake.seed_farm(BALANCER, ("http", 7), "web", &[(811, "web-a", true), (812, "web-b", false), (813, "web-c", false)]);
+    fake.seed_farm(
+        BALANCER,
+        ("http", 7),
+        "web",
+        &[
+            (811, "web-a", true),
+            (812, "web-b", false),
+            (813, "web-c", false),
+        ],
+    );
     // A farm without traffic.
     fake.seed_farm(BALANCER, ("http", 8), "idle", &[(821, "idle-a", false)]);
     // Deployments end at once, so that the truth is never pending.
@@ -49,7 +58,9 @@ fn record(name: &str) -> Record {
 impl AtBalancer {
     fn with(&self, timeout: Duration) -> Handle {
         let config = OvhConfig {
-            endpoint: format!("http://{}/1.0", self.proxy.address).parse().unwrap(),
+            endpoint: format!("http://{}/1.0", self.proxy.address)
+                .parse()
+                .unwrap(),
             application_key: Secret::new(APPLICATION_KEY),
             application_secret: Secret::new(APPLICATION_SECRET),
             consumer_key: Secret::new(CONSUMER_KEY),
@@ -90,20 +101,32 @@ impl Subject for AtBalancer {
     async fn truth(&self) -> Truth {
         let farm = self.farm();
         let name = farm.display_name.clone().unwrap_or_default();
-        let note = name.split_once("_quorate ").map(|(_, note)| note.split(' ').take(3).collect::<Vec<_>>().join(" "));
-        Truth { values: farm.taking(), fence: note.into_iter().collect() }
+        let note = name
+            .split_once("_quorate ")
+            .map(|(_, note)| note.split(' ').take(3).collect::<Vec<_>>().join(" "));
+        Truth {
+            values: farm.taking(),
+            fence: note.into_iter().collect(),
+        }
     }
 
     async fn weight(&self, value: &str) -> Option<u32> {
         let farm = self.farm();
-        let server = farm.servers.values().find(|server| server.display_name.as_deref() == Some(value))?;
+        let server = farm
+            .servers
+            .values()
+            .find(|server| server.display_name.as_deref() == Some(value))?;
         server.weight.and_then(|weight| weight.try_into().ok())
     }
 
     async fn put_fence(&self, text: Option<&str>) {
         let name = text.map_or_else(|| "web".to_owned(), |text| format!("web _quorate {text}"));
         self.fake.balancer(BALANCER, |balancer| {
-            balancer.staged.get_mut(&("http".to_owned(), 7)).expect("the farm").display_name = Some(name);
+            balancer
+                .staged
+                .get_mut(&("http".to_owned(), 7))
+                .expect("the farm")
+                .display_name = Some(name);
             balancer.settle();
         });
     }
@@ -118,7 +141,11 @@ impl Subject for AtBalancer {
             // A refusal or a delay happens at the first step, everything else at the decisive one.
             (
                 Operation::Write,
-                Trouble::TooMany | Trouble::PutOff | Trouble::Expired | Trouble::Forbidden | Trouble::Held,
+                Trouble::TooMany
+                | Trouble::PutOff
+                | Trouble::Expired
+                | Trouble::Forbidden
+                | Trouble::Held,
             ) => STAGE,
             (Operation::Write, _) => PUBLISH,
         };
@@ -129,7 +156,11 @@ impl Subject for AtBalancer {
         }
         self.proxy.fail_next(call, fault);
         let hangs = matches!(trouble, Trouble::Hang { .. });
-        Ok(if hangs { self.with(Duration::from_secs(3)) } else { self.provider() })
+        Ok(if hangs {
+            self.with(Duration::from_secs(3))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
@@ -149,6 +180,8 @@ impl Subject for AtBalancer {
     }
 
     fn secrets(&self) -> Vec<String> {
-        [APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY].map(str::to_owned).into()
+        [APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY]
+            .map(str::to_owned)
+            .into()
     }
 }

@@ -30,7 +30,12 @@ use futures::future::{BoxFuture, ready};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_provider_of_each_grade_passes_every_case() {
-    run_contract(vec![rfc2136::bind().boxed(), cloudflare::subject().boxed(), ovh::subject().boxed()]).await;
+    run_contract(vec![
+        rfc2136::bind().boxed(),
+        cloudflare::subject().boxed(),
+        ovh::subject().boxed(),
+    ])
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -55,10 +60,17 @@ async fn run_contract(subjects: Vec<BoxFuture<'static, Option<Box<dyn Subject>>>
     let mut running = vec![];
     // Start them in this thread: some servers end with the thread that started them.
     for subject in subjects {
-        let Some(subject) = subject.await else { continue };
-        running.push(tokio::spawn(async move { contract::run(subject.as_ref(), CASES).await }));
+        let Some(subject) = subject.await else {
+            continue;
+        };
+        running.push(tokio::spawn(async move {
+            contract::run(subject.as_ref(), CASES).await
+        }));
     }
-    let columns: Result<Vec<Column>, _> = futures::future::join_all(running).await.into_iter().collect();
+    let columns: Result<Vec<Column>, _> = futures::future::join_all(running)
+        .await
+        .into_iter()
+        .collect();
     table::conclude(&columns.expect("a panic of a case is caught"));
 }
 
@@ -67,15 +79,34 @@ async fn run_contract(subjects: Vec<BoxFuture<'static, Option<Box<dyn Subject>>>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn the_contract_finds_a_provider_that_checks_nothing() {
-    let Some(subject) = rfc2136::bind().await else { return };
-    let cases: Vec<_> = CASES.iter().copied().filter(|(_, case)| !case.is_trouble()).collect();
+    let Some(subject) = rfc2136::bind().await else {
+        return;
+    };
+    let cases: Vec<_> = CASES
+        .iter()
+        .copied()
+        .filter(|(_, case)| !case.is_trouble())
+        .collect();
     let column = contract::run(&careless::Unconditional(subject), &cases).await;
     let outcomes = cases.iter().map(|(title, _)| *title).zip(&column.outcomes);
-    let failed: Vec<_> =
-        outcomes.filter(|(_, outcome)| matches!(outcome, Outcome::Failed(_))).map(|(title, _)| title).collect();
-    for wanted in ["stale: the old reading", "stale: only the fence moved", "stale: only the values moved", "duplicate"]
-    {
-        assert!(failed.contains(&wanted), "{wanted} passes without a condition; these fail: {failed:?}");
+    let failed: Vec<_> = outcomes
+        .filter(|(_, outcome)| matches!(outcome, Outcome::Failed(_)))
+        .map(|(title, _)| title)
+        .collect();
+    for wanted in [
+        "stale: the old reading",
+        "stale: only the fence moved",
+        "stale: only the values moved",
+        "duplicate",
+    ] {
+        assert!(
+            failed.contains(&wanted),
+            "{wanted} passes without a condition; these fail: {failed:?}"
+        );
     }
-    println!("TABLE: a provider without a condition fails {} cases: {}", failed.len(), failed.join("; "));
+    println!(
+        "TABLE: a provider without a condition fails {} cases: {}",
+        failed.len(),
+        failed.join("; ")
+    );
 }

@@ -24,8 +24,15 @@ pub struct OverHttp {
 
 /// A refusal with a body of this type.
 pub fn refusal(status: u16, content_type: &str, body: &str) -> Reply {
-    let headers = vec![("content-type", content_type.to_owned()), ("retry-after", RETRY_AFTER.as_secs().to_string())];
-    Reply { status, headers, body: body.to_owned() }
+    let headers = vec![
+        ("content-type", content_type.to_owned()),
+        ("retry-after", RETRY_AFTER.as_secs().to_string()),
+    ];
+    Reply {
+        status,
+        headers,
+        body: body.to_owned(),
+    }
 }
 
 /// The HTTP fault for each trouble. An API with a different one calls this for the others.
@@ -47,13 +54,22 @@ pub fn fault(trouble: Trouble, refusals: Refusals) -> Fault {
 impl OverHttp {
     /// Makes the next such call fail.
     pub fn fail_next(&self, of: Operation, trouble: Trouble) {
-        let call = if of == Operation::Read { self.read } else { self.write };
-        self.proxy.fail_next(call, fault(trouble, self.refusals.clone()));
+        let call = if of == Operation::Read {
+            self.read
+        } else {
+            self.write
+        };
+        self.proxy
+            .fail_next(call, fault(trouble, self.refusals.clone()));
     }
 
     /// How many write calls were sent since the last time.
     pub fn sent(&self) -> usize {
         let (method, path) = self.write;
-        self.proxy.take_log().iter().filter(|call| call.starts_with(method) && call.contains(path)).count()
+        self.proxy
+            .take_log()
+            .iter()
+            .filter(|call| call.starts_with(method) && call.contains(path))
+            .count()
     }
 }

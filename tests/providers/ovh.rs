@@ -44,7 +44,9 @@ fn record(name: &str) -> Record {
 
 /// An error in OVH's format.
 fn refusal(status: u16, code: &str) -> Reply {
-    let body = format!(r#"{{"message":"refused","errorCode":"{code}","httpCode":"{status}","class":"Client"}}"#);
+    let body = format!(
+        r#"{{"message":"refused","errorCode":"{code}","httpCode":"{status}","class":"Client"}}"#
+    );
     over_http::refusal(status, "application/json", &body)
 }
 
@@ -66,14 +68,19 @@ pub fn fault(of: Operation, trouble: Trouble) -> Fault {
 /// A write publishes the values and then the fence. Only the first publication must not be repeated.
 pub fn sent(proxy: &FaultProxy) -> usize {
     let log = proxy.take_log();
-    let publications = log.iter().filter(|call| call.starts_with("POST") && call.ends_with("/refresh")).count();
+    let publications = log
+        .iter()
+        .filter(|call| call.starts_with("POST") && call.ends_with("/refresh"))
+        .count();
     publications.div_ceil(2)
 }
 
 impl AtOvh {
     fn with(&self, timeout: Duration) -> Handle {
         let config = OvhConfig {
-            endpoint: format!("http://{}/1.0", self.proxy.address).parse().unwrap(),
+            endpoint: format!("http://{}/1.0", self.proxy.address)
+                .parse()
+                .unwrap(),
             application_key: Secret::new(APPLICATION_KEY),
             application_secret: Secret::new(APPLICATION_SECRET),
             consumer_key: Secret::new(CONSUMER_KEY),
@@ -113,14 +120,23 @@ impl Subject for AtOvh {
     async fn truth(&self) -> Truth {
         tokio::task::block_in_place(|| {
             let texts = dig(self.fake.dns, &format!("_quorate.www.{ZONE}"), "TXT");
-            let fence = texts.iter().map(|text| text.trim_matches('"').to_owned()).collect();
-            Truth { values: dig(self.fake.dns, &format!("www.{ZONE}"), "A"), fence }
+            let fence = texts
+                .iter()
+                .map(|text| text.trim_matches('"').to_owned())
+                .collect();
+            Truth {
+                values: dig(self.fake.dns, &format!("www.{ZONE}"), "A"),
+                fence,
+            }
         })
     }
 
     async fn put_fence(&self, text: Option<&str>) {
         let staged = self.fake.staged(ZONE);
-        let fence = staged.iter().find(|record| record.field_type == "TXT").expect("a fence");
+        let fence = staged
+            .iter()
+            .find(|record| record.field_type == "TXT")
+            .expect("a fence");
         // The fake cannot delete, so an older fence of our own replaces it.
         let text = text.unwrap_or("v=1 cluster=prod epoch=0");
         self.fake.restage(ZONE, fence.id, &format!("\"{text}\""));
@@ -133,12 +149,18 @@ impl Subject for AtOvh {
             // A refusal or a delay happens at the first step, everything else at the decisive one.
             (
                 Operation::Write,
-                Trouble::TooMany | Trouble::PutOff | Trouble::Expired | Trouble::Forbidden | Trouble::Held,
+                Trouble::TooMany
+                | Trouble::PutOff
+                | Trouble::Expired
+                | Trouble::Forbidden
+                | Trouble::Held,
             ) => STAGE,
             (Operation::Write, _) => PUBLISH,
         };
         if trouble == Trouble::Garbage && of == Operation::Write {
-            return Err("a refresh of OVH answers 200 without content, and whatever it holds is not read");
+            return Err(
+                "a refresh of OVH answers 200 without content, and whatever it holds is not read",
+            );
         }
         let fault = fault(of, trouble);
         if trouble == Trouble::PutOff {
@@ -147,7 +169,11 @@ impl Subject for AtOvh {
         }
         self.proxy.fail_next(call, fault);
         let hangs = matches!(trouble, Trouble::Hang { .. });
-        Ok(if hangs { self.with(Duration::from_secs(3)) } else { self.provider() })
+        Ok(if hangs {
+            self.with(Duration::from_secs(3))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
@@ -167,6 +193,8 @@ impl Subject for AtOvh {
     }
 
     fn secrets(&self) -> Vec<String> {
-        [APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY].map(str::to_owned).into()
+        [APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY]
+            .map(str::to_owned)
+            .into()
     }
 }

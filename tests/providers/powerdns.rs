@@ -26,7 +26,13 @@ struct AtPowerDns {
 
 /// The server, with `www` in the EU and an alias.
 pub fn server() -> Option<PowerDnsServer> {
-    PowerDnsServer::start(ZONE, &[(WWW, "A", 60, EU), ("cdn.example.test", "CNAME", 60, "eu.example.net")])
+    PowerDnsServer::start(
+        ZONE,
+        &[
+            (WWW, "A", 60, EU),
+            ("cdn.example.test", "CNAME", 60, "eu.example.net"),
+        ],
+    )
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
@@ -56,7 +62,13 @@ fn config(api: SocketAddr) -> PowerDnsConfig {
 
 impl AtPowerDns {
     fn with(&self, timeout: Duration) -> Handle {
-        Arc::new(PowerDns::new(&PowerDnsConfig { timeout, ..config(self.http.proxy.address) }).unwrap())
+        Arc::new(
+            PowerDns::new(&PowerDnsConfig {
+                timeout,
+                ..config(self.http.proxy.address)
+            })
+            .unwrap(),
+        )
     }
 }
 
@@ -95,7 +107,11 @@ impl Subject for AtPowerDns {
 
     async fn arm(&self, of: Operation, trouble: Trouble) -> Result<Handle, &'static str> {
         self.http.fail_next(of, trouble);
-        Ok(if matches!(trouble, Trouble::Hang { .. }) { self.with(Duration::from_secs(3)) } else { self.provider() })
+        Ok(if matches!(trouble, Trouble::Hang { .. }) {
+            self.with(Duration::from_secs(3))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
@@ -125,50 +141,97 @@ async fn aliases_new_records_disabled_values_and_refusals() {
     let powerdns = PowerDns::new(&config(server.api_address())).unwrap();
     assert_eq!(powerdns.grade(), Grade::C);
     let cdn = record("cdn.example.test", RecordType::Cname);
-    switch(&powerdns, &cdn, &["us.example.net"], 1).await.unwrap();
+    switch(&powerdns, &cdn, &["us.example.net"], 1)
+        .await
+        .unwrap();
     assert_eq!(server.dig("cdn.example.test", "CNAME"), ["us.example.net."]);
     let fresh = record("fresh.example.test", RecordType::Aaaa);
-    let receipt = switch(&powerdns, &fresh, &["2001:db8::20", "2001:db8::21"], 1).await.unwrap();
+    let receipt = switch(&powerdns, &fresh, &["2001:db8::20", "2001:db8::21"], 1)
+        .await
+        .unwrap();
     assert!(receipt.0.contains("serial 20"), "{receipt:?}");
-    assert_eq!(server.dig("fresh.example.test", "AAAA"), ["2001:db8::20", "2001:db8::21"]);
+    assert_eq!(
+        server.dig("fresh.example.test", "AAAA"),
+        ["2001:db8::20", "2001:db8::21"]
+    );
 
     // Disabled values are never answered.
     server.sql(&format!(
         "INSERT INTO records (domain_id, name, type, ttl, content, prio, disabled, auth) VALUES (1, '{WWW}', 'A', 60, '192.0.2.99', 0, 1, 1);"
     ));
-    assert_eq!(powerdns.read(&www()).await.unwrap().rrset, Some(rrset(RecordType::A, 60, &[EU])));
+    assert_eq!(
+        powerdns.read(&www()).await.unwrap().rrset,
+        Some(rrset(RecordType::A, 60, &[EU]))
+    );
     switch(&powerdns, &www(), &[US], 1).await.unwrap();
     assert_eq!(server.dig(WWW, "A"), [US]);
 
     // A name with a CNAME cannot have an address: the server refuses the whole PATCH, with the fence.
     let blocked = record("cdn.example.test", RecordType::A);
     let fence = powerdns.read(&blocked).await.unwrap().fence;
-    let error = powerdns.write(&change(&blocked, Reading { rrset: None, fence }, &[EU], 2)).await.unwrap_err();
-    assert!(matches!(&error, ProviderError::Permanent { message, .. } if message.contains("422")), "{error:?}");
-    assert_eq!(server.dig("_quorate.cdn.example.test", "TXT"), ["\"v=1 cluster=prod epoch=1\""]);
+    let error = powerdns
+        .write(&change(&blocked, Reading { rrset: None, fence }, &[EU], 2))
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&error, ProviderError::Permanent { message, .. } if message.contains("422")),
+        "{error:?}"
+    );
+    assert_eq!(
+        server.dig("_quorate.cdn.example.test", "TXT"),
+        ["\"v=1 cluster=prod epoch=1\""]
+    );
 
-    let away =
-        Record { zone: "example.invalid".parse().unwrap(), name: "www.example.invalid".parse().unwrap(), ..www() };
+    let away = Record {
+        zone: "example.invalid".parse().unwrap(),
+        name: "www.example.invalid".parse().unwrap(),
+        ..www()
+    };
     let error = powerdns.read(&away).await.unwrap_err().to_string();
-    assert!(error.contains("404") && error.contains("has the zone"), "{error}");
+    assert!(
+        error.contains("404") && error.contains("has the zone"),
+        "{error}"
+    );
 
     let outcomes = |findings: &[quorate::providers::Finding]| {
-        findings.iter().map(|finding| (finding.subject.to_string(), finding.outcome)).collect::<Vec<_>>()
+        findings
+            .iter()
+            .map(|finding| (finding.subject.to_string(), finding.outcome))
+            .collect::<Vec<_>>()
     };
     let all = powerdns.check_permissions(&www()).await;
     assert_eq!(all.len(), 4);
-    assert!(all.iter().all(|finding| finding.outcome == RuleOutcome::Pass), "{all:?}");
+    assert!(
+        all.iter()
+            .all(|finding| finding.outcome == RuleOutcome::Pass),
+        "{all:?}"
+    );
     // Without SOA-EDIT-API, secondaries do not notice a switch. That is no fault of the key, but it is reported.
     server.sql("DELETE FROM domainmetadata WHERE kind = 'SOA-EDIT-API';");
     let findings = powerdns.check_permissions(&www()).await;
-    let serial = findings.iter().find(|finding| finding.subject == "serial").expect("the serial");
-    assert!(serial.outcome == RuleOutcome::Unknown && serial.hint.contains("SOA-EDIT-API DEFAULT"), "{findings:?}");
+    let serial = findings
+        .iter()
+        .find(|finding| finding.subject == "serial")
+        .expect("the serial");
+    assert!(
+        serial.outcome == RuleOutcome::Unknown && serial.hint.contains("SOA-EDIT-API DEFAULT"),
+        "{findings:?}"
+    );
     let gone = powerdns.check_permissions(&away).await;
-    assert_eq!(outcomes(&gone), [(subject::ZONE.to_owned(), RuleOutcome::Fail)]);
-    let wrong =
-        PowerDns::new(&PowerDnsConfig { api_key: Secret::new("wrong-key"), ..config(server.api_address()) }).unwrap();
+    assert_eq!(
+        outcomes(&gone),
+        [(subject::ZONE.to_owned(), RuleOutcome::Fail)]
+    );
+    let wrong = PowerDns::new(&PowerDnsConfig {
+        api_key: Secret::new("wrong-key"),
+        ..config(server.api_address())
+    })
+    .unwrap();
     let findings = wrong.check_permissions(&www()).await;
-    assert_eq!(outcomes(&findings), [(subject::CREDENTIALS.to_owned(), RuleOutcome::Fail)]);
+    assert_eq!(
+        outcomes(&findings),
+        [(subject::CREDENTIALS.to_owned(), RuleOutcome::Fail)]
+    );
     assert!(!format!("{findings:?}{wrong:?}").contains("wrong-key"));
     assert!(wrong.policy(&[www()])[0].text.contains("rfc2136"));
 }

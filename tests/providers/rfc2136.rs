@@ -42,9 +42,18 @@ pub async fn powerdns() -> Option<Box<dyn Subject>> {
     at("rfc2136 at PowerDNS", server.address(), server).await
 }
 
-async fn at(name: &'static str, address: SocketAddr, server: impl Any + Send + Sync) -> Option<Box<dyn Subject>> {
+async fn at(
+    name: &'static str,
+    address: SocketAddr,
+    server: impl Any + Send + Sync,
+) -> Option<Box<dyn Subject>> {
     let proxy = DnsFaultProxy::start(address).await;
-    Some(Box::new(AtServer { name, address, proxy, _server: Box::new(server) }))
+    Some(Box::new(AtServer {
+        name,
+        address,
+        proxy,
+        _server: Box::new(server),
+    }))
 }
 
 fn record(name: &str) -> Record {
@@ -66,7 +75,9 @@ impl AtServer {
             secret: Secret::new(secret),
             timeout,
         };
-        Handle::from(Box::new(Rfc2136::new(&config).unwrap()) as Box<dyn quorate::providers::Provider>)
+        Handle::from(
+            Box::new(Rfc2136::new(&config).unwrap()) as Box<dyn quorate::providers::Provider>
+        )
     }
 
     fn fail(&self, of: Operation, fault: Fault) -> Handle {
@@ -100,27 +111,42 @@ impl Subject for AtServer {
     async fn truth(&self) -> Truth {
         tokio::task::block_in_place(|| {
             let texts = dig(self.address, &format!("_quorate.www.{ZONE}"), "TXT");
-            let fence = texts.iter().map(|text| text.trim_matches('"').to_owned()).collect();
-            Truth { values: dig(self.address, &format!("www.{ZONE}"), "A"), fence }
+            let fence = texts
+                .iter()
+                .map(|text| text.trim_matches('"').to_owned())
+                .collect();
+            Truth {
+                values: dig(self.address, &format!("www.{ZONE}"), "A"),
+                fence,
+            }
         })
     }
 
     async fn put_fence(&self, text: Option<&str>) {
         let name = format!("_quorate.www.{ZONE}");
-        let add = text.map(|text| format!("update add {name} 60 TXT \"{text}\"\n")).unwrap_or_default();
+        let add = text
+            .map(|text| format!("update add {name} 60 TXT \"{text}\"\n"))
+            .unwrap_or_default();
         let (ip, port) = (self.address.ip(), self.address.port());
-        let script = format!("server {ip} {port}\nzone {ZONE}\nupdate delete {name} TXT\n{add}send\n");
+        let script =
+            format!("server {ip} {port}\nzone {ZONE}\nupdate delete {name} TXT\n{add}send\n");
         tokio::task::block_in_place(|| nsupdate(&script));
     }
 
     async fn arm(&self, of: Operation, trouble: Trouble) -> Result<Handle, &'static str> {
         Ok(match trouble {
-            Trouble::TooMany | Trouble::PutOff => return Err("RFC 2136 has no answer that asks to wait"),
+            Trouble::TooMany | Trouble::PutOff => {
+                return Err("RFC 2136 has no answer that asks to wait");
+            }
             Trouble::Flood => {
-                return Err("a DNS message over TCP cannot be longer than 65,535 bytes (RFC 1035 §4.2.2)");
+                return Err(
+                    "a DNS message over TCP cannot be longer than 65,535 bytes (RFC 1035 §4.2.2)",
+                );
             }
             Trouble::ServerError { applied: true } => {
-                return Err("a server that answers SERVFAIL has undone what it began (RFC 2136 §3.4.2)");
+                return Err(
+                    "a server that answers SERVFAIL has undone what it began (RFC 2136 §3.4.2)",
+                );
             }
             Trouble::AnswerLost { applied } => self.fail(of, Fault::Drop { applied }),
             Trouble::ServerError { applied: false } => self.fail(of, Fault::Rcode(SERVFAIL)),
@@ -166,7 +192,19 @@ fn nsupdate(script: &str) {
     use std::io::Write;
     use std::process::{Command, Stdio};
     let key = format!("hmac-sha256:{ZONE_KEY}:{SECRET}");
-    let mut child = Command::new("nsupdate").args(["-v", "-y", &key]).stdin(Stdio::piped()).spawn().expect("nsupdate");
-    child.stdin.take().expect("a pipe").write_all(script.as_bytes()).expect("to write");
-    assert!(child.wait().expect("an end").success(), "nsupdate failed:\n{script}");
+    let mut child = Command::new("nsupdate")
+        .args(["-v", "-y", &key])
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("nsupdate");
+    child
+        .stdin
+        .take()
+        .expect("a pipe")
+        .write_all(script.as_bytes())
+        .expect("to write");
+    assert!(
+        child.wait().expect("an end").success(),
+        "nsupdate failed:\n{script}"
+    );
 }

@@ -14,7 +14,9 @@ pub fn conclude(columns: &[Column]) {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).force_no_tty();
     // Each word of a title has a line of its own, so that a dozen columns fit.
-    let heads = columns.iter().map(|column| format!("{}\ngrade {}", column.name.replace(' ', "\n"), column.grade));
+    let heads = columns
+        .iter()
+        .map(|column| format!("{}\ngrade {}", column.name.replace(' ', "\n"), column.grade));
     table.set_header(std::iter::once("provider contract".to_owned()).chain(heads));
     for (number, (title, _)) in CASES.iter().enumerate() {
         let mut row = vec![(*title).to_owned()];
@@ -30,7 +32,9 @@ pub fn conclude(columns: &[Column]) {
         }
         table.add_row(row);
     }
-    let seconds = columns.iter().map(|column| format!("{:.0} s", column.took.as_secs_f64()));
+    let seconds = columns
+        .iter()
+        .map(|column| format!("{:.0} s", column.took.as_secs_f64()));
     table.add_row(std::iter::once("all of it took".to_owned()).chain(seconds));
     for line in table.lines() {
         println!("TABLE: {}", line.trim_end());
@@ -38,10 +42,17 @@ pub fn conclude(columns: &[Column]) {
     for (i, reason) in reasons.iter().enumerate() {
         println!("TABLE: n/a {}: {reason}", i + 1);
         if reason.len() < REASON_MIN {
-            failures.push(format!("`{reason}` is no reason why something cannot happen"));
+            failures.push(format!(
+                "`{reason}` is no reason why something cannot happen"
+            ));
         }
     }
-    assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{} failures:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
 }
 
 /// The number of a reason, from 1. Equal reasons have equal numbers.

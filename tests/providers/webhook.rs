@@ -54,9 +54,15 @@ impl Endpoint {
             .spawn()
             .unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         let address = (Ipv4Addr::LOCALHOST, line.trim().parse().unwrap()).into();
-        Some(Self { child, address, book })
+        Some(Self {
+            child,
+            address,
+            book,
+        })
     }
 }
 
@@ -94,7 +100,13 @@ fn config(address: SocketAddr) -> WebhookConfig {
 impl AtEndpoint {
     /// As the leader asks it for a service.
     fn with(&self, timeout: Duration) -> Handle {
-        Arc::new(Webhook::new(&WebhookConfig { timeout, ..config(self.http.proxy.address) }).unwrap())
+        Arc::new(
+            Webhook::new(&WebhookConfig {
+                timeout,
+                ..config(self.http.proxy.address)
+            })
+            .unwrap(),
+        )
     }
 }
 
@@ -134,7 +146,11 @@ impl Subject for AtEndpoint {
 
     async fn arm(&self, of: Operation, trouble: Trouble) -> Result<Handle, &'static str> {
         self.http.fail_next(of, trouble);
-        Ok(if matches!(trouble, Trouble::Hang { .. }) { self.with(Duration::from_secs(3)) } else { self.provider() })
+        Ok(if matches!(trouble, Trouble::Hang { .. }) {
+            self.with(Duration::from_secs(3))
+        } else {
+            self.provider()
+        })
     }
 
     async fn disarm(&self) -> usize {
@@ -160,12 +176,19 @@ impl Subject for AtEndpoint {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_call_that_was_not_signed_with_the_secret_changes_nothing() {
-    let Some(endpoint) = Endpoint::start() else { return };
-    let wrong =
-        Webhook::new(&WebhookConfig { secret: Secret::new("another-secret-of-16"), ..config(endpoint.address) })
-            .unwrap();
+    let Some(endpoint) = Endpoint::start() else {
+        return;
+    };
+    let wrong = Webhook::new(&WebhookConfig {
+        secret: Secret::new("another-secret-of-16"),
+        ..config(endpoint.address)
+    })
+    .unwrap();
     let error = wrong.read(&www()).await.unwrap_err();
-    assert!(matches!(&error, ProviderError::Permanent { hint, .. } if hint.contains("same secret")), "{error:?}");
+    assert!(
+        matches!(&error, ProviderError::Permanent { hint, .. } if hint.contains("same secret")),
+        "{error:?}"
+    );
     assert!(!format!("{error:?}{wrong:?}").contains("another-secret"));
 
     // A modified body, an old signature, and no signature.
@@ -174,38 +197,75 @@ async fn a_call_that_was_not_signed_with_the_secret_changes_nothing() {
         let mut call = call.clone();
         let body = String::from_utf8(call.body).unwrap();
         call.body = body.replace(US, "192.0.2.66").into_bytes();
-        call.headers.insert("content-length", call.body.len().into());
+        call.headers
+            .insert("content-length", call.body.len().into());
         forward(address, &call)
     })
     .await;
     let webhook = Webhook::new(&config(tampering.address)).unwrap();
     let error = switch(&webhook, &www(), &[US], 1).await.unwrap_err();
-    assert!(matches!(error, ProviderError::Permanent { .. }), "{error:?}");
+    assert!(
+        matches!(error, ProviderError::Permanent { .. }),
+        "{error:?}"
+    );
     let old = FakeHttp::start(move |call| {
         let mut call = call.clone();
         let signature = call.header("quorate-signature").replacen("t=1", "t=0", 1);
-        call.headers.insert("quorate-signature", signature.parse().unwrap());
+        call.headers
+            .insert("quorate-signature", signature.parse().unwrap());
         forward(address, &call)
     })
     .await;
-    assert!(Webhook::new(&config(old.address)).unwrap().read(&www()).await.is_err());
-    assert_eq!(endpoint.book.truth(&www()), Truth { values: vec![EU.to_owned()], fence: vec![] });
+    assert!(
+        Webhook::new(&config(old.address))
+            .unwrap()
+            .read(&www())
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        endpoint.book.truth(&www()),
+        Truth {
+            values: vec![EU.to_owned()],
+            fence: vec![]
+        }
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn grades_are_asserted_and_never_a() {
-    let Some(endpoint) = Endpoint::start() else { return };
+    let Some(endpoint) = Endpoint::start() else {
+        return;
+    };
     for (grade, good) in [(Grade::A, false), (Grade::B, true), (Grade::C, true)] {
-        let made = Webhook::new(&WebhookConfig { grade, ..config(endpoint.address) });
-        assert_eq!(made.map(|webhook| webhook.grade()).ok(), good.then_some(grade));
+        let made = Webhook::new(&WebhookConfig {
+            grade,
+            ..config(endpoint.address)
+        });
+        assert_eq!(
+            made.map(|webhook| webhook.grade()).ok(),
+            good.then_some(grade)
+        );
     }
-    let short = Webhook::new(&WebhookConfig { secret: Secret::new("short"), ..config(endpoint.address) }).unwrap_err();
-    assert!(short.contains("5 bytes") && !short.contains("short"), "{short}");
+    let short = Webhook::new(&WebhookConfig {
+        secret: Secret::new("short"),
+        ..config(endpoint.address)
+    })
+    .unwrap_err();
+    assert!(
+        short.contains("5 bytes") && !short.contains("short"),
+        "{short}"
+    );
     // A record that does not exist is created.
     let webhook = Webhook::new(&config(endpoint.address)).unwrap();
     let fresh = record("fresh.example.test", RecordType::Aaaa);
-    let receipt = switch(&webhook, &fresh, &["2001:db8::20"], 7).await.unwrap();
-    assert!(receipt.0.starts_with("epoch 7 of None in prod is in "), "{receipt:?}");
+    let receipt = switch(&webhook, &fresh, &["2001:db8::20"], 7)
+        .await
+        .unwrap();
+    assert!(
+        receipt.0.starts_with("epoch 7 of None in prod is in "),
+        "{receipt:?}"
+    );
     let findings = webhook.check_permissions(&fresh).await;
     assert_eq!(findings.len(), 3, "{findings:?}");
 }
@@ -213,24 +273,42 @@ async fn grades_are_asserted_and_never_a() {
 /// An endpoint for several services learns which one each call is about, and the signature covers it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn each_call_names_the_service_it_is_for() {
-    let Some(endpoint) = Endpoint::start() else { return };
+    let Some(endpoint) = Endpoint::start() else {
+        return;
+    };
     let questions = Arc::new(Mutex::new(vec![]));
     let (seen, address) = (questions.clone(), endpoint.address);
     let listening = FakeHttp::start(move |call| {
-        seen.lock().unwrap().push(serde_json::from_slice::<serde_json::Value>(&call.body).unwrap());
+        seen.lock()
+            .unwrap()
+            .push(serde_json::from_slice::<serde_json::Value>(&call.body).unwrap());
         forward(address, call)
     })
     .await;
     let webhook: Handle = Arc::new(Webhook::new(&config(listening.address)).unwrap());
     let of = |service: &str| for_service(&webhook, &service.parse().unwrap());
     let receipt = switch(&*of("web"), &www(), &[US], 1).await.unwrap();
-    assert!(receipt.0.starts_with("epoch 1 of web in prod is in "), "{receipt:?}");
-    switch(&*of("shop"), &record("shop.example.test", RecordType::A), &[EU], 1).await.unwrap();
+    assert!(
+        receipt.0.starts_with("epoch 1 of web in prod is in "),
+        "{receipt:?}"
+    );
+    switch(
+        &*of("shop"),
+        &record("shop.example.test", RecordType::A),
+        &[EU],
+        1,
+    )
+    .await
+    .unwrap();
     of("shop").check_permissions(&www()).await;
     // A record without a service, as in `provider check --record`.
     webhook.read(&nothing()).await.unwrap();
-    let asked: Vec<_> =
-        questions.lock().unwrap().iter().map(|q| format!("{} for {}", q["call"], q["service"])).collect();
+    let asked: Vec<_> = questions
+        .lock()
+        .unwrap()
+        .iter()
+        .map(|q| format!("{} for {}", q["call"], q["service"]))
+        .collect();
     let wanted = [
         r#""read" for "web""#,
         r#""write" for "web""#,

@@ -22,7 +22,11 @@ pub const LIMIT: Duration = Duration::from_secs(20);
 pub const ROUND_TRIP: Duration = Duration::from_millis(500);
 
 pub fn tick(at: u64) -> Command {
-    Command { at: LogTime(at), wall: 0, action: Action::Tick }
+    Command {
+        at: LogTime(at),
+        wall: 0,
+        action: Action::Tick,
+    }
 }
 
 /// Handles the calls of peers as a leader does, and keeps the reports.
@@ -35,14 +39,24 @@ pub struct Handler {
 impl PeerHandler for Handler {
     async fn report(&self, from: NodeId, report: Report) -> Result<ReportAnswer, Status> {
         assert_eq!(from, report.node);
-        let answer = ReportAnswer { needs_full: report.base.is_some(), last_seq: report.seq };
+        let answer = ReportAnswer {
+            needs_full: report.base.is_some(),
+            last_seq: report.seq,
+        };
         self.reports.lock().unwrap().push(report);
         Ok(answer)
     }
 
     async fn read_index(&self, _: NodeId) -> Result<Position, Status> {
-        let confirmed = self.raft.confirm().await.map_err(|e| Status::failed_precondition(e.to_string()))?;
-        Ok(Position { term: confirmed.term, index: confirmed.index })
+        let confirmed = self
+            .raft
+            .confirm()
+            .await
+            .map_err(|e| Status::failed_precondition(e.to_string()))?;
+        Ok(Position {
+            term: confirmed.term,
+            index: confirmed.index,
+        })
     }
 }
 
@@ -94,7 +108,10 @@ impl Cluster {
     }
 
     pub fn member(&self, id: NodeId) -> Member {
-        Member { site: format!("site-{id}").parse().unwrap(), address: self.addresses[&id].to_string() }
+        Member {
+            site: format!("site-{id}").parse().unwrap(),
+            address: self.addresses[&id].to_string(),
+        }
     }
 
     /// Creates a store, an address, and links to and from all other nodes.
@@ -103,8 +120,10 @@ impl Cluster {
         // A stopped node must find its port free again.
         let address = (Ipv4Addr::LOCALHOST, free_port()).into();
         for (other, to) in &self.addresses {
-            self.links.insert((*other, id), Link::slow(address, self.latency).await);
-            self.links.insert((id, *other), Link::slow(*to, self.latency).await);
+            self.links
+                .insert((*other, id), Link::slow(address, self.latency).await);
+            self.links
+                .insert((id, *other), Link::slow(*to, self.latency).await);
         }
         self.addresses.insert(id, address);
     }
@@ -118,7 +137,9 @@ impl Cluster {
             tls: watch::channel(self.pki.node(id)).1,
             snapshot_every: self.snapshot_every,
             history: None,
-            routes: routes.map(|((_, to), link)| (*to, link.address.to_string())).collect(),
+            routes: routes
+                .map(|((_, to), link)| (*to, link.address.to_string()))
+                .collect(),
         }
     }
 
@@ -126,7 +147,10 @@ impl Cluster {
         let options = self.options(id);
         let tls = options.tls.clone();
         let raft = Raft::start(options).await.unwrap();
-        let handler = Arc::new(Handler { raft: raft.clone(), reports: Mutex::default() });
+        let handler = Arc::new(Handler {
+            raft: raft.clone(),
+            reports: Mutex::default(),
+        });
         let service = raft.peer_service(handler.clone());
         let address = self.addresses[&id];
         let listener = Listener::bind(address).await.unwrap();
@@ -136,9 +160,22 @@ impl Cluster {
                 let _ = stopped.await;
             };
             let connections = verified(listener, tls, Limits::for_descriptors(1_024));
-            Server::builder().add_service(service).serve_with_incoming_shutdown(connections, shutdown).await.unwrap();
+            Server::builder()
+                .add_service(service)
+                .serve_with_incoming_shutdown(connections, shutdown)
+                .await
+                .unwrap();
         });
-        self.nodes.insert(id, Node { raft, handler, address, stop: Some(stop), server });
+        self.nodes.insert(
+            id,
+            Node {
+                raft,
+                handler,
+                address,
+                stop: Some(stop),
+                server,
+            },
+        );
     }
 
     /// Stops a node and closes its store.
@@ -170,7 +207,10 @@ impl Cluster {
                     return (*id, confirmed.term);
                 }
             }
-            assert!(tokio::time::Instant::now() < end, "no leader among {among:?}");
+            assert!(
+                tokio::time::Instant::now() < end,
+                "no leader among {among:?}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -16,14 +16,24 @@ async fn elects_replicates_and_survives_restarts() {
     let (leader, term) = cluster.leader(&ALL).await;
     let mut last = 0;
     for at in 1..=20 {
-        let (position, response) = cluster.nodes[&leader].raft.propose(term, tick(at)).await.unwrap();
+        let (position, response) = cluster.nodes[&leader]
+            .raft
+            .propose(term, tick(at))
+            .await
+            .unwrap();
         assert_eq!((position.term, response), (term, Response::Done));
         assert!(position.index > last);
         last = position.index;
     }
     cluster.wait_until_equal(last).await;
     let sites = cluster.nodes[&1].raft.with_state(|s| s.voters.clone());
-    assert_eq!(sites.into_values().map(|s| s.to_string()).collect::<Vec<_>>(), ["site-1", "site-2", "site-3"]);
+    assert_eq!(
+        sites
+            .into_values()
+            .map(|s| s.to_string())
+            .collect::<Vec<_>>(),
+        ["site-1", "site-2", "site-3"]
+    );
 
     let stopped = tokio::spawn({
         let raft = cluster.nodes[&1].raft.clone();
@@ -34,7 +44,13 @@ async fn elects_replicates_and_survives_restarts() {
         cluster.stop(id).await;
         let others: Vec<u64> = ALL.into_iter().filter(|o| *o != id).collect();
         let (leader, term) = cluster.leader(&others).await;
-        last = cluster.nodes[&leader].raft.propose(term, tick(100 + id)).await.unwrap().0.index;
+        last = cluster.nodes[&leader]
+            .raft
+            .propose(term, tick(100 + id))
+            .await
+            .unwrap()
+            .0
+            .index;
         cluster.start(id).await;
         cluster.wait_until_equal(last).await;
     }
@@ -59,7 +75,9 @@ async fn a_new_leader_continues_a_long_log() {
     let raft = cluster.nodes[&first].raft.clone();
     let write = async |batches| {
         for _ in 0..batches {
-            futures::future::try_join_all((0..50).map(|_| raft.propose(term, tick(1)))).await.unwrap();
+            futures::future::try_join_all((0..50).map(|_| raft.propose(term, tick(1))))
+                .await
+                .unwrap();
         }
     };
     let (complete, behind) = (first % 3 + 1, (first + 1) % 3 + 1);
@@ -72,7 +90,11 @@ async fn a_new_leader_continues_a_long_log() {
 
     let (_, term) = cluster.leader(&[complete]).await;
     cluster.start(first).await;
-    let (position, _) = cluster.nodes[&complete].raft.propose(term, tick(2)).await.unwrap();
+    let (position, _) = cluster.nodes[&complete]
+        .raft
+        .propose(term, tick(2))
+        .await
+        .unwrap();
     assert!(position.index > 700);
     cluster.wait_until_equal(position.index).await;
 }
@@ -113,7 +135,10 @@ async fn a_proof_of_leadership_counts_no_answer_to_an_earlier_request() {
             began.elapsed()
         };
         let (_, _, took) = tokio::join!(propose(0), propose(50), confirm);
-        assert!(took >= Duration::from_millis(160), "a quorum cannot have answered within {took:?}");
+        assert!(
+            took >= Duration::from_millis(160),
+            "a quorum cannot have answered within {took:?}"
+        );
     }
 }
 
@@ -137,22 +162,49 @@ async fn a_leader_that_is_cut_off_cannot_prove_its_leadership_or_write() {
     // It still believes that it leads.
     assert!(old_leader.confirm().await.is_err());
     let refused = old_leader.propose(old_term, tick(666)).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::Unknown(_) | ProposeError::NotLeader { .. }), "{refused:?}");
+    assert!(
+        matches!(
+            refused,
+            ProposeError::Unknown(_) | ProposeError::NotLeader { .. }
+        ),
+        "{refused:?}"
+    );
 
     let others: Vec<u64> = ALL.into_iter().filter(|o| *o != old).collect();
     let (new, new_term) = cluster.leader(&others).await;
     assert!(new_term > old_term);
-    assert!(confirmed.lease_until <= cut + ROUND_TRIP * 6, "the lease ends before another node can be elected");
-    let (position, _) = cluster.nodes[&new].raft.propose(new_term, tick(1)).await.unwrap();
+    assert!(
+        confirmed.lease_until <= cut + ROUND_TRIP * 6,
+        "the lease ends before another node can be elected"
+    );
+    let (position, _) = cluster.nodes[&new]
+        .raft
+        .propose(new_term, tick(1))
+        .await
+        .unwrap();
     // The new leader cannot write in the old term either.
-    let refused = cluster.nodes[&new].raft.propose(old_term, tick(667)).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::NotLeader { .. }), "{refused:?}");
+    let refused = cluster.nodes[&new]
+        .raft
+        .propose(old_term, tick(667))
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(refused, ProposeError::NotLeader { .. }),
+        "{refused:?}"
+    );
 
     cluster.isolate(old, false);
     cluster.wait_until_equal(position.index).await;
     let refused = old_leader.propose(old_term, tick(668)).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::NotLeader { .. }), "{refused:?}");
-    assert_eq!(old_leader.with_state(|s| s.log_time.0), 1, "no command of the old term was applied");
+    assert!(
+        matches!(refused, ProposeError::NotLeader { .. }),
+        "{refused:?}"
+    );
+    assert_eq!(
+        old_leader.with_state(|s| s.log_time.0),
+        1,
+        "no command of the old term was applied"
+    );
 }
 
 /// Between distant sites, a lease often ends just before the next one arrives.
@@ -162,10 +214,23 @@ async fn a_proposal_waits_a_while_for_the_next_lease() {
     let (leader, term) = cluster.leader(&ALL).await;
     cluster.isolate(leader, true);
     // Another leader shows that the lease is over.
-    cluster.leader(&ALL.into_iter().filter(|id| *id != leader).collect::<Vec<_>>()).await;
+    cluster
+        .leader(
+            &ALL.into_iter()
+                .filter(|id| *id != leader)
+                .collect::<Vec<_>>(),
+        )
+        .await;
     let began = tokio::time::Instant::now();
-    let refused = cluster.nodes[&leader].raft.propose(term, tick(1)).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::NotLeader { .. }), "{refused:?}");
+    let refused = cluster.nodes[&leader]
+        .raft
+        .propose(term, tick(1))
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(refused, ProposeError::NotLeader { .. }),
+        "{refused:?}"
+    );
     assert!(began.elapsed() >= ROUND_TRIP * 2, "it was refused at once");
 }
 
@@ -175,10 +240,19 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
     let (leader, term) = cluster.leader(&ALL).await;
     let mut last = 0;
     for at in 1..=150 {
-        last = cluster.nodes[&leader].raft.propose(term, tick(at)).await.unwrap().0.index;
+        last = cluster.nodes[&leader]
+            .raft
+            .propose(term, tick(at))
+            .await
+            .unwrap()
+            .0
+            .index;
     }
     let raft = cluster.nodes[&leader].raft.clone();
-    eventually("a snapshot", LIMIT, || raft.status().snapshot.is_some_and(|at| at > 100)).await;
+    eventually("a snapshot", LIMIT, || {
+        raft.status().snapshot.is_some_and(|at| at > 100)
+    })
+    .await;
 
     cluster.prepare(4).await;
     cluster.prepare(5).await;
@@ -188,25 +262,50 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
     }
     cluster.start(4).await;
     raft.add_learner(4, cluster.member(4)).await.unwrap();
-    assert!(matches!(raft.add_learner(4, cluster.member(4)).await, Err(MemberError::Refused(_))));
-    cluster.nodes[&4].raft.wait_applied(last, LIMIT).await.unwrap();
-    assert!(cluster.nodes[&4].raft.status().snapshot.is_some(), "it got a snapshot");
-    assert_eq!(raft.with_state(|s| s.voters.len()), 3, "a learner has no vote");
+    assert!(matches!(
+        raft.add_learner(4, cluster.member(4)).await,
+        Err(MemberError::Refused(_))
+    ));
+    cluster.nodes[&4]
+        .raft
+        .wait_applied(last, LIMIT)
+        .await
+        .unwrap();
+    assert!(
+        cluster.nodes[&4].raft.status().snapshot.is_some(),
+        "it got a snapshot"
+    );
+    assert_eq!(
+        raft.with_state(|s| s.voters.len()),
+        3,
+        "a learner has no vote"
+    );
 
     // A node that does not run is not added, so its id can still be used.
     let refused = raft.add_learner(5, cluster.member(5)).await.unwrap_err();
-    assert!(refused.to_string().contains("node 5 does not answer at"), "{refused}");
+    assert!(
+        refused.to_string().contains("node 5 does not answer at"),
+        "{refused}"
+    );
 
     raft.promote(4).await.unwrap();
     assert_eq!(raft.with_state(|s| s.voters.len()), 4);
     let gone = ALL.into_iter().find(|id| *id != leader).unwrap();
     raft.remove(gone).await.unwrap();
     cluster.stop(gone).await;
-    assert!(matches!(raft.add_learner(gone, cluster.member(gone)).await, Err(MemberError::Refused(_))));
+    assert!(matches!(
+        raft.add_learner(gone, cluster.member(gone)).await,
+        Err(MemberError::Refused(_))
+    ));
     assert!(!raft.with_state(|s| s.voters.contains_key(&gone)));
-    let second = ALL.into_iter().find(|id| *id != leader && *id != gone).unwrap();
+    let second = ALL
+        .into_iter()
+        .find(|id| *id != leader && *id != gone)
+        .unwrap();
     cluster.start(5).await;
-    raft.replace(second, 5, cluster.member(5), LIMIT).await.unwrap();
+    raft.replace(second, 5, cluster.member(5), LIMIT)
+        .await
+        .unwrap();
     cluster.stop(second).await;
     let voters: Vec<u64> = raft.with_state(|s| s.voters.keys().copied().collect());
     assert_eq!(voters.len(), 3);
@@ -214,7 +313,11 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
 
     raft.transfer_leader(4).await.unwrap();
     let (now, term) = cluster.leader(&[4]).await;
-    let (position, _) = cluster.nodes[&now].raft.propose(term, tick(1_000)).await.unwrap();
+    let (position, _) = cluster.nodes[&now]
+        .raft
+        .propose(term, tick(1_000))
+        .await
+        .unwrap();
     cluster.wait_until_equal(position.index).await;
 }
 
@@ -224,27 +327,59 @@ async fn nodes_report_and_read_through_the_leader() {
     let (leader, term) = cluster.leader(&ALL).await;
     let other = ALL.into_iter().find(|id| *id != leader).unwrap();
     let (raft, member) = (&cluster.nodes[&other].raft, cluster.member(leader));
-    let report = |node| Report { node, seq: 9, ..Report::default() };
-    let answer = raft.peers().report(leader, &member, &report(other), LIMIT).await.unwrap();
+    let report = |node| Report {
+        node,
+        seq: 9,
+        ..Report::default()
+    };
+    let answer = raft
+        .peers()
+        .report(leader, &member, &report(other), LIMIT)
+        .await
+        .unwrap();
     assert_eq!((answer.needs_full, answer.last_seq), (false, 9));
-    assert_eq!(*cluster.nodes[&leader].handler.reports.lock().unwrap(), [report(other)]);
-    let forged = raft.peers().report(leader, &member, &report(leader), LIMIT).await.unwrap_err();
+    assert_eq!(
+        *cluster.nodes[&leader].handler.reports.lock().unwrap(),
+        [report(other)]
+    );
+    let forged = raft
+        .peers()
+        .report(leader, &member, &report(leader), LIMIT)
+        .await
+        .unwrap_err();
     assert_eq!(forged.code(), tonic::Code::PermissionDenied);
 
-    let (position, _) = cluster.nodes[&leader].raft.propose(term, tick(1)).await.unwrap();
-    let read = raft.peers().read_index(leader, &member, LIMIT).await.unwrap();
+    let (position, _) = cluster.nodes[&leader]
+        .raft
+        .propose(term, tick(1))
+        .await
+        .unwrap();
+    let read = raft
+        .peers()
+        .read_index(leader, &member, LIMIT)
+        .await
+        .unwrap();
     assert!(read.index >= position.index);
     raft.wait_applied(read.index, LIMIT).await.unwrap();
 
     let status = cluster.nodes[&leader].raft.status();
     assert!(status.members.iter().all(|m| m.voter) && status.members.len() == 3);
     let raft = &cluster.nodes[&leader].raft;
-    let seen = || raft.status().members.into_iter().find(|member| member.id == other).unwrap();
+    let seen = || {
+        raft.status()
+            .members
+            .into_iter()
+            .find(|member| member.id == other)
+            .unwrap()
+    };
     assert!(raft.ask_peers(LIMIT).await[&other]);
     assert!(seen().applied.is_some());
     cluster.isolate(other, true);
     assert!(!raft.ask_peers(ANSWER_TIMEOUT).await[&other]);
-    eventually("silence is counted", LIMIT, || seen().silent > ANSWER_TIMEOUT).await;
+    eventually("silence is counted", LIMIT, || {
+        seen().silent > ANSWER_TIMEOUT
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -252,17 +387,32 @@ async fn a_node_starts_only_with_its_own_store_and_certificate() {
     let mut cluster = Cluster::new(1_000).await;
     cluster.leader(&ALL).await;
     let options = cluster.options(3);
-    assert!(matches!(Raft::start(options.clone()).await, Err(StartError::Store(_))), "the store is in use");
+    assert!(
+        matches!(
+            Raft::start(options.clone()).await,
+            Err(StartError::Store(_))
+        ),
+        "the store is in use"
+    );
     cluster.stop(3).await;
     let mut other = options.clone();
     other.node = 2;
-    assert!(matches!(Raft::start(other).await, Err(StartError::WrongNode { .. })));
+    assert!(matches!(
+        Raft::start(other).await,
+        Err(StartError::WrongNode { .. })
+    ));
     let mut other = options.clone();
     other.tls = tokio::sync::watch::channel(cluster.pki.node(2)).1;
-    assert!(matches!(Raft::start(other).await, Err(StartError::WrongCertificate { .. })));
+    assert!(matches!(
+        Raft::start(other).await,
+        Err(StartError::WrongCertificate { .. })
+    ));
     let mut other = options.clone();
     other.data = options.data.join("absent");
-    assert!(matches!(Raft::start(other).await, Err(StartError::Store(_))), "the store is missing");
+    assert!(
+        matches!(Raft::start(other).await, Err(StartError::Store(_))),
+        "the store is missing"
+    );
     cluster.start(3).await;
     cluster.wait_until_equal(1).await;
 }

@@ -40,7 +40,10 @@ pub struct Block {
 }
 
 fn comment<'t>(line: &'t str, key: &str) -> Option<&'t str> {
-    line.strip_prefix("<!-- ")?.strip_prefix(key)?.strip_prefix(": ")?.strip_suffix(" -->")
+    line.strip_prefix("<!-- ")?
+        .strip_prefix(key)?
+        .strip_prefix(": ")?
+        .strip_suffix(" -->")
 }
 
 /// The blocks to run, in the order of the text.
@@ -56,15 +59,26 @@ pub fn blocks(text: &str) -> Vec<Block> {
         } else if line == "```sh"
             && let Some(place) = place.take()
         {
-            let inner = lines.by_ref().map(|(_, line)| line).take_while(|line| *line != "```");
+            let inner = lines
+                .by_ref()
+                .map(|(_, line)| line)
+                .take_while(|line| *line != "```");
             let script = inner.fold(String::new(), |mut script, line| {
                 let _ = writeln!(script, "{line}");
                 script
             });
-            blocks.push(Block { place, until: std::mem::take(&mut until), script, line: number + 1 });
+            blocks.push(Block {
+                place,
+                until: std::mem::take(&mut until),
+                script,
+                line: number + 1,
+            });
         }
     }
-    assert!(place.is_none() && until.is_empty(), "a comment belongs to no block");
+    assert!(
+        place.is_none() && until.is_empty(),
+        "a comment belongs to no block"
+    );
     blocks
 }
 
@@ -76,7 +90,11 @@ fn can_run() -> bool {
          unshare --net --mount --pid --fork true 2>&1 || {{ echo 'namespaces need root'; exit 1; }}"
     );
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
-    let check = Command::new("bash").args(["-c", &script]).env("PATH", path).output().unwrap();
+    let check = Command::new("bash")
+        .args(["-c", &script])
+        .env("PATH", path)
+        .output()
+        .unwrap();
     if check.status.success() {
         return true;
     }
@@ -92,15 +110,32 @@ fn the_quickstart_and_a_recovery_work_as_written() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let step = |page: &str, Block { place, until, script, line }: Block| {
+    let step = |page: &str,
+                Block {
+                    place,
+                    until,
+                    script,
+                    line,
+                }: Block| {
         let file = directory.path().join(format!("{page}-{line}.sh"));
         fs::write(&file, script).unwrap();
         format!("step {page}:{line} {place} {} '{until}'\n", file.display())
     };
     let own = |name, script: &str| {
-        step(name, Block { place: "admin".into(), until: String::new(), script: script.into(), line: 0 })
+        step(
+            name,
+            Block {
+                place: "admin".into(),
+                until: String::new(),
+                script: script.into(),
+                line: 0,
+            },
+        )
     };
-    let mut steps: String = blocks(&read(QUICKSTART)).into_iter().map(|block| step("quickstart.md", block)).collect();
+    let mut steps: String = blocks(&read(QUICKSTART))
+        .into_iter()
+        .map(|block| step("quickstart.md", block))
+        .collect();
     steps += &own("before", REMEMBER);
     steps += "lose node-2 node-3\n";
     for block in blocks(&read(RECOVERY)) {
@@ -110,14 +145,25 @@ fn the_quickstart_and_a_recovery_work_as_written() {
             steps += "return_nodes node-2 node-3\n";
         }
     }
-    assert!(steps.contains("return_nodes"), "the blocks of the recovery were not found");
+    assert!(
+        steps.contains("return_nodes"),
+        "the blocks of the recovery were not found"
+    );
     steps += &own("after", CHECK);
     fs::write(directory.path().join("steps.sh"), steps).unwrap();
     let binaries = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
     let package = crate::package::build(directory.path());
     // All processes end with the first one of their namespace, which ends with `unshare`.
     let output = Command::new("unshare")
-        .args(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"])
+        .args([
+            "--net",
+            "--mount",
+            "--pid",
+            "--fork",
+            "--kill-child",
+            "--mount-proc",
+            "bash",
+        ])
         .arg(root().join("tests/readme/world.sh"))
         .args([directory.path(), binaries, &package])
         .output()
@@ -130,12 +176,22 @@ fn the_quickstart_and_a_recovery_work_as_written() {
 #[test]
 fn knot_accepts_its_example() {
     let providers = read("deploy/guide/providers.md");
-    let example = providers.split("<!-- knot -->\n```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
+    let example = providers
+        .split("<!-- knot -->\n```yaml\n")
+        .nth(1)
+        .and_then(|rest| rest.split("```").next())
+        .unwrap();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("knot.conf");
     fs::write(&file, example.replace('…', "c2VjcmV0c2VjcmV0c2VjcmV0")).unwrap();
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
-    let Ok(checked) = Command::new("knotc").arg("-c").args([&file]).arg("conf-check").env("PATH", path).output() else {
+    let Ok(checked) = Command::new("knotc")
+        .arg("-c")
+        .args([&file])
+        .arg("conf-check")
+        .env("PATH", path)
+        .output()
+    else {
         crate::common::skip("knotc is missing (knot)");
         return;
     };
@@ -144,24 +200,41 @@ fn knot_accepts_its_example() {
 
 #[test]
 fn every_link_and_file_name_exists() {
-    let guides = fs::read_dir(root().join("deploy/guide")).unwrap().map(|file| file.unwrap().path());
+    let guides = fs::read_dir(root().join("deploy/guide"))
+        .unwrap()
+        .map(|file| file.unwrap().path());
     let mut missing = Vec::new();
     for page in guides.chain([root().join("README.md"), root().join("tests/README.md")]) {
         let text = fs::read_to_string(&page).unwrap();
         let words = text.split(|c: char| c.is_whitespace() || "`()[]\"',;:".contains(c));
-        for word in words.filter(|word| ["deploy/", "tests/", "src/", "proto/"].iter().any(|dir| word.starts_with(dir)))
-        {
-            let file = word.split('#').next().unwrap_or_default().trim_end_matches('.');
+        for word in words.filter(|word| {
+            ["deploy/", "tests/", "src/", "proto/"]
+                .iter()
+                .any(|dir| word.starts_with(dir))
+        }) {
+            let file = word
+                .split('#')
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches('.');
             if !root().join(file).exists() {
                 missing.push(format!("{}: {word}", page.display()));
             }
         }
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        for link in text
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next())
+        {
             let file = link.split('#').next().unwrap_or_default();
             if !link.contains("://") && !page.parent().unwrap().join(file).exists() {
                 missing.push(format!("{}: {link}", page.display()));
             }
         }
     }
-    assert!(missing.is_empty(), "these files do not exist:\n{}", missing.join("\n"));
+    assert!(
+        missing.is_empty(),
+        "these files do not exist:\n{}",
+        missing.join("\n")
+    );
 }

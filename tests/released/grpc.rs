@@ -63,15 +63,31 @@ async fn call<A: prost::Message + Default + 'static>(
     request: impl prost::Message + 'static,
 ) -> Result<Response<A>, Status> {
     let endpoint = Endpoint::from_shared(format!("https://{}", world.server.address)).unwrap();
-    let channel = endpoint.tls_config(world.pki.tls(whom).client(ANY_NODE)).unwrap().connect().await.unwrap();
+    let channel = endpoint
+        .tls_config(world.pki.tls(whom).client(ANY_NODE))
+        .unwrap()
+        .connect()
+        .await
+        .unwrap();
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.unwrap();
     let path = PathAndQuery::try_from(format!("/quorate.v1.AdminService/{method}")).unwrap();
-    client.unary(Request::new(request), path, tonic_prost::ProstCodec::default()).await
+    client
+        .unary(
+            Request::new(request),
+            path,
+            tonic_prost::ProstCodec::default(),
+        )
+        .await
 }
 
-async fn apply(world: &World, request: ApplyServiceRequest) -> Result<ApplyServiceResponse, Status> {
-    call(world, "admin-ada", "ApplyService", request).await.map(Response::into_inner)
+async fn apply(
+    world: &World,
+    request: ApplyServiceRequest,
+) -> Result<ApplyServiceResponse, Status> {
+    call(world, "admin-ada", "ApplyService", request)
+        .await
+        .map(Response::into_inner)
 }
 
 fn last_index(world: &World) -> u64 {
@@ -85,7 +101,10 @@ fn shop() -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_method_switch_works_for_operators() {
     let world = World::new().await;
-    let gates = vec!["gate:dynamodb-lag".to_owned(), "gate:dynamodb-replica".to_owned()];
+    let gates = vec![
+        "gate:dynamodb-lag".to_owned(),
+        "gate:dynamodb-replica".to_owned(),
+    ];
     let switch = async |whom: &str, expected_epoch: u64| {
         let request = SwitchRequest {
             service: "app".into(),
@@ -96,19 +115,40 @@ async fn the_method_switch_works_for_operators() {
         };
         call::<SwitchResponse>(&world, whom, "Switch", request).await
     };
-    assert_eq!(switch("viewer-ada", 1).await.unwrap_err().code(), Code::PermissionDenied);
-    assert_eq!(switch("node-1", 1).await.unwrap_err().code(), Code::PermissionDenied);
-    assert_eq!(switch("operator-ada", 5).await.unwrap_err().code(), Code::Aborted);
+    assert_eq!(
+        switch("viewer-ada", 1).await.unwrap_err().code(),
+        Code::PermissionDenied
+    );
+    assert_eq!(
+        switch("node-1", 1).await.unwrap_err().code(),
+        Code::PermissionDenied
+    );
+    assert_eq!(
+        switch("operator-ada", 5).await.unwrap_err().code(),
+        Code::Aborted
+    );
 
     let answer = switch("operator-ada", 1).await.unwrap();
     assert_eq!(answer.get_ref().epoch, 2);
     let warning = answer.metadata().get("warning").unwrap();
-    assert_eq!(warning, "AdminService/Switch is deprecated: call AdminService/StartSwitch");
+    assert_eq!(
+        warning,
+        "AdminService/Switch is deprecated: call AdminService/StartSwitch"
+    );
 
-    let log = call::<v1::ListAuditLogResponse>(&world, "viewer-ada", "ListAuditLog", ()).await.unwrap().into_inner();
+    let log = call::<v1::ListAuditLogResponse>(&world, "viewer-ada", "ListAuditLog", ())
+        .await
+        .unwrap()
+        .into_inner();
     let entry = &log.entries[0];
-    assert_eq!([&*entry.by, &*entry.role, entry.to(), entry.reason()], ["ada", "operator", "us-east-1", "maintenance"]);
-    assert_eq!(BTreeSet::from_iter(&entry.overrides), BTreeSet::from_iter(&gates));
+    assert_eq!(
+        [&*entry.by, &*entry.role, entry.to(), entry.reason()],
+        ["ada", "operator", "us-east-1", "maintenance"]
+    );
+    assert_eq!(
+        BTreeSet::from_iter(&entry.overrides),
+        BTreeSet::from_iter(&gates)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,9 +156,16 @@ async fn a_dry_run_is_refused_and_never_applied() {
     let world = World::new().await;
     let before = last_index(&world);
     for skip_provider_check in [false, true] {
-        let request = ApplyServiceRequest { toml: shop(), dry_run: true, skip_provider_check };
+        let request = ApplyServiceRequest {
+            toml: shop(),
+            dry_run: true,
+            skip_provider_check,
+        };
         let refusal = apply(&world, request).await.unwrap_err();
-        assert!(refusal.message().contains("ApplyServiceRequest.confirmed"), "{refusal:?}");
+        assert!(
+            refusal.message().contains("ApplyServiceRequest.confirmed"),
+            "{refusal:?}"
+        );
     }
     assert_eq!(last_index(&world), before);
 }
@@ -127,8 +174,20 @@ async fn a_dry_run_is_refused_and_never_applied() {
 async fn the_answer_says_whether_the_service_is_new_or_unchanged() {
     let world = World::new().await;
     let changed = shop().replace("fall = 3", "fall = 4");
-    for (toml, created, unchanged) in [(shop(), true, false), (shop(), false, true), (changed, false, false)] {
-        let answer = apply(&world, ApplyServiceRequest { toml, ..Default::default() }).await.unwrap();
+    for (toml, created, unchanged) in [
+        (shop(), true, false),
+        (shop(), false, true),
+        (changed, false, false),
+    ] {
+        let answer = apply(
+            &world,
+            ApplyServiceRequest {
+                toml,
+                ..Default::default()
+            },
+        )
+        .await
+        .unwrap();
         assert_eq!(answer, ApplyServiceResponse { created, unchanged });
     }
 }
@@ -139,33 +198,78 @@ async fn skipping_the_provider_check_confirms_only_unread_records() {
     *world.fake.unreachable.lock().unwrap() = Some((vec![1, 2, 3], "no answer".into()));
     let mut subjects = vec![];
     for skip_provider_check in [false, true] {
-        let request = ApplyServiceRequest { toml: shop(), dry_run: false, skip_provider_check };
+        let request = ApplyServiceRequest {
+            toml: shop(),
+            dry_run: false,
+            skip_provider_check,
+        };
         let refusal = apply(&world, request).await.unwrap_err();
-        let violations = refusal.get_details_precondition_failure().unwrap().violations;
-        subjects.push(violations.into_iter().map(|violation| violation.subject).collect::<Vec<_>>());
+        let violations = refusal
+            .get_details_precondition_failure()
+            .unwrap()
+            .violations;
+        subjects.push(
+            violations
+                .into_iter()
+                .map(|violation| violation.subject)
+                .collect::<Vec<_>>(),
+        );
     }
-    assert_eq!(subjects, [&["record", "probe", "probe"][..], &["probe", "probe"]]);
+    assert_eq!(
+        subjects,
+        [&["record", "probe", "probe"][..], &["probe", "probe"]]
+    );
 }
 
 /// A node of 7eae42b compares `confirmed` with the `effect`, and sends no `confirmation`.
 #[test]
 fn an_earlier_node_gets_its_own_effect_back() {
-    let preview = v1::PreviewServiceResponse { effect: "6e8a".into(), ..Default::default() };
-    assert_eq!(v1::ApplyServiceRequest::confirming(shop(), &preview).confirmed, "6e8a");
+    let preview = v1::PreviewServiceResponse {
+        effect: "6e8a".into(),
+        ..Default::default()
+    };
+    assert_eq!(
+        v1::ApplyServiceRequest::confirming(shop(), &preview).confirmed,
+        "6e8a"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_gauge_of_trouble_follows_its_successor() {
     let world = World::new().await;
-    let counters = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder().handle();
+    let counters = metrics_exporter_prometheus::PrometheusBuilder::new()
+        .build_recorder()
+        .handle();
     let answers = NodeAnswers::new(world.fake.clone(), counters);
-    assert!(answers.metrics().contains("quorate_service_trouble{service=\"app\"} 0\n"));
+    assert!(
+        answers
+            .metrics()
+            .contains("quorate_service_trouble{service=\"app\"} 0\n")
+    );
 
-    let gates = ["--override", "gate:dynamodb-lag", "--override", "gate:dynamodb-replica"];
-    world.run(&[&["switch", "start", "app", "--to", "us-east-1"][..], &gates].concat()).await.ends(0);
+    let gates = [
+        "--override",
+        "gate:dynamodb-lag",
+        "--override",
+        "gate:dynamodb-replica",
+    ];
+    world
+        .run(&[&["switch", "start", "app", "--to", "us-east-1"][..], &gates].concat())
+        .await
+        .ends(0);
     let service: ServiceName = "app".parse().unwrap();
-    world.fake.apply(Action::Stalled { service, text: Some("the provider does not answer".into()) });
+    world.fake.apply(Action::Stalled {
+        service,
+        text: Some("the provider does not answer".into()),
+    });
     let metrics = answers.metrics();
-    assert!(metrics.contains("quorate_service_trouble{service=\"app\"} 1\n"), "{metrics}");
-    assert!(metrics.contains("# HELP quorate_service_trouble Deprecated: use quorate_service_stalled\n"), "{metrics}");
+    assert!(
+        metrics.contains("quorate_service_trouble{service=\"app\"} 1\n"),
+        "{metrics}"
+    );
+    assert!(
+        metrics
+            .contains("# HELP quorate_service_trouble Deprecated: use quorate_service_stalled\n"),
+        "{metrics}"
+    );
 }

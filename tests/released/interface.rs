@@ -15,7 +15,10 @@ use crate::laravel::php_is_there;
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 fn facts(text: &str) -> BTreeSet<String> {
-    text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
+    text.lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// What of a release cannot be served, because a later release has something else in its place.
@@ -29,9 +32,16 @@ pub(super) fn exceptions(release: &str, subject: &str) -> BTreeSet<String> {
 }
 
 fn output_of(command: &mut Command) -> String {
-    let output = command.current_dir(ROOT).output().expect("the script to run");
+    let output = command
+        .current_dir(ROOT)
+        .output()
+        .expect("the script to run");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{command:?} failed: {printed}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{command:?} failed: {printed}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     printed
 }
 
@@ -39,12 +49,24 @@ fn check(subject: &str, printed: &str) {
     let today = facts(printed);
     let mut problems = vec![];
     for release in RELEASES {
-        let released = facts(&fs::read_to_string(fixture(release, &format!("{subject}.txt"))).unwrap());
-        assert!(released.len() > 30, "{release} has only {} facts", released.len());
+        let released =
+            facts(&fs::read_to_string(fixture(release, &format!("{subject}.txt"))).unwrap());
+        assert!(
+            released.len() > 30,
+            "{release} has only {} facts",
+            released.len()
+        );
         let lost = &released - &today;
         let allowed = exceptions(release, subject);
-        problems.extend(lost.difference(&allowed).map(|fact| format!("held in {release}, and does not today: {fact}")));
-        problems.extend(allowed.difference(&lost).map(|fact| format!("needs no exception for {release}: {fact}")));
+        problems.extend(
+            lost.difference(&allowed)
+                .map(|fact| format!("held in {release}, and does not today: {fact}")),
+        );
+        problems.extend(
+            allowed
+                .difference(&lost)
+                .map(|fact| format!("needs no exception for {release}: {fact}")),
+        );
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
@@ -57,7 +79,9 @@ fn the_metrics_and_routes_of_each_release_are_kept() {
     let _seat = Seat::take();
     let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
     let mut script = Command::new("python3");
-    script.args(["tests/released/http_facts.py", ROOT]).arg(programs);
+    script
+        .args(["tests/released/http_facts.py", ROOT])
+        .arg(programs);
     script.args(RELEASES.map(|release| fixture(release, "http.txt")));
     check("http", &output_of(&mut script));
 }
@@ -68,6 +92,15 @@ fn the_laravel_package_of_each_release_is_kept() {
         return;
     }
     let app = tempfile::tempdir().unwrap();
-    output_of(Command::new(Path::new(ROOT).join("deploy/laravel/tests/make-app.sh")).arg(app.path()));
-    check("laravel", &output_of(Command::new("php").arg("tests/released/laravel_facts.php").arg(app.path())));
+    output_of(
+        Command::new(Path::new(ROOT).join("deploy/laravel/tests/make-app.sh")).arg(app.path()),
+    );
+    check(
+        "laravel",
+        &output_of(
+            Command::new("php")
+                .arg("tests/released/laravel_facts.php")
+                .arg(app.path()),
+        ),
+    );
 }

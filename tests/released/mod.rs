@@ -17,5 +17,8 @@ pub const RELEASES: [&str; 2] = ["3003dda", "7eae42b"];
 
 /// A file or directory that a release wrote.
 pub fn fixture(release: &str, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/released").join(release).join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/fixtures/released")
+        .join(release)
+        .join(name)
 }

@@ -31,17 +31,28 @@ fn today() -> PathBuf {
 /// What the files in `proto` break of a release: each place with the words of buf.
 fn breaks(buf: &Path, proto: &Path, release: &str) -> Vec<(String, String)> {
     let mut command = Command::new(buf);
-    command.current_dir(proto).args(["breaking", "--error-format", "json", "--config", CONFIG]);
-    command.arg("--against").arg(fixture(release, "descriptors.binpb"));
+    command
+        .current_dir(proto)
+        .args(["breaking", "--error-format", "json", "--config", CONFIG]);
+    command
+        .arg("--against")
+        .arg(fixture(release, "descriptors.binpb"));
     let output = command.output().expect("buf to run");
-    assert!(matches!(output.status.code(), Some(0 | FOUND)), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        matches!(output.status.code(), Some(0 | FOUND)),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 
     let read_finding = |line: &str| {
         let finding: Value = serde_json::from_str(line).expect("a finding as JSON");
         let message = finding["message"].as_str().expect("a message");
         (place(message), message.to_owned())
     };
-    String::from_utf8_lossy(&output.stdout).lines().map(read_finding).collect()
+    String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .map(read_finding)
+        .collect()
 }
 
 /// What a finding is about: `Message.NUMBER`, `Enum.NUMBER`, or the name of a message, method or file.
@@ -60,10 +71,16 @@ fn the_protocol_of_each_release_is_kept() {
     for release in RELEASES {
         let allowed = exceptions(release, "protobuf");
         let found = breaks(&buf, &today(), release);
-        let new: Vec<_> = found.iter().filter(|(place, _)| !allowed.contains(place)).collect();
+        let new: Vec<_> = found
+            .iter()
+            .filter(|(place, _)| !allowed.contains(place))
+            .collect();
         assert!(new.is_empty(), "clients of {release} would break: {new:#?}");
         let places: BTreeSet<_> = found.into_iter().map(|(place, _)| place).collect();
-        assert_eq!(places, allowed, "the list of exceptions for {release} names something that works");
+        assert_eq!(
+            places, allowed,
+            "the list of exceptions for {release} names something that works"
+        );
     }
 }
 
@@ -73,14 +90,42 @@ fn each_kind_of_break_is_noticed() {
     let admin = "quorate/v1/admin.proto";
     // A file, an edit, and the place that it breaks.
     let edits = [
-        (admin, "bool force = 2;", "string note = 2;", "TransferLeadershipRequest.2"),
-        (admin, "bool resume = 2;", "bool pause = 2;", "PauseRolloutRequest.2"),
-        (admin, "bool plan_only = 6;", "bool plan_only = 16;", "StartRolloutRequest.6"),
+        (
+            admin,
+            "bool force = 2;",
+            "string note = 2;",
+            "TransferLeadershipRequest.2",
+        ),
+        (
+            admin,
+            "bool resume = 2;",
+            "bool pause = 2;",
+            "PauseRolloutRequest.2",
+        ),
+        (
+            admin,
+            "bool plan_only = 6;",
+            "bool plan_only = 16;",
+            "StartRolloutRequest.6",
+        ),
         (admin, "rpc Unfreeze(", "rpc Thaw(", "Unfreeze"),
-        ("quorate/raft/v1/peer.proto", "bool passed = 1;", "string passed = 1;", "Check.1"),
+        (
+            "quorate/raft/v1/peer.proto",
+            "bool passed = 1;",
+            "string passed = 1;",
+            "Check.1",
+        ),
     ];
     let copy = tempfile::tempdir().unwrap();
-    assert!(Command::new("cp").arg("-r").arg(today().join("quorate")).arg(copy.path()).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-r")
+            .arg(today().join("quorate"))
+            .arg(copy.path())
+            .status()
+            .unwrap()
+            .success()
+    );
     for (file, from, to, _) in edits {
         let text = fs::read_to_string(copy.path().join(file)).unwrap();
         assert!(text.contains(from), "`{from}` is not in {file}");
@@ -88,7 +133,13 @@ fn each_kind_of_break_is_noticed() {
     }
     fs::remove_file(copy.path().join("quorate/v1/history.proto")).unwrap();
 
-    let found: BTreeSet<_> = breaks(&buf, copy.path(), "7eae42b").into_iter().map(|(place, _)| place).collect();
-    let places = edits.iter().map(|(.., place)| *place).chain(["quorate/v1/history.proto"]);
+    let found: BTreeSet<_> = breaks(&buf, copy.path(), "7eae42b")
+        .into_iter()
+        .map(|(place, _)| place)
+        .collect();
+    let places = edits
+        .iter()
+        .map(|(.., place)| *place)
+        .chain(["quorate/v1/history.proto"]);
     assert_eq!(found, places.map(str::to_owned).collect());
 }

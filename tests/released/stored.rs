@@ -43,7 +43,11 @@ fn text(path: &Path) -> &str {
 
 fn output_of(command: &mut Command) -> Vec<u8> {
     let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     output.stdout
 }
 
@@ -51,35 +55,63 @@ fn output_of(command: &mut Command) -> Vec<u8> {
 fn unpack(release: &str, age: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let archive = stored(release, &format!("store{age}.tar.gz"));
-    output_of(Command::new("tar").args(["--no-same-owner", "-xzf"]).arg(archive).current_dir(dir.path()));
+    output_of(
+        Command::new("tar")
+            .args(["--no-same-owner", "-xzf"])
+            .arg(archive)
+            .current_dir(dir.path()),
+    );
     dir
 }
 
 /// Decompresses a fixture into `dir`.
 fn gunzip(release: &str, name: &str, dir: &TempDir) -> PathBuf {
     let file = dir.path().join(format!("{release}-{name}"));
-    fs::write(&file, output_of(Command::new("gzip").arg("-dc").arg(stored(release, &format!("{name}.gz"))))).unwrap();
+    fs::write(
+        &file,
+        output_of(
+            Command::new("gzip")
+                .arg("-dc")
+                .arg(stored(release, &format!("{name}.gz"))),
+        ),
+    )
+    .unwrap();
     file
 }
 
 async fn open(data: &Path) -> Backup {
-    StoppedNode::open(data).unwrap().own_state(0).await.unwrap().expect("the node was a member")
+    StoppedNode::open(data)
+        .unwrap()
+        .own_state(0)
+        .await
+        .unwrap()
+        .expect("the node was a member")
 }
 
 /// Today's servers with this state.
 async fn serve(backup: &Backup) -> World {
-    let (fake, pki) = (Fake::holding(CLUSTER, backup.state().clone()), Pki::new(CLUSTER));
+    let (fake, pki) = (
+        Fake::holding(CLUSTER, backup.state().clone()),
+        Pki::new(CLUSTER),
+    );
     let server = pki.serve(fake.clone()).await;
     World { fake, pki, server }
 }
 
 async fn ask(world: &World, args: &[&str]) -> Value {
-    world.run(&[&["--output", "json"], args].concat()).await.ends(0).json()
+    world
+        .run(&[&["--output", "json"], args].concat())
+        .await
+        .ends(0)
+        .json()
 }
 
 /// Runs a command that needs no cluster.
 async fn offline(args: &[&str]) -> Value {
-    run(&[&["--output", "json"], args].concat()).await.ends(0).json()
+    run(&[&["--output", "json"], args].concat())
+        .await
+        .ends(0)
+        .json()
 }
 
 /// Asks what the release was asked for `expected.json`, except for the members.
@@ -88,8 +120,14 @@ async fn describe(world: &World) -> Value {
     let (mut switches, mut sources) = (Map::new(), Map::new());
     for service in services["services"].as_array().unwrap() {
         let name = service["name"].as_str().unwrap();
-        switches.insert(name.to_owned(), ask(world, &["switch", "list", name, "--limit", "1000"]).await);
-        sources.insert(name.to_owned(), ask(world, &["service", "show", name]).await);
+        switches.insert(
+            name.to_owned(),
+            ask(world, &["switch", "list", name, "--limit", "1000"]).await,
+        );
+        sources.insert(
+            name.to_owned(),
+            ask(world, &["service", "show", name]).await,
+        );
     }
     let dir = tempfile::tempdir().unwrap();
     json!({
@@ -103,14 +141,19 @@ async fn describe(world: &World) -> Value {
 }
 
 fn successor(key: &str) -> &str {
-    RENAMED.iter().find(|(earlier, _)| *earlier == key).map_or(key, |(_, successor)| successor)
+    RENAMED
+        .iter()
+        .find(|(earlier, _)| *earlier == key)
+        .map_or(key, |(_, successor)| successor)
 }
 
 /// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
 fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
     match (then, today) {
         (Value::Object(then), Value::Object(today)) => {
-            let lasting = then.iter().filter(|(key, _)| !MOMENTARY.contains(&key.as_str()));
+            let lasting = then
+                .iter()
+                .filter(|(key, _)| !MOMENTARY.contains(&key.as_str()));
             let compare = |(key, then): (&String, &Value)| match today.get(successor(key)) {
                 Some(today) => losses(then, today, &format!("{at}/{key}")),
                 None => vec![format!("{at}/{key} is missing, and was {then}")],
@@ -119,7 +162,9 @@ fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
         }
         (Value::Array(then), Value::Array(today)) if then.len() == today.len() => {
             let pairs = then.iter().zip(today).enumerate();
-            pairs.flat_map(|(i, (then, today))| losses(then, today, &format!("{at}/{i}"))).collect()
+            pairs
+                .flat_map(|(i, (then, today))| losses(then, today, &format!("{at}/{i}")))
+                .collect()
         }
         _ if then == today => vec![],
         _ => vec![format!("{at} is {today}, and was {then}")],
@@ -128,24 +173,44 @@ fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
 
 #[track_caller]
 fn assert_contains(today: &Value, then: &Value, what: &str) {
-    assert!(then.as_array().is_some_and(|of| !of.is_empty()) || then.is_object(), "{what}: nothing is expected");
+    assert!(
+        then.as_array().is_some_and(|of| !of.is_empty()) || then.is_object(),
+        "{what}: nothing is expected"
+    );
     let losses = losses(then, today, "");
-    assert!(losses.is_empty(), "{what}: {} losses\n{}", losses.len(), losses.join("\n"));
+    assert!(
+        losses.is_empty(),
+        "{what}: {} losses\n{}",
+        losses.len(),
+        losses.join("\n")
+    );
 }
 
 /// Today's programs show everything of this state that the release showed.
 async fn assert_whole(backup: &Backup, then: &Value, what: &str) {
     assert_eq!(backup.cluster.to_string(), CLUSTER);
     let member = |of: &Value| json!([of["id"], of["site"], of["address"]]);
-    let members_then: Vec<_> = then["members"]["members"].as_array().unwrap().iter().map(member).collect();
-    let members: Vec<_> = backup.members().map(|(id, of)| json!([id, of.site, of.address])).collect();
+    let members_then: Vec<_> = then["members"]["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(member)
+        .collect();
+    let members: Vec<_> = backup
+        .members()
+        .map(|(id, of)| json!([id, of.site, of.address]))
+        .collect();
     assert_eq!(members, members_then, "{what}");
 
     let today = describe(&serve(backup).await).await;
     for part in ["verdicts", "services", "audit", "switches", "sources"] {
         assert_contains(&today[part], &then[part], &format!("{what}, {part}"));
     }
-    assert_contains(&today["evidence"]["services"], &then["evidence"]["services"], &format!("{what}, evidence"));
+    assert_contains(
+        &today["evidence"]["services"],
+        &then["evidence"]["services"],
+        &format!("{what}, evidence"),
+    );
 }
 
 #[tokio::test]
@@ -177,29 +242,57 @@ async fn evidence_of_today_continues_that_of_the_release() {
     for release in RELEASES {
         let world = serve(&open(unpack(release, "").path()).await).await;
         let dir = tempfile::tempdir().unwrap();
-        let (converted, later) = (dir.path().join("converted.json"), dir.path().join("later.json"));
+        let (converted, later) = (
+            dir.path().join("converted.json"),
+            dir.path().join("later.json"),
+        );
         ask(&world, &["history", "evidence", "--out", text(&converted)]).await;
-        let exports = ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
+        let exports =
+            ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
         let then = read_json(&exports[0]);
-        assert!(read_json(&converted)["services"] == then["services"], "{release}: a bundle has changed");
+        assert!(
+            read_json(&converted)["services"] == then["services"],
+            "{release}: a bundle has changed"
+        );
 
         // Today's rules end the switch that the release left open, and decide another one.
         world.fake.settle("mail");
         let overrides = ["--override", "candidate-up", "--override", "steady"];
-        let epoch =
-            ask(&world, &[&["switch", "start", "busy", "--to", "east"], &overrides[..]].concat()).await["epoch"]
-                .clone();
+        let epoch = ask(
+            &world,
+            &[&["switch", "start", "busy", "--to", "east"], &overrides[..]].concat(),
+        )
+        .await["epoch"]
+            .clone();
         world.fake.settle("busy");
         let summary = ask(&world, &["history", "evidence", "--out", text(&later)]).await;
         let busy = &summary["services"]["busy"];
         let (newest, older) = busy["epochs"].as_array().unwrap().split_last().unwrap();
-        assert_eq!((newest, &busy["not_judged"]), (&epoch, &json!(older)), "{release}");
+        assert_eq!(
+            (newest, &busy["not_judged"]),
+            (&epoch, &json!(older)),
+            "{release}"
+        );
         let mail = &summary["services"]["mail"];
-        assert_eq!(mail["epochs"].as_array().unwrap().last().unwrap(), &then["services"]["mail"]["open"]);
+        assert_eq!(
+            mail["epochs"].as_array().unwrap().last().unwrap(),
+            &then["services"]["mail"]["open"]
+        );
         assert_eq!(mail["not_judged"], mail["epochs"], "{release}");
 
-        for (export, previous) in [(&converted, &exports[0]), (&later, &exports[0]), (&later, &exports[1])] {
-            offline(&["history", "verify", text(export), "--previous", text(previous)]).await;
+        for (export, previous) in [
+            (&converted, &exports[0]),
+            (&later, &exports[0]),
+            (&later, &exports[1]),
+        ] {
+            offline(&[
+                "history",
+                "verify",
+                text(export),
+                "--previous",
+                text(previous),
+            ])
+            .await;
         }
     }
 }
@@ -208,13 +301,31 @@ async fn evidence_of_today_continues_that_of_the_release() {
 async fn evidence_of_a_release_verifies_and_is_not_judged() {
     let dir = tempfile::tempdir().unwrap();
     for release in RELEASES {
-        let [last, earlier] = ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
-        let summary = offline(&["history", "verify", text(&last), "--previous", text(&earlier)]).await;
+        let [last, earlier] =
+            ["evidence.json", "evidence-earlier.json"].map(|name| gunzip(release, name, &dir));
+        let summary = offline(&[
+            "history",
+            "verify",
+            text(&last),
+            "--previous",
+            text(&earlier),
+        ])
+        .await;
         assert_contains(&summary, &expected(release, "")["evidence"], release);
         for (name, service) in summary["services"].as_object().unwrap() {
-            assert_eq!(service["not_judged"], service["epochs"], "{release}, {name}");
+            assert_eq!(
+                service["not_judged"], service["epochs"],
+                "{release}, {name}"
+            );
         }
-        let backwards = run(&["history", "verify", text(&earlier), "--previous", text(&last)]).await;
+        let backwards = run(&[
+            "history",
+            "verify",
+            text(&earlier),
+            "--previous",
+            text(&last),
+        ])
+        .await;
         backwards.ends(INVALID).complains("is not in this chain");
     }
 }
@@ -238,7 +349,10 @@ async fn a_changed_byte_in_evidence_of_a_release_is_found() {
             let byte = &mut bytes[genuine.find(before).expect(before) + before.len()];
             *byte = if *byte == b'a' { b'b' } else { b'a' };
             fs::write(&changed, bytes).unwrap();
-            run(&["history", "verify", text(&changed)]).await.ends(INVALID).complains(complaint);
+            run(&["history", "verify", text(&changed)])
+                .await
+                .ends(INVALID)
+                .complains(complaint);
         }
     }
 }
@@ -266,7 +380,10 @@ fn releases_with_backups() -> impl Iterator<Item = &'static str> {
 async fn a_backup_of_a_release_has_everything() {
     for release in releases_with_backups() {
         let file = stored(release, "backup");
-        assert_eq!(offline(&["backup", "--check", text(&file)]).await["cluster"], CLUSTER);
+        assert_eq!(
+            offline(&["backup", "--check", text(&file)]).await["cluster"],
+            CLUSTER
+        );
         let backup = Backup::decode(&fs::read(file).unwrap()).unwrap();
         assert_whole(&backup, &expected(release, ""), release).await;
     }
@@ -304,7 +421,14 @@ async fn restore(data: &Path, args: &[&str]) {
     );
     let file = pki.file("node.toml");
     fs::write(&file, config).unwrap();
-    let command = ["restore", "--node-config", text(&file), "--yes", "--reason", "the others are lost"];
+    let command = [
+        "restore",
+        "--node-config",
+        text(&file),
+        "--yes",
+        "--reason",
+        "the others are lost",
+    ];
     assert_eq!(offline(&[&command, args].concat()).await["restored"], true);
 }
 
@@ -313,10 +437,19 @@ async fn assert_restored(data: &Path, release: &str) {
     let (restored, mut then) = (open(data).await, expected(release, ""));
     // A restore ends the switch that was open.
     then["switches"]["mail"]["switches"][0]["status"] = json!("superseded");
-    assert_eq!(restored.members().map(|(id, _)| *id).collect::<BTreeSet<_>>(), [1].into());
+    assert_eq!(
+        restored
+            .members()
+            .map(|(id, _)| *id)
+            .collect::<BTreeSet<_>>(),
+        [1].into()
+    );
     let mut today = describe(&serve(&restored).await).await;
     let newest = today["audit"]["entries"].as_array_mut().unwrap().remove(0);
-    assert!(newest.to_string().contains("the others are lost"), "{newest}");
+    assert!(
+        newest.to_string().contains("the others are lost"),
+        "{newest}"
+    );
     for part in ["audit", "sources", "switches"] {
         assert_contains(&today[part], &then[part], &format!("{release}, {part}"));
     }

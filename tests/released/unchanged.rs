@@ -10,32 +10,56 @@ const FIXTURES: &str = "tests/fixtures/released";
 fn git(repository: &Path, args: &[&str]) -> Option<String> {
     let mut command = Command::new("git");
     // A hook's variables would point at another repository.
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_")) {
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_"))
+    {
         command.env_remove(name);
     }
     let output = command.current_dir(repository).args(args).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    output
+        .status
+        .success()
+        .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Every change of a fixture but its addition, in the history and in the work tree. A rename shows as a deletion.
 fn rewritten(repository: &Path) -> Vec<String> {
-    let all_but_additions = ["--name-status", "--no-renames", "--diff-filter=a", "--", FIXTURES];
+    let all_but_additions = [
+        "--name-status",
+        "--no-renames",
+        "--diff-filter=a",
+        "--",
+        FIXTURES,
+    ];
     let history = ["log", "--full-history", "-m", "--format=in commit %h:"].as_slice();
     let work_tree = ["diff", "HEAD"].as_slice();
-    let changes = [work_tree, history].map(|args| git(repository, &[args, &all_but_additions].concat()).unwrap());
-    changes.concat().lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+    let changes = [work_tree, history]
+        .map(|args| git(repository, &[args, &all_but_additions].concat()).unwrap());
+    changes
+        .concat()
+        .lines()
+        .filter(|line| !line.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 #[test]
 fn no_fixture_of_a_release_was_ever_changed() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let is_tracked = git(root, &["ls-files", FIXTURES]).is_some_and(|files| !files.is_empty());
-    let is_whole = git(root, &["rev-parse", "--is-shallow-repository"]).is_some_and(|answer| answer.trim() == "false");
+    let is_whole = git(root, &["rev-parse", "--is-shallow-repository"])
+        .is_some_and(|answer| answer.trim() == "false");
     if !is_tracked || !is_whole {
-        return crate::common::skip("the git history is missing: use a whole clone, or git fetch --unshallow");
+        return crate::common::skip(
+            "the git history is missing: use a whole clone, or git fetch --unshallow",
+        );
     }
     let changes = rewritten(root);
-    assert!(changes.is_empty(), "mend the code and leave these files as they were:\n{}", changes.join("\n"));
+    assert!(
+        changes.is_empty(),
+        "mend the code and leave these files as they were:\n{}",
+        changes.join("\n")
+    );
 }
 
 #[test]
@@ -54,7 +78,11 @@ fn a_change_is_found_before_and_after_its_commit() {
         let commit = || {
             git(root, &["add", "--all"]).unwrap();
             let author = ["-c", "user.name=test", "-c", "user.email=test@example.test"];
-            git(root, &[&author[..], &["commit", "--no-gpg-sign", "--message=test"]].concat()).unwrap();
+            git(
+                root,
+                &[&author[..], &["commit", "--no-gpg-sign", "--message=test"]].concat(),
+            )
+            .unwrap();
         };
         git(root, &["init"]).unwrap();
         fs::create_dir_all(&fixtures).unwrap();

@@ -7,7 +7,9 @@
 
 use std::{cell::Cell, time::Duration};
 
-use nix::libc::{CLOCK_MONOTONIC, SYS_clock_gettime, c_int, c_long, clockid_t, syscall, time_t, timespec};
+use nix::libc::{
+    CLOCK_MONOTONIC, SYS_clock_gettime, c_int, c_long, clockid_t, syscall, time_t, timespec,
+};
 
 /// The step of the simulation in ms. Messages arrive, and invariants are checked, at its end.
 pub const TICK: u64 = 10;
@@ -27,7 +29,9 @@ pub fn set(since_begin: Duration) {
 /// As for the one of libc: `to` must be valid for a write.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, to: *mut timespec) -> c_int {
-    let simulated = (clock == CLOCK_MONOTONIC).then(|| SIMULATED.get()).flatten();
+    let simulated = (clock == CLOCK_MONOTONIC)
+        .then(|| SIMULATED.get())
+        .flatten();
     let Some(now) = simulated else {
         // SAFETY: the arguments are the caller's, unchanged.
         let done = unsafe { syscall(SYS_clock_gettime, c_long::from(clock), to) };
@@ -54,8 +58,13 @@ fn only_set_moves_the_clock_of_a_simulated_thread() {
         set(Duration::from_secs(3));
         assert_eq!(began.elapsed(), Duration::from_secs(2));
     };
-    thread::spawn(simulated).join().expect("only `set` moves the clock");
+    thread::spawn(simulated)
+        .join()
+        .expect("only `set` moves the clock");
     let began = Instant::now();
     thread::sleep(Duration::from_millis(2));
-    assert!(began.elapsed() >= Duration::from_millis(2), "the clock of other threads is real");
+    assert!(
+        began.elapsed() >= Duration::from_millis(2),
+        "the clock of other threads is real"
+    );
 }

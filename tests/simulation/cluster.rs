@@ -52,16 +52,34 @@ pub struct SimulatedService {
 }
 
 const fn service(name: &'static str, provider: &'static str) -> SimulatedService {
-    SimulatedService { name, provider, needs_database: false, has_failback: false }
+    SimulatedService {
+        name,
+        provider,
+        needs_database: false,
+        has_failback: false,
+    }
 }
 
 pub const SERVICES: [SimulatedService; 7] = [
     service("strict", "a"),
     service("loose", "c"),
-    SimulatedService { needs_database: true, ..service("shop", "a") },
-    SimulatedService { needs_database: true, ..service("forum", "c") },
-    SimulatedService { has_failback: true, ..service("blog", "a") },
-    SimulatedService { has_failback: true, needs_database: true, ..service("news", "c") },
+    SimulatedService {
+        needs_database: true,
+        ..service("shop", "a")
+    },
+    SimulatedService {
+        needs_database: true,
+        ..service("forum", "c")
+    },
+    SimulatedService {
+        has_failback: true,
+        ..service("blog", "a")
+    },
+    SimulatedService {
+        has_failback: true,
+        needs_database: true,
+        ..service("news", "c")
+    },
     service("test", "a"),
 ];
 /// The service that people forget: it goes down for good, and nobody cares.
@@ -114,12 +132,21 @@ fn certificates() -> (TempDir, PeerTls) {
     let dir = tempfile::tempdir().unwrap();
     let cluster = CLUSTER.parse().unwrap();
     quorate::tls::pki::init(dir.path(), &cluster, 60).unwrap();
-    let issue = |identity: Identity| quorate::tls::pki::issue(dir.path(), &identity, &[], 60).unwrap();
+    let issue =
+        |identity: Identity| quorate::tls::pki::issue(dir.path(), &identity, &[], 60).unwrap();
     for id in 1..=NODES {
-        issue(Identity::Node { cluster: cluster.clone(), id });
+        issue(Identity::Node {
+            cluster: cluster.clone(),
+            id,
+        });
     }
-    let person = issue(Identity::Person { cluster: cluster.clone(), role: Role::Admin, name: "op".into() });
-    let operator = PeerTls::load(&dir.path().join("ca.crt"), &person.certificate, &person.key).unwrap();
+    let person = issue(Identity::Person {
+        cluster: cluster.clone(),
+        role: Role::Admin,
+        name: "op".into(),
+    });
+    let operator =
+        PeerTls::load(&dir.path().join("ca.crt"), &person.certificate, &person.key).unwrap();
     (dir, operator)
 }
 
@@ -128,7 +155,12 @@ fn config(id: NodeId, dir: &Path) -> Config {
     let control = |control| Probe {
         interval: Duration::from_millis(700),
         timeout: Duration::from_millis(400),
-        check: Check::Tcp(TcpCheck { target: target(control_ip(control), 53), send: None, expect: None }).into(),
+        check: Check::Tcp(TcpCheck {
+            target: target(control_ip(control), 53),
+            send: None,
+            expect: None,
+        })
+        .into(),
     };
     Config {
         node: quorate::config::NodeSection {
@@ -163,7 +195,10 @@ fn data(id: NodeId) -> PathBuf {
 }
 
 fn target(ip: IpAddr, port: u16) -> Target {
-    Target { host: ip.to_string(), port }
+    Target {
+        host: ip.to_string(),
+        port,
+    }
 }
 
 /// What an operator wrote into a service file.
@@ -304,13 +339,28 @@ impl Cluster<'_> {
             shifts.insert(id, shift.clone());
             let (world, table, dir) = (world.clone(), table.clone(), dir.path().to_owned());
             sim.host(node_ip(id), move || {
-                run(config(id, &dir), world.clone(), table.clone(), shift.clone(), snapshot_every)
+                run(
+                    config(id, &dir),
+                    world.clone(),
+                    table.clone(),
+                    shift.clone(),
+                    snapshot_every,
+                )
             });
         }
         let (orders, inbox) = mpsc::unbounded_channel();
         let results = Arc::new(Mutex::new(vec![]));
         sim.client(operator_ip(), operate(operator, inbox, results.clone()));
-        Self { sim, world, table, disks, shifts, orders, results, _dir: dir }
+        Self {
+            sim,
+            world,
+            table,
+            disks,
+            shifts,
+            orders,
+            results,
+            _dir: dir,
+        }
     }
 
     /// Simulates the [`TICK`] that ends at `now`.
@@ -352,7 +402,9 @@ async fn run(
         tables: Some(Arc::new(table)),
         probes: Handle::current(),
     };
-    node::run_with(config, deps, std::future::pending()).await.map_err(Into::into)
+    node::run_with(config, deps, std::future::pending())
+        .await
+        .map_err(Into::into)
 }
 
 /// The health endpoints of a region, one for each service: `/health/shop`.
@@ -367,10 +419,17 @@ async fn serve(region: usize, world: World) -> turmoil::Result {
             let request = String::from_utf8_lossy(&request[..length]);
             let path = request.split(' ').nth(1).unwrap_or_default();
             let is_up = !world.is_down(path.trim_start_matches("/health/"), region);
-            let (code, status) = if is_up { ("200 OK", "UP") } else { ("503 Service Unavailable", "DOWN") };
+            let (code, status) = if is_up {
+                ("200 OK", "UP")
+            } else {
+                ("503 Service Unavailable", "DOWN")
+            };
             let body = format!(r#"{{"status":"{status}","region":"{}"}}"#, REGIONS[region]);
             let head = "content-type: application/json\r\nconnection: close";
-            let answer = format!("HTTP/1.1 {code}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            let answer = format!(
+                "HTTP/1.1 {code}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
             let _ = stream.write_all(answer.as_bytes()).await;
             let _ = stream.shutdown().await;
         });
@@ -393,15 +452,22 @@ async fn operate(
     let channel = |node| {
         let endpoint = Endpoint::from_shared(format!("https://{}:7700", node_ip(node))).unwrap();
         let endpoint = endpoint.tls_config(tls.client(ANY_NODE)).unwrap();
-        (node, runtime::channel(&endpoint.connect_timeout(Duration::from_secs(2))))
+        (
+            node,
+            runtime::channel(&endpoint.connect_timeout(Duration::from_secs(2))),
+        )
     };
     let channels: Arc<BTreeMap<NodeId, Channel>> = Arc::new((1..=NODES).map(channel).collect());
     while let Some((node, order)) = inbox.recv().await {
         let (channels, results) = (channels.clone(), results.clone());
         tokio::spawn(async move {
             let answer = timeout(CALL, call_leader(&channels, node, order.clone())).await;
-            let outcome = answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer")));
-            results.lock().unwrap_or_else(PoisonError::into_inner).push(OrderResult { order, outcome });
+            let outcome =
+                answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer")));
+            results
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(OrderResult { order, outcome });
         });
     }
     Ok(())
@@ -409,7 +475,11 @@ async fn operate(
 
 fn member(id: NodeId) -> pb::Member {
     let site = SITES[usize::try_from(id).unwrap() - 1].to_owned();
-    pb::Member { id, site, address: format!("{}:7700", node_ip(id)) }
+    pb::Member {
+        id,
+        site,
+        address: format!("{}:7700", node_ip(id)),
+    }
 }
 
 /// Sends an order to a node, and then to the leader that it names.
@@ -426,7 +496,9 @@ async fn call_leader(
             details.metadata.get(errors::LEADER)?.parse::<NodeId>().ok()
         });
         match named {
-            Some(leader) if leader != node && redirects < 3 => (node, redirects) = (leader, redirects + 1),
+            Some(leader) if leader != node && redirects < 3 => {
+                (node, redirects) = (leader, redirects + 1)
+            }
             _ => return outcome,
         }
     }
@@ -437,21 +509,46 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
     match order {
         Order::Init => {
             let members = (1..=3).map(member).collect();
-            client.init_cluster(pb::InitClusterRequest { members }).await?;
+            client
+                .init_cluster(pb::InitClusterRequest { members })
+                .await?;
         }
         Order::Apply(service, file) => {
             let toml = service_file(service, file);
-            let preview = pb::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+            let preview = pb::PreviewServiceRequest {
+                toml: toml.clone(),
+                ..Default::default()
+            };
             let preview = client.preview_service(preview).await?.into_inner();
-            let confirmed = if file == ServiceFile::ForgottenName { String::new() } else { preview.confirmation };
-            client.apply_service(pb::ApplyServiceRequest { toml, confirmed, ..Default::default() }).await?;
+            let confirmed = if file == ServiceFile::ForgottenName {
+                String::new()
+            } else {
+                preview.confirmation
+            };
+            client
+                .apply_service(pb::ApplyServiceRequest {
+                    toml,
+                    confirmed,
+                    ..Default::default()
+                })
+                .await?;
         }
         Order::ApplyText(toml) => {
-            let preview = pb::PreviewServiceRequest { toml: toml.clone(), ..Default::default() };
+            let preview = pb::PreviewServiceRequest {
+                toml: toml.clone(),
+                ..Default::default()
+            };
             let preview = client.preview_service(preview).await?.into_inner();
-            client.apply_service(pb::ApplyServiceRequest::confirming(toml, &preview)).await?;
+            client
+                .apply_service(pb::ApplyServiceRequest::confirming(toml, &preview))
+                .await?;
         }
-        Order::Switch { service, to, overrides, expected } => {
+        Order::Switch {
+            service,
+            to,
+            overrides,
+            expected,
+        } => {
             let request = pb::StartSwitchRequest {
                 service,
                 to,
@@ -462,32 +559,59 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
             return Ok(Some(client.start_switch(request).await?.into_inner().epoch));
         }
         Order::Abort(service) => {
-            let request = pb::AbortSwitchRequest { service, reason: "simulation".to_owned(), ..Default::default() };
+            let request = pb::AbortSwitchRequest {
+                service,
+                reason: "simulation".to_owned(),
+                ..Default::default()
+            };
             return Ok(Some(client.abort_switch(request).await?.into_inner().epoch));
         }
         Order::Rollout(service, to) => {
             let (to, steps, every_ms) = (to.to_owned(), "20,60,100".to_owned(), 3_000);
-            let request = pb::StartRolloutRequest { service, to, steps, every_ms, ..Default::default() };
+            let request = pb::StartRolloutRequest {
+                service,
+                to,
+                steps,
+                every_ms,
+                ..Default::default()
+            };
             client.start_rollout(request).await?;
         }
         Order::Freeze(service) => {
-            client.freeze(pb::FreezeRequest { service, reason: "simulation".to_owned() }).await?;
+            client
+                .freeze(pb::FreezeRequest {
+                    service,
+                    reason: "simulation".to_owned(),
+                })
+                .await?;
         }
         Order::Unfreeze(service) => {
             client.unfreeze(pb::UnfreezeRequest { service }).await?;
         }
         Order::Add(id) => {
-            client.add_member(pb::AddMemberRequest { member: Some(member(id)) }).await?;
+            client
+                .add_member(pb::AddMemberRequest {
+                    member: Some(member(id)),
+                })
+                .await?;
         }
         Order::Promote(id) => {
-            client.promote_member(pb::PromoteMemberRequest { id }).await?;
+            client
+                .promote_member(pb::PromoteMemberRequest { id })
+                .await?;
         }
         Order::Remove(id) => {
             client.remove_member(pb::RemoveMemberRequest { id }).await?;
         }
         Order::Read { service, .. } => {
-            let request = pb::GetVerdictRequest { service, consistency: pb::Consistency::Linearizable.into() };
-            let answer = VerdictServiceClient::new(channel).get_verdict(request).await?.into_inner();
+            let request = pb::GetVerdictRequest {
+                service,
+                consistency: pb::Consistency::Linearizable.into(),
+            };
+            let answer = VerdictServiceClient::new(channel)
+                .get_verdict(request)
+                .await?
+                .into_inner();
             return Ok(answer.verdict.map(|verdict| verdict.epoch));
         }
     }
@@ -495,20 +619,42 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
 }
 
 pub fn service_file(name: &str, file: ServiceFile) -> String {
-    let service = SERVICES.iter().find(|service| service.name == name).expect("it is one of the services");
-    let record = if file == ServiceFile::ForgottenName { "copy" } else { name };
-    let fall = if file == ServiceFile::LowerFall { FALL - 1 } else { FALL };
-    let failback = if service.has_failback { "automatic" } else { "manual" };
+    let service = SERVICES
+        .iter()
+        .find(|service| service.name == name)
+        .expect("it is one of the services");
+    let record = if file == ServiceFile::ForgottenName {
+        "copy"
+    } else {
+        name
+    };
+    let fall = if file == ServiceFile::LowerFall {
+        FALL - 1
+    } else {
+        FALL
+    };
+    let failback = if service.has_failback {
+        "automatic"
+    } else {
+        "manual"
+    };
     let mut text = format!(
         "name = '{name}'\n[[record]]\nprovider = '{}'\nzone = 'example.test'\nname = '{record}'\ntype = 'A'\nttl = 30\n",
         service.provider
     );
     for (i, region) in REGIONS.iter().enumerate() {
-        let status = if i == 0 && file == ServiceFile::TypingError { "Up" } else { "UP" };
+        let status = if i == 0 && file == ServiceFile::TypingError {
+            "Up"
+        } else {
+            "UP"
+        };
         let is_mistyped = i == 0 && file == ServiceFile::WrongAddress;
         // Nothing listens at port 80 of a control.
-        let (address, host) =
-            if is_mistyped { (MISTYPED.to_owned(), control_ip(0)) } else { (address(i), region_ip(i)) };
+        let (address, host) = if is_mistyped {
+            (MISTYPED.to_owned(), control_ip(0))
+        } else {
+            (address(i), region_ip(i))
+        };
         let _ = write!(
             text,
             "[[region]]\nname = '{region}'\nvalues = {{ A = ['{address}'] }}\n\

@@ -64,12 +64,19 @@ impl Run<'_> {
         };
         run.cluster.table.set_delay(delay);
         run.cluster.order(1, Order::Init);
-        run.advance_until("the cluster has formed", |run| run.replica.state().observations.len() == 3);
+        run.advance_until("the cluster has formed", |run| {
+            run.replica.state().observations.len() == 3
+        });
         run.cluster.order(1, Order::ApplyText(service_file(policy)));
         run.advance_until("both regions are up, and the lag is known", |run| {
-            let Some(service) = run.replica.state().services.values().next() else { return false };
+            let Some(service) = run.replica.state().services.values().next() else {
+                return false;
+            };
             let is_up = |region: &&str| service.up_since(&region.parse().unwrap()).is_some();
-            let lag = run.replica.state().lag_bound(service, &REGIONS[1].parse().unwrap());
+            let lag = run
+                .replica
+                .state()
+                .lag_bound(service, &REGIONS[1].parse().unwrap());
             REGIONS.iter().all(is_up) && lag.bound.is_some()
         });
         // Deaths fall at any moment between two heartbeats, probes and samples.
@@ -78,7 +85,12 @@ impl Run<'_> {
     }
 
     fn service(&self) -> &ServiceState {
-        self.replica.state().services.values().next().expect("it is applied")
+        self.replica
+            .state()
+            .services
+            .values()
+            .next()
+            .expect("it is applied")
     }
 
     fn advance(&mut self, ms: u64) {
@@ -102,8 +114,15 @@ impl Run<'_> {
     }
 
     fn note_failover(&mut self) {
-        let Some(service) = self.replica.state().services.values().next() else { return };
-        let Some(switch) = service.switches().find(|switch| switch.cause == Cause::Failover) else { return };
+        let Some(service) = self.replica.state().services.values().next() else {
+            return;
+        };
+        let Some(switch) = service
+            .switches()
+            .find(|switch| switch.cause == Cause::Failover)
+        else {
+            return;
+        };
         let outage_began = self.outage_began.expect("a failover needs an outage");
         let lost = outage_began.saturating_duration_since(self.cluster.table.replicated_until());
         self.failover.get_or_insert_with(|| (switch.clone(), lost));
@@ -114,7 +133,13 @@ impl Run<'_> {
     }
 
     fn leader(&self) -> NodeId {
-        self.cluster.disks.values().filter_map(Disk::leader).max().expect("a leader").1
+        self.cluster
+            .disks
+            .values()
+            .filter_map(Disk::leader)
+            .max()
+            .expect("a leader")
+            .1
     }
 
     fn cut_power(&mut self, node: NodeId) {
@@ -125,7 +150,9 @@ impl Run<'_> {
     fn kill(&mut self, death: Death) {
         match death {
             Death::Leader => return self.cut_power(self.leader()),
-            Death::Application => (1..=NODES).for_each(|node| self.cluster.sim.partition(node_ip(node), region_ip(0))),
+            Death::Application => {
+                (1..=NODES).for_each(|node| self.cluster.sim.partition(node_ip(node), region_ip(0)))
+            }
             Death::Table => self.cluster.table.kill_west(),
         }
         self.outage_began.get_or_insert_with(Instant::now);
@@ -153,24 +180,57 @@ impl Run<'_> {
         while self.written.is_none() && self.now < end {
             self.advance(TICK);
         }
-        let Some((switch, lost)) = &self.failover else { panic!("{case}: no failover: {}", self.explanation()) };
-        let stated = switch.evidence.lost_writes.as_ref().and_then(|lost| lost.bound).expect("a bound");
-        assert!(stated >= *lost, "{case}: writes of {lost:?} are lost, and the evidence states {stated:?}");
+        let Some((switch, lost)) = &self.failover else {
+            panic!("{case}: no failover: {}", self.explanation())
+        };
+        let stated = switch
+            .evidence
+            .lost_writes
+            .as_ref()
+            .and_then(|lost| lost.bound)
+            .expect("a bound");
+        assert!(
+            stated >= *lost,
+            "{case}: writes of {lost:?} are lost, and the evidence states {stated:?}"
+        );
         stated
     }
 
     /// No failover comes, and the lag is the reason.
     fn assert_held(&mut self, case: &str) {
         self.advance(HELD);
-        assert!(self.failover.is_none(), "{case}: traffic moved: {:?}", self.failover);
-        let explained = self.replica.state().explain(&self.service().service.name, None).expect("the service");
-        let holding = explained.rules.iter().map(|rule| &rule.result).filter(|result| !result.permits());
-        let holding: Vec<_> = holding.map(|result| (result.rule, result.outcome)).collect();
-        assert_eq!(holding, [(Rule::GateLag, RuleOutcome::Fail)], "{case}: {}", explained.conclusion);
+        assert!(
+            self.failover.is_none(),
+            "{case}: traffic moved: {:?}",
+            self.failover
+        );
+        let explained = self
+            .replica
+            .state()
+            .explain(&self.service().service.name, None)
+            .expect("the service");
+        let holding = explained
+            .rules
+            .iter()
+            .map(|rule| &rule.result)
+            .filter(|result| !result.permits());
+        let holding: Vec<_> = holding
+            .map(|result| (result.rule, result.outcome))
+            .collect();
+        assert_eq!(
+            holding,
+            [(Rule::GateLag, RuleOutcome::Fail)],
+            "{case}: {}",
+            explained.conclusion
+        );
     }
 
     fn explanation(&self) -> String {
-        self.replica.state().explain(&self.service().service.name, None).expect("the service").conclusion
+        self.replica
+            .state()
+            .explain(&self.service().service.name, None)
+            .expect("the service")
+            .conclusion
     }
 }
 
@@ -186,7 +246,8 @@ fn service_file(policy: &str) -> String {
             region_ip(i),
         )
     };
-    let record = "[[record]]\nprovider = 'a'\nzone = 'example.test'\nname = 'app'\ntype = 'A'\nttl = 30\n";
+    let record =
+        "[[record]]\nprovider = 'a'\nzone = 'example.test'\nname = 'app'\ntype = 'A'\nttl = 30\n";
     let limit = LAG_LIMIT.as_secs();
     format!(
         "name = '{SERVICE}'\n{record}{}{}[policy]\nmax_replication_lag = '{limit}s'\n{policy}",
@@ -199,8 +260,18 @@ fn service_file(policy: &str) -> String {
 fn every_order(pauses: &[u64]) -> Vec<Deaths> {
     use Death::{Application as A, Leader as L, Table as T};
     let mut all = vec![];
-    for [first, second, third] in [[A, T, L], [A, L, T], [T, A, L], [T, L, A], [L, A, T], [L, T, A]] {
-        for (one, two) in pauses.iter().flat_map(|one| pauses.iter().map(move |two| (one, two))) {
+    for [first, second, third] in [
+        [A, T, L],
+        [A, L, T],
+        [T, A, L],
+        [T, L, A],
+        [L, A, T],
+        [L, T, A],
+    ] {
+        for (one, two) in pauses
+            .iter()
+            .flat_map(|one| pauses.iter().map(move |two| (one, two)))
+        {
             let mut deaths = vec![(0, first), (*one, second), (one + two, third)];
             deaths.sort_unstable();
             all.push(deaths);
@@ -215,17 +286,30 @@ fn every_order(pauses: &[u64]) -> Vec<Deaths> {
 fn traffic_moves(orders: Vec<Deaths>, needs_table: impl Fn(u64) -> &'static [bool]) {
     let (mut runs, mut slowest, mut greatest) = (0, 0, Duration::ZERO);
     for (seed, deaths) in (0..).zip(orders) {
-        let at = |wanted| deaths.iter().find(|(_, death)| *death == wanted).expect("all three die").0;
+        let at = |wanted| {
+            deaths
+                .iter()
+                .find(|(_, death)| *death == wanted)
+                .expect("all three die")
+                .0
+        };
         // An application that serves for longer without its table has another test.
         let serves_on = at(Death::Application) > at(Death::Table) + 20_000;
-        for needs_table in if serves_on { &[true] } else { needs_table(seed) } {
+        for needs_table in if serves_on {
+            &[true]
+        } else {
+            needs_table(seed)
+        } {
             let case = format!("seed {seed}, {deaths:?}, needs_table: {needs_table}");
             let mut run = Run::start(seed, USUAL_DELAY, "", *needs_table);
             run.play(&deaths);
             let stated = run.stated_loss(&case);
             assert!(stated <= LAG_LIMIT, "{case}: {stated:?}");
             let took = run.written.expect("the write") - run.probes_fail.expect("the outage");
-            assert!(took <= POLICY_BOUND + SLACK, "{case}: the write came after {took} ms");
+            assert!(
+                took <= POLICY_BOUND + SLACK,
+                "{case}: the write came after {took} ms"
+            );
             runs += 1;
             slowest = slowest.max(took);
             greatest = greatest.max(stated);
@@ -238,26 +322,47 @@ fn traffic_moves(orders: Vec<Deaths>, needs_table: impl Fn(u64) -> &'static [boo
 
 #[test]
 fn traffic_moves_in_every_order_of_the_three_deaths() {
-    traffic_moves(every_order(&[0, 1_500, 20_000]), |seed| if seed.is_multiple_of(2) { &[true] } else { &[false] });
+    traffic_moves(every_order(&[0, 1_500, 20_000]), |seed| {
+        if seed.is_multiple_of(2) {
+            &[true]
+        } else {
+            &[false]
+        }
+    });
 }
 
 #[test]
 #[ignore = "takes minutes: tests/run.sh --long runs it"]
 fn traffic_moves_with_any_pause_between_the_three_deaths() {
-    traffic_moves(every_order(&[0, 300, 900, 1_500, 2_100, 3_000, 5_000, 7_000, 12_000, 20_000]), |_| &[true, false]);
+    traffic_moves(
+        every_order(&[
+            0, 300, 900, 1_500, 2_100, 3_000, 5_000, 7_000, 12_000, 20_000,
+        ]),
+        |_| &[true, false],
+    );
 }
 
 /// The worst moment for the leader's death is just before it would have logged the table's.
 #[test]
 #[ignore = "takes minutes: tests/run.sh --long runs it"]
 fn traffic_moves_when_the_leader_dies_soon_after_the_table() {
-    let deaths = |ms| vec![(0, Death::Application), (0, Death::Table), (ms, Death::Leader)];
+    let deaths = |ms| {
+        vec![
+            (0, Death::Application),
+            (0, Death::Table),
+            (ms, Death::Leader),
+        ]
+    };
     traffic_moves((0..2_200).step_by(40).map(deaths).collect(), |_| &[true]);
 }
 
 #[test]
 fn a_replica_far_behind_blocks_whatever_the_policy_says_of_unknown_gates() {
-    let together = [(0, Death::Application), (0, Death::Table), (0, Death::Leader)];
+    let together = [
+        (0, Death::Application),
+        (0, Death::Table),
+        (0, Death::Leader),
+    ];
     // The new leader has the verdict before its first measurement.
     let leader_last = [(0, Death::Application), (10_000, Death::Leader)];
     for (seed, deaths) in [&together[..], &leader_last].into_iter().enumerate() {
@@ -275,7 +380,10 @@ fn the_time_without_a_leader_counts() {
     for policy in ["", "max_gate_hold = '5s'"] {
         let mut run = Run::start(1, USUAL_DELAY, policy, true);
         let leader = run.leader();
-        let others: Vec<_> = (1..=3).filter(|node| *node != leader).map(node_ip).collect();
+        let others: Vec<_> = (1..=3)
+            .filter(|node| *node != leader)
+            .map(node_ip)
+            .collect();
         run.advance(15_000);
         run.cluster.table.stall();
         run.kill(Death::Leader);
@@ -293,14 +401,24 @@ fn the_time_without_a_leader_counts() {
 
 #[test]
 fn a_table_that_dies_long_before_its_application_holds_the_failover_as_long_as_the_policy_says() {
-    let deaths = [(0, Death::Table), (30_000, Death::Application), (30_000, Death::Leader)];
+    let deaths = [
+        (0, Death::Table),
+        (30_000, Death::Application),
+        (30_000, Death::Leader),
+    ];
     let mut run = Run::start(1, USUAL_DELAY, "", false);
     run.play(&deaths);
     run.assert_held("by default");
 
     let mut run = Run::start(1, USUAL_DELAY, "max_gate_hold = '10s'", false);
     run.play(&deaths);
-    assert!(run.stated_loss("with a limit") > Duration::from_secs(30), "the region may have written all the time");
+    assert!(
+        run.stated_loss("with a limit") > Duration::from_secs(30),
+        "the region may have written all the time"
+    );
     let took = run.written.expect("the write") - run.probes_fail.expect("the outage");
-    assert!((14_000..=10_000 + POLICY_BOUND + SLACK).contains(&took), "the write came after {took} ms");
+    assert!(
+        (14_000..=10_000 + POLICY_BOUND + SLACK).contains(&took),
+        "the write came after {took} ms"
+    );
 }

@@ -123,22 +123,47 @@ impl Fault {
 /// For the trace of a run.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |nodes: &BTreeSet<NodeId>| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let list = |nodes: &BTreeSet<NodeId>| {
+            nodes
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
         match self {
-            Self::Partition(side) => write!(f, "nodes {} and the others cannot reach each other", list(side)),
-            Self::OneWayPartition(from, to) => write!(f, "messages from node {from} do not reach node {to}"),
+            Self::Partition(side) => write!(
+                f,
+                "nodes {} and the others cannot reach each other",
+                list(side)
+            ),
+            Self::OneWayPartition(from, to) => {
+                write!(f, "messages from node {from} do not reach node {to}")
+            }
             Self::Chain => f.write_str("nodes 1 and 3 cannot reach each other"),
             Self::Paused(node) => write!(f, "messages from and to node {node} wait"),
             Self::PowerLoss(node) => write!(f, "node {node} has no power"),
             Self::SlowDisk(node, ms) => write!(f, "each sync of node {node} takes {ms} ms"),
-            Self::WrongClock(node, ms) => write!(f, "the wall clock of node {node} is wrong by {} s", ms / 1000),
+            Self::WrongClock(node, ms) => write!(
+                f,
+                "the wall clock of node {node} is wrong by {} s",
+                ms / 1000
+            ),
             Self::Blind(node) => write!(f, "node {node} reaches no control and no region"),
             Self::RegionDown(region) => write!(f, "no site reaches region {}", REGIONS[*region]),
             Self::RegionPartlyDown(region, nodes) => {
-                write!(f, "nodes {} do not reach region {}", list(nodes), REGIONS[*region])
+                write!(
+                    f,
+                    "nodes {} do not reach region {}",
+                    list(nodes),
+                    REGIONS[*region]
+                )
             }
             Self::DatabaseDown(regions) => {
-                let names = regions.iter().map(|region| REGIONS[*region]).collect::<Vec<_>>().join(" and ");
+                let names = regions
+                    .iter()
+                    .map(|region| REGIONS[*region])
+                    .collect::<Vec<_>>()
+                    .join(" and ");
                 write!(f, "the shared database is down in {names}")
             }
             Self::WrongKey(node) => write!(f, "the DNS providers refuse the key of node {node}"),
@@ -172,7 +197,8 @@ struct Schedule {
 
 impl Schedule {
     fn add_fault(&mut self, from: u64, until: u64, fault: Fault) {
-        self.events.push((from, Event::FaultBegins(self.faults, fault)));
+        self.events
+            .push((from, Event::FaultBegins(self.faults, fault)));
         self.events.push((until, Event::FaultEnds(self.faults)));
         self.faults += 1;
     }
@@ -194,7 +220,11 @@ pub fn schedule(random: &mut Random, span: u64) -> Vec<(u64, Event)> {
                 && random.one_in(2)
             {
                 let second = order_after_switch(random, service);
-                schedule.add_order(at + random.between(300, 5_000), random.between(1, 4), second);
+                schedule.add_order(
+                    at + random.between(300, 5_000),
+                    random.between(1, 4),
+                    second,
+                );
             }
             schedule.add_order(at, random.between(1, 4), first);
             continue;
@@ -230,12 +260,20 @@ pub fn schedule(random: &mut Random, span: u64) -> Vec<(u64, Event)> {
 /// People make mistakes with service files and records, and correct the files later.
 fn add_mistakes(random: &mut Random, span: u64, schedule: &mut Schedule) {
     let mut mistyped = BTreeSet::new();
-    for file in [ServiceFile::TypingError, ServiceFile::TypingError, ServiceFile::WrongAddress, ServiceFile::LowerFall]
-    {
+    for file in [
+        ServiceFile::TypingError,
+        ServiceFile::TypingError,
+        ServiceFile::WrongAddress,
+        ServiceFile::LowerFall,
+    ] {
         if random.one_in(2) {
             let (service, at) = (service(random), random.between(0, span / 2));
             let mistake = (at, node(random), file);
-            let correction = (at + random.between(3_000, span / 2), node(random), ServiceFile::Correct);
+            let correction = (
+                at + random.between(3_000, span / 2),
+                node(random),
+                ServiceFile::Correct,
+            );
             // If address and probe change together and the probe fails, nobody can know that the region is up.
             if file == ServiceFile::WrongAddress && mistyped.contains(service) {
                 continue;
@@ -252,7 +290,11 @@ fn add_mistakes(random: &mut Random, span: u64, schedule: &mut Schedule) {
         let order = Order::Apply(service(random), ServiceFile::ForgottenName);
         schedule.add_order(random.between(0, span), node(random), order);
     }
-    for change in [OutsideChange::DeleteFence, OutsideChange::Reset(0), OutsideChange::Reset(1)] {
+    for change in [
+        OutsideChange::DeleteFence,
+        OutsideChange::Reset(0),
+        OutsideChange::Reset(1),
+    ] {
         if random.one_in(2) {
             let event = Event::Outside(service(random), change);
             schedule.events.push((random.between(0, span), event));
@@ -268,7 +310,10 @@ fn add_mistakes(random: &mut Random, span: u64, schedule: &mut Schedule) {
         }
     }
     if random.one_in(2) {
-        schedule.events.push((random.between(0, span), Event::FaultBegins(usize::MAX - 1, Fault::Forgotten)));
+        schedule.events.push((
+            random.between(0, span),
+            Event::FaultBegins(usize::MAX - 1, Fault::Forgotten),
+        ));
     }
 }
 
@@ -282,7 +327,9 @@ fn add_long_outage(random: &mut Random, span: u64, schedule: &mut Schedule) {
         1 => schedule.add_fault(down - 5_000, until, Fault::LeaderWrongKey),
         2 | 3 => {
             let event = Event::Outside(service(random), OutsideChange::Reset(region));
-            schedule.events.push((down + random.between(5_000, 20_000), event));
+            schedule
+                .events
+                .push((down + random.between(5_000, 20_000), event));
         }
         _ => {}
     }
@@ -298,20 +345,41 @@ fn add_outdated_vote(random: &mut Random, span: u64, schedule: &mut Schedule) {
     let lost = random.between(0, span - 30_000);
     let silent = lost + random.between(3_200, 6_000);
     let lost_again = silent + random.between(0, 7_000) - 1_500;
-    schedule.add_fault(lost, silent + 14_000, Fault::RegionPartlyDown(region, BTreeSet::from([first])));
-    let silence = if random.one_in(2) { Fault::PowerLoss(first) } else { Fault::Partition(BTreeSet::from([first])) };
+    schedule.add_fault(
+        lost,
+        silent + 14_000,
+        Fault::RegionPartlyDown(region, BTreeSet::from([first])),
+    );
+    let silence = if random.one_in(2) {
+        Fault::PowerLoss(first)
+    } else {
+        Fault::Partition(BTreeSet::from([first]))
+    };
     schedule.add_fault(silent, silent + 14_000, silence);
-    schedule.add_fault(lost_again, lost_again + 6_000, Fault::RegionPartlyDown(region, BTreeSet::from([second])));
+    schedule.add_fault(
+        lost_again,
+        lost_again + 6_000,
+        Fault::RegionPartlyDown(region, BTreeSet::from([second])),
+    );
 }
 
 fn order_after_switch(random: &mut Random, service: &str) -> Order {
-    if random.one_in(3) { Order::Abort(service.to_owned()) } else { switch(random, service) }
+    if random.one_in(3) {
+        Order::Abort(service.to_owned())
+    } else {
+        switch(random, service)
+    }
 }
 
 fn switch(random: &mut Random, service: &str) -> Order {
     let to = (*random.pick(&REGIONS)).to_owned();
     let overrides = vec!["drift".into()];
-    Order::Switch { service: service.to_owned(), to, overrides, expected: None }
+    Order::Switch {
+        service: service.to_owned(),
+        to,
+        overrides,
+        expected: None,
+    }
 }
 
 fn region(random: &mut Random) -> usize {
@@ -346,10 +414,16 @@ fn some_nodes(random: &mut Random) -> BTreeSet<NodeId> {
 /// A fault and its duration in ms.
 fn fault(random: &mut Random) -> (Fault, u64) {
     match random.between(0, 24) {
-        0 => (Fault::Partition(some_nodes(random)), random.between(1_000, 12_000)),
+        0 => (
+            Fault::Partition(some_nodes(random)),
+            random.between(1_000, 12_000),
+        ),
         1 => {
             let from = node(random);
-            (Fault::OneWayPartition(from, from % 3 + 1), random.between(1_000, 12_000))
+            (
+                Fault::OneWayPartition(from, from % 3 + 1),
+                random.between(1_000, 12_000),
+            )
         }
         2 => (Fault::Chain, random.between(1_000, 10_000)),
         3 => (Fault::LeaderCutOff, random.between(1_000, 12_000)),
@@ -360,24 +434,55 @@ fn fault(random: &mut Random) -> (Fault, u64) {
         8 | 9 => (Fault::LeaderPowerLoss, random.between(200, 10_000)),
         10 => {
             let hours = i64::try_from(random.between(0, 5)).unwrap() - 2;
-            (Fault::WrongClock(node(random), hours * 3_600_000), random.between(3_000, 30_000))
+            (
+                Fault::WrongClock(node(random), hours * 3_600_000),
+                random.between(3_000, 30_000),
+            )
         }
         11 => (Fault::Blind(node(random)), random.between(3_000, 15_000)),
-        12..=14 => (Fault::RegionDown(region(random)), random.between(300, 15_000)),
+        12..=14 => (
+            Fault::RegionDown(region(random)),
+            random.between(300, 15_000),
+        ),
         // About as long as an opinion takes to form, so that the region flaps.
-        15 => (Fault::RegionDown(region(random)), random.between(1_500, 4_500)),
-        16 => (Fault::RegionPartlyDown(region(random), some_nodes(random)), random.between(2_000, 15_000)),
-        17 => (Fault::Provider(ProviderFault::Slow), random.between(3_000, 15_000)),
-        18 => (Fault::Provider(ProviderFault::DelayedWrites), random.between(4_000, 20_000)),
-        19 => (Fault::Provider(ProviderFault::NoAnswers), random.between(2_000, 10_000)),
-        20 => (Fault::SlowDisk(node(random), random.between(20, 1_500)), random.between(2_000, 15_000)),
+        15 => (
+            Fault::RegionDown(region(random)),
+            random.between(1_500, 4_500),
+        ),
+        16 => (
+            Fault::RegionPartlyDown(region(random), some_nodes(random)),
+            random.between(2_000, 15_000),
+        ),
+        17 => (
+            Fault::Provider(ProviderFault::Slow),
+            random.between(3_000, 15_000),
+        ),
+        18 => (
+            Fault::Provider(ProviderFault::DelayedWrites),
+            random.between(4_000, 20_000),
+        ),
+        19 => (
+            Fault::Provider(ProviderFault::NoAnswers),
+            random.between(2_000, 10_000),
+        ),
+        20 => (
+            Fault::SlowDisk(node(random), random.between(20, 1_500)),
+            random.between(2_000, 15_000),
+        ),
         21 | 22 => {
             let regions = BTreeSet::from([region(random), region(random)]);
             (Fault::DatabaseDown(regions), random.between(2_000, 15_000))
         }
         _ => {
-            let faults = [ProviderFault::TooManyRequests, ProviderFault::ServerErrors, ProviderFault::ServerErrors];
-            (Fault::Provider(*random.pick(&faults)), random.between(2_000, 10_000))
+            let faults = [
+                ProviderFault::TooManyRequests,
+                ProviderFault::ServerErrors,
+                ProviderFault::ServerErrors,
+            ];
+            (
+                Fault::Provider(*random.pick(&faults)),
+                random.between(2_000, 10_000),
+            )
         }
     }
 }

@@ -26,7 +26,11 @@ struct Trouble {
 }
 
 const fn gone(name: &'static str, spans: &'static [(u64, u64)]) -> Trouble {
-    Trouble { name, spans, loss: 0.0 }
+    Trouble {
+        name,
+        spans,
+        loss: 0.0,
+    }
 }
 
 const TROUBLES: [Trouble; 7] = [
@@ -35,15 +39,28 @@ const TROUBLES: [Trouble; 7] = [
     gone("gone for 3 s", &[(3_000, 0)]),
     gone("gone for 5 s", &[(5_000, 0)]),
     gone("gone for 8 s", &[(8_000, 0)]),
-    gone("three restarts of 500 ms", &[(500, 4_500), (500, 4_500), (500, 0)]),
-    Trouble { name: "1 % of the messages are lost", spans: &[], loss: 0.01 },
+    gone(
+        "three restarts of 500 ms",
+        &[(500, 4_500), (500, 4_500), (500, 0)],
+    ),
+    Trouble {
+        name: "1 % of the messages are lost",
+        spans: &[],
+        loss: 0.01,
+    },
 ];
 
 /// Every second service has `confirm`.
 fn text_for(i: usize) -> String {
     let text = service_file(SERVICES[i].name, ServiceFile::Correct);
-    let text = text.replace("interval = '1000ms'", "interval = '2s'").replace("opinion_ttl = '4s'\n", "");
-    if i.is_multiple_of(2) { text } else { text.replace("fall = 3\n", "fall = 3\nconfirm = '1s'\n") }
+    let text = text
+        .replace("interval = '1000ms'", "interval = '2s'")
+        .replace("opinion_ttl = '4s'\n", "");
+    if i.is_multiple_of(2) {
+        text
+    } else {
+        text.replace("fall = 3\n", "fall = 3\nconfirm = '1s'\n")
+    }
 }
 
 struct Run<'a> {
@@ -93,7 +110,9 @@ impl Run<'_> {
     fn active_in(&self, region: usize) -> [usize; 2] {
         let services = &self.replica.state().services;
         by_policy(|name| {
-            let service = services.values().find(|service| service.service.name.as_str() == name);
+            let service = services
+                .values()
+                .find(|service| service.service.name.as_str() == name);
             let active = service.and_then(|service| service.active.as_ref());
             usize::from(active.is_some_and(|active| active.as_str() == REGIONS[region]))
         })
@@ -102,20 +121,43 @@ impl Run<'_> {
 
 /// A sum over the services without `confirm`, and one over those with it.
 fn by_policy(count: impl Fn(&str) -> usize) -> [usize; 2] {
-    [0, 1].map(|first| SERVICES.iter().skip(first).step_by(2).map(|service| count(service.name)).sum())
+    [0, 1].map(|first| {
+        SERVICES
+            .iter()
+            .skip(first)
+            .step_by(2)
+            .map(|service| count(service.name))
+            .sum()
+    })
 }
 
 #[test]
 #[ignore = "takes minutes: tests/run.sh --long runs it"]
 fn short_outages_move_traffic_only_if_the_policy_says_so() {
-    println!("probes every 2 s, fall = 3: how many of 100 services move        usual    confirm = 1s");
+    println!(
+        "probes every 2 s, fall = 3: how many of 100 services move        usual    confirm = 1s"
+    );
     for (seed, trouble) in (1..).zip(TROUBLES) {
         let Trouble { name, spans, loss } = trouble;
         let ([usual, quick], hit) = count_switches(seed, spans, loss);
-        println!("{name:<60} {:>8} {:>15}", usual * 100 / hit[0].max(1), quick * 100 / hit[1].max(1));
-        let longest = spans.iter().map(|(gone, _)| *gone).max().unwrap_or_default();
-        assert!(longest >= 4_000 || usual == 0, "{name}: {usual} switches, although three failures take 4 s");
-        assert!(longest >= 1_000 || quick == 0, "{name}: {quick} switches, although three failures take 1 s");
+        println!(
+            "{name:<60} {:>8} {:>15}",
+            usual * 100 / hit[0].max(1),
+            quick * 100 / hit[1].max(1)
+        );
+        let longest = spans
+            .iter()
+            .map(|(gone, _)| *gone)
+            .max()
+            .unwrap_or_default();
+        assert!(
+            longest >= 4_000 || usual == 0,
+            "{name}: {usual} switches, although three failures take 4 s"
+        );
+        assert!(
+            longest >= 1_000 || quick == 0,
+            "{name}: {quick} switches, although three failures take 1 s"
+        );
     }
 }
 
@@ -124,7 +166,12 @@ fn count_switches(seed: u64, spans: &[(u64, u64)], loss: f64) -> ([usize; 2], [u
     let mut random = Random::new(seed);
     clock::set(Duration::ZERO);
     let (cluster, replica) = (Cluster::start(seed, 10_000), Replica::default());
-    let mut run = Run { cluster, now: 0, replica, switches: BTreeMap::new() };
+    let mut run = Run {
+        cluster,
+        now: 0,
+        replica,
+        switches: BTreeMap::new(),
+    };
     run.cluster.order(1, Order::Init);
     run.advance(10_000);
     (0..SERVICES.len()).for_each(|i| run.cluster.order(1, Order::ApplyText(text_for(i))));
@@ -132,8 +179,12 @@ fn count_switches(seed: u64, spans: &[(u64, u64)], loss: f64) -> ([usize; 2], [u
     assert_eq!(run.replica.state().services.len(), SERVICES.len());
     run.take_switches();
 
-    for (node, region) in (1..=NODES).flat_map(|node| (0..REGIONS.len()).map(move |region| (node, region))) {
-        run.cluster.sim.set_link_fail_rate(node_ip(node), region_ip(region), loss);
+    for (node, region) in
+        (1..=NODES).flat_map(|node| (0..REGIONS.len()).map(move |region| (node, region)))
+    {
+        run.cluster
+            .sim
+            .set_link_fail_rate(node_ip(node), region_ip(region), loss);
     }
     let mut hit = [0, 0];
     for i in 0..TIMES {

@@ -60,14 +60,21 @@ const FAILURE_LIMIT: usize = 10;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
+    Some(
+        text.parse()
+            .unwrap_or_else(|_| panic!("{variable}={text} is not a number")),
+    )
 }
 
 /// The processor time of all child processes so far.
 fn processor_time() -> Duration {
-    let used = nix::sys::resource::getrusage(nix::sys::resource::UsageWho::RUSAGE_CHILDREN).expect("the usage");
+    let used = nix::sys::resource::getrusage(nix::sys::resource::UsageWho::RUSAGE_CHILDREN)
+        .expect("the usage");
     let duration = |time: nix::sys::time::TimeVal| {
-        Duration::new(u64::try_from(time.tv_sec()).unwrap_or(0), u32::try_from(time.tv_usec()).unwrap_or(0) * 1000)
+        Duration::new(
+            u64::try_from(time.tv_sec()).unwrap_or(0),
+            u32::try_from(time.tv_usec()).unwrap_or(0) * 1000,
+        )
     };
     duration(used.user_time()) + duration(used.system_time())
 }
@@ -80,11 +87,16 @@ const OUTCOME: &str = "outcome: ";
 /// tokio numbers the tasks of a process with one counter, and drops the tasks of a crashed node in an order that depends on
 /// the numbers. So a second run in the same process would differ.
 fn run_here(seed: u64) {
-    if std::env::var_os("SIM_TRACE").is_some() && std::env::var_os(telemetry::ENVIRONMENT).is_some() {
-        telemetry::init(&telemetry::LogSection::default()).expect("RUST_LOG has correct directives");
+    if std::env::var_os("SIM_TRACE").is_some() && std::env::var_os(telemetry::ENVIRONMENT).is_some()
+    {
+        telemetry::init(&telemetry::LogSection::default())
+            .expect("RUST_LOG has correct directives");
     }
     match run(seed) {
-        Ok(outcome) => println!("{OUTCOME}{}", serde_json::to_string(&outcome).expect("an outcome serialises")),
+        Ok(outcome) => println!(
+            "{OUTCOME}{}",
+            serde_json::to_string(&outcome).expect("an outcome serialises")
+        ),
         Err(violation) => {
             let sabotage = match std::env::var("QUORATE_SABOTAGE") {
                 Ok(rule) => format!("QUORATE_SABOTAGE={rule} "),
@@ -92,7 +104,9 @@ fn run_here(seed: u64) {
             };
             println!("{FAILURE}");
             println!("seed {seed} {violation}");
-            println!("{REPLAY}{sabotage}SIM_SEED={seed} SIM_TRACE=1 tests/run.sh --verbose simulation");
+            println!(
+                "{REPLAY}{sabotage}SIM_SEED={seed} SIM_TRACE=1 tests/run.sh --verbose simulation"
+            );
             panic!("seed {seed} failed, see above");
         }
     }
@@ -106,21 +120,39 @@ const REPLAY: &str = "replay with all events: ";
 fn run_in_process(seed: u64) -> Result<Outcome, String> {
     let mut program = Command::new(std::env::current_exe().expect("this program"));
     program
-        .args(["--exact", "simulation::no_seed_breaks_an_invariant", "--nocapture"])
+        .args([
+            "--exact",
+            "simulation::no_seed_breaks_an_invariant",
+            "--nocapture",
+        ])
         .env("SIM_SEED", seed.to_string());
-    let output = program.env_remove("SIM_TRACE").output().expect("this program starts");
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    let outcome = printed.lines().find_map(|line| line.split_once(OUTCOME)).filter(|_| output.status.success());
+    let output = program
+        .env_remove("SIM_TRACE")
+        .output()
+        .expect("this program starts");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    let outcome = printed
+        .lines()
+        .find_map(|line| line.split_once(OUTCOME))
+        .filter(|_| output.status.success());
     let outcome = outcome.and_then(|(_, json)| serde_json::from_str(json).ok());
     outcome.ok_or_else(|| {
         let mut description = vec![];
-        for line in printed.lines().skip_while(|line| !line.ends_with(FAILURE)).skip(1) {
+        for line in printed
+            .lines()
+            .skip_while(|line| !line.ends_with(FAILURE))
+            .skip(1)
+        {
             description.push(line);
             if line.starts_with(REPLAY) {
                 return description.join("\n");
             }
         }
-        format!("the process of seed {seed} ended with {}:\n{printed}", output.status)
+        format!(
+            "the process of seed {seed} ended with {}:\n{printed}",
+            output.status
+        )
     })
 }
 
@@ -132,7 +164,9 @@ fn run_all(seeds: &[u64], failure_limit: usize) -> (Vec<Outcome>, Vec<String>) {
         for _ in 0..std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
             scope.spawn(|| {
                 while failed.lock().unwrap().len() < failure_limit {
-                    let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) else { return };
+                    let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) else {
+                        return;
+                    };
                     match run_in_process(*seed) {
                         Ok(outcome) => outcomes.lock().unwrap().push(outcome),
                         Err(failure) => {
@@ -144,42 +178,78 @@ fn run_all(seeds: &[u64], failure_limit: usize) -> (Vec<Outcome>, Vec<String>) {
             });
         }
     });
-    (outcomes.into_inner().unwrap(), failed.into_inner().unwrap().into_values().collect())
+    (
+        outcomes.into_inner().unwrap(),
+        failed.into_inner().unwrap().into_values().collect(),
+    )
 }
 
 #[test]
 fn no_seed_breaks_an_invariant() {
     if let Ok(name) = std::env::var("QUORATE_SABOTAGE") {
-        Sabotage::set(Some(name.parse().unwrap_or_else(|error| panic!("QUORATE_SABOTAGE: {error}"))));
+        Sabotage::set(Some(
+            name.parse()
+                .unwrap_or_else(|error| panic!("QUORATE_SABOTAGE: {error}")),
+        ));
     }
     if let Some(seed) = number("SIM_SEED") {
         return run_here(seed);
     }
     let from = number("SIM_FROM").unwrap_or(0);
-    let regressions = REGRESSIONS.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
+    let regressions = REGRESSIONS
+        .lines()
+        .filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let count = usize::try_from(number("SIM_SEEDS").unwrap_or(200)).expect("a small number");
     let first: Vec<u64> = regressions.filter(|_| from == 0).collect();
     let others = (from..).filter(|seed| !first.contains(seed));
     let seeds: Vec<u64> = first.iter().copied().chain(others).take(count).collect();
     // One seed is enough to show that a broken rule is detected.
-    let failure_limit = if std::env::var_os("QUORATE_SABOTAGE").is_some() { 1 } else { FAILURE_LIMIT };
+    let failure_limit = if std::env::var_os("QUORATE_SABOTAGE").is_some() {
+        1
+    } else {
+        FAILURE_LIMIT
+    };
     let (began, used) = (Instant::now(), processor_time());
     let (outcomes, failures) = run_all(&seeds, failure_limit);
-    let events = print_summary(&outcomes, began.elapsed(), processor_time().saturating_sub(used));
+    let events = print_summary(
+        &outcomes,
+        began.elapsed(),
+        processor_time().saturating_sub(used),
+    );
     let [p50, p99] = print_user_view(&outcomes);
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
     let is_full = seeds.len() >= 200;
-    assert!(!is_full || p50 <= 1.2 && p99 <= 3.0, "users stay on a dead region too long: p50 {p50:.2}, p99 {p99:.2}");
+    assert!(
+        !is_full || p50 <= 1.2 && p99 <= 3.0,
+        "users stay on a dead region too long: p50 {p50:.2}, p99 {p99:.2}"
+    );
     // Some seeds run a second time.
     for outcome in outcomes.iter().take((seeds.len() / 5).min(6)) {
-        assert_eq!(run_in_process(outcome.seed).as_ref(), Ok(outcome), "a seed gave two different runs");
+        assert_eq!(
+            run_in_process(outcome.seed).as_ref(),
+            Ok(outcome),
+            "a seed gave two different runs"
+        );
     }
-    let runs: BTreeSet<_> = outcomes.iter().map(|outcome| (outcome.seed, outcome.fingerprint)).collect();
+    let runs: BTreeSet<_> = outcomes
+        .iter()
+        .map(|outcome| (outcome.seed, outcome.fingerprint))
+        .collect();
     let fingerprints: BTreeSet<_> = outcomes.iter().map(|outcome| outcome.fingerprint).collect();
-    assert_eq!(runs.len(), fingerprints.len(), "two seeds gave the same run");
+    assert_eq!(
+        runs.len(),
+        fingerprints.len(),
+        "two seeds gave the same run"
+    );
     // Two hundred seeds must cover all kinds of faults and events.
-    let missing: Vec<_> = KINDS.iter().filter(|kind| events.get(**kind).is_none_or(|count| *count == 0)).collect();
-    assert!(!is_full || missing.is_empty(), "no seed covered: {missing:?}");
+    let missing: Vec<_> = KINDS
+        .iter()
+        .filter(|kind| events.get(**kind).is_none_or(|count| *count == 0))
+        .collect();
+    assert!(
+        !is_full || missing.is_empty(),
+        "no seed covered: {missing:?}"
+    );
 }
 
 /// Prints for how long users were left on a dead region while another one was alive, as a multiple of the policy's floor.
@@ -188,18 +258,34 @@ fn no_seed_breaks_an_invariant() {
 fn print_user_view(outcomes: &[Outcome]) -> [f64; 2] {
     let mut outages = vec![];
     for outcome in outcomes {
-        let noticeable = outcome.user_view.outages.iter().filter(|(ms, floor)| ms >= floor);
+        let noticeable = outcome
+            .user_view
+            .outages
+            .iter()
+            .filter(|(ms, floor)| ms >= floor);
         #[expect(clippy::cast_precision_loss, reason = "it is a few seconds")]
         outages.extend(noticeable.map(|(ms, floor)| (*ms as f64 / *floor as f64, outcome.seed)));
     }
     outages.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let Some(last) = outages.len().checked_sub(1) else { return [0.0; 2] };
+    let Some(last) = outages.len().checked_sub(1) else {
+        return [0.0; 2];
+    };
     let [p50, p99, max] = [last / 2, last * 99 / 100, last].map(|i| outages[i].0);
-    println!("{} outages; time on a dead region / floor: p50 {p50:.2}, p99 {p99:.2}, maximum {max:.2}", outages.len());
-    let worst = outages.iter().rev().take(8).map(|(ratio, seed)| format!("{seed} ({ratio:.1})"));
+    println!(
+        "{} outages; time on a dead region / floor: p50 {p50:.2}, p99 {p99:.2}, maximum {max:.2}",
+        outages.len()
+    );
+    let worst = outages
+        .iter()
+        .rev()
+        .take(8)
+        .map(|(ratio, seed)| format!("{seed} ({ratio:.1})"));
     println!("worst seeds: {}", worst.collect::<Vec<_>>().join(", "));
     let mut excluded: BTreeMap<&str, u64> = BTreeMap::new();
-    for (cause, ms) in outcomes.iter().flat_map(|outcome| &outcome.user_view.excluded) {
+    for (cause, ms) in outcomes
+        .iter()
+        .flat_map(|outcome| &outcome.user_view.excluded)
+    {
         *excluded.entry(cause).or_default() += ms;
     }
     for (cause, ms) in excluded {
@@ -217,7 +303,11 @@ fn print_summary(outcomes: &[Outcome], took: Duration, used: Duration) -> BTreeM
     }
     let switches: u64 = outcomes.iter().map(|outcome| outcome.switches).sum();
     let writes: u64 = outcomes.iter().map(|outcome| outcome.writes).sum();
-    let slowest = outcomes.iter().map(|outcome| outcome.detection).max().unwrap_or_default();
+    let slowest = outcomes
+        .iter()
+        .map(|outcome| outcome.detection)
+        .max()
+        .unwrap_or_default();
     println!(
         "MEASURED {} seeds, {:.1} simulated hours in {:.0} s ({:.0} s of processor time): {:.2} simulated hours a minute of processor time, {:.0} times real time",
         outcomes.len(),
@@ -227,7 +317,10 @@ fn print_summary(outcomes: &[Outcome], took: Duration, used: Duration) -> BTreeM
         simulated.as_secs_f64() / 60.0 / used.as_secs_f64(),
         simulated.as_secs_f64() / used.as_secs_f64(),
     );
-    println!("{switches} switches, {writes} writes, slowest detection of the last outage {} ms", slowest.as_millis());
+    println!(
+        "{switches} switches, {writes} writes, slowest detection of the last outage {} ms",
+        slowest.as_millis()
+    );
     for (kind, count) in &events {
         println!("{count:>8} × {kind}");
     }

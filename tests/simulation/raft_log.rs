@@ -63,7 +63,10 @@ enum Change {
 
 impl Log {
     fn last(&self) -> Option<LogId> {
-        self.entries.last_key_value().map(|(_, entry)| entry.log_id).or(self.purged)
+        self.entries
+            .last_key_value()
+            .map(|(_, entry)| entry.log_id)
+            .or(self.purged)
     }
 
     fn apply(&mut self, change: Change) {
@@ -209,7 +212,12 @@ impl Disk {
     /// The positions of the log's entries from this index on, synced or not.
     #[must_use]
     pub fn entries_from(&self, index: u64) -> Vec<Position> {
-        self.lock().now.entries.range(index..).map(|(_, entry)| position(entry.log_id)).collect()
+        self.lock()
+            .now
+            .entries
+            .range(index..)
+            .map(|(_, entry)| position(entry.log_id))
+            .collect()
     }
 
     fn entry(&self, index: u64) -> Option<Entry> {
@@ -217,12 +225,19 @@ impl Disk {
     }
 
     fn log_id(&self, index: u64) -> Option<LogId> {
-        self.lock().now.entries.get(&index).map(|entry| entry.log_id)
+        self.lock()
+            .now
+            .entries
+            .get(&index)
+            .map(|entry| entry.log_id)
     }
 
     /// Whether the log begins after this index.
     fn is_purged(&self, index: u64) -> bool {
-        self.lock().now.purged.is_some_and(|purged| purged.index() >= index)
+        self.lock()
+            .now
+            .purged
+            .is_some_and(|purged| purged.index() >= index)
     }
 }
 
@@ -280,8 +295,15 @@ impl Replica {
             _ => None,
         };
         let position = position(entry.log_id);
-        let response = self.applied.apply(entry, None).expect("simulated clusters have one release");
-        Some(AppliedEntry { position, action, response })
+        let response = self
+            .applied
+            .apply(entry, None)
+            .expect("simulated clusters have one release");
+        Some(AppliedEntry {
+            position,
+            action,
+            response,
+        })
     }
 
     /// Compares the last 64 applied entries in the log on this disk with those that the replica applied.
@@ -289,13 +311,23 @@ impl Replica {
     /// # Errors
     /// An entry is missing or another one.
     pub fn check_log(&self, disk: &Disk) -> Result<(), String> {
-        let Some(applied) = disk.applied() else { return Ok(()) };
+        let Some(applied) = disk.applied() else {
+            return Ok(());
+        };
         for (index, id) in self.seen.range(..=applied.index).rev().take(64) {
             match disk.log_id(*index) {
                 Some(stored) if stored == *id => {}
-                Some(stored) => return Err(format!("entry {index} is {stored} on one node and {id} on another")),
+                Some(stored) => {
+                    return Err(format!(
+                        "entry {index} is {stored} on one node and {id} on another"
+                    ));
+                }
                 None if disk.is_purged(*index) => break,
-                None => return Err(format!("entry {index} was applied, but is missing in the log")),
+                None => {
+                    return Err(format!(
+                        "entry {index} was applied, but is missing in the log"
+                    ));
+                }
             }
         }
         Ok(())
@@ -322,8 +354,16 @@ impl SimulatedSnapshot {
         let duration = self.0.lock().sync_duration;
         tokio::time::sleep(duration).await;
         let mut disk = self.0.lock();
-        let last = |bytes: &Bytes| super::state_machine::check_snapshot(bytes).ok().and_then(|meta| meta.last_log_id);
-        if disk.snapshot.as_ref().is_some_and(|old| last(old) > last(&bytes)) {
+        let last = |bytes: &Bytes| {
+            super::state_machine::check_snapshot(bytes)
+                .ok()
+                .and_then(|meta| meta.last_log_id)
+        };
+        if disk
+            .snapshot
+            .as_ref()
+            .is_some_and(|old| last(old) > last(&bytes))
+        {
             return Ok(());
         }
         disk.snapshot = Some(bytes);
@@ -361,15 +401,27 @@ impl RaftLogReader<TypeConfig> for SimulatedLog {
         let disk = self.0.lock();
         let bound = |bound: Bound<&u64>| bound.cloned();
         let range = (bound(range.start_bound()), bound(range.end_bound()));
-        Ok(disk.now.entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(disk
+            .now
+            .entries
+            .range(range)
+            .map(|(_, entry)| entry.clone())
+            .collect())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
         Ok(self.0.lock().now.vote)
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        Ok(store::without_gap(start, self.try_get_log_entries(start..end).await?))
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, io::Error> {
+        Ok(store::without_gap(
+            start,
+            self.try_get_log_entries(start..end).await?,
+        ))
     }
 }
 
@@ -378,7 +430,10 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let disk = self.0.lock();
-        Ok(LogState { last_purged_log_id: disk.now.purged, last_log_id: disk.now.last() })
+        Ok(LogState {
+            last_purged_log_id: disk.now.purged,
+            last_log_id: disk.now.last(),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -401,7 +456,11 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
         Ok(self.0.lock().now.committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -421,7 +480,9 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        self.0.lock().write(Change::Truncate(last_log_id.map_or(0, |id| id.index() + 1)));
+        self.0
+            .lock()
+            .write(Change::Truncate(last_log_id.map_or(0, |id| id.index() + 1)));
         self.sync().await;
         Ok(())
     }
@@ -432,7 +493,11 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
             if disk.now.purged >= Some(log_id) {
                 return Ok(());
             }
-            if disk.now.last().is_none_or(|last| last.index() < log_id.index()) {
+            if disk
+                .now
+                .last()
+                .is_none_or(|last| last.index() < log_id.index())
+            {
                 disk.installed += 1;
             }
             disk.write(Change::Purge(log_id));
@@ -452,7 +517,8 @@ impl AsyncRuntime for SeededRuntime {
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> =
+        <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = StdRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -475,11 +541,17 @@ impl AsyncRuntime for SeededRuntime {
         TokioRuntime::sleep_until(deadline)
     }
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         TokioRuntime::timeout(duration, future)
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
+        deadline: Self::Instant,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         TokioRuntime::timeout_at(deadline, future)
     }
 

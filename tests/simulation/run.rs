@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::simulation::clock::{self, TICK};
 use crate::simulation::cluster::{
-    Cluster, FALL, FORGOTTEN, NODES, Order, RECONCILE, REGIONS, SERVICES, SYNC, ServiceFile, control_ip, floor,
-    node_ip, region_ip, service_file,
+    Cluster, FALL, FORGOTTEN, NODES, Order, RECONCILE, REGIONS, SERVICES, SYNC, ServiceFile,
+    control_ip, floor, node_ip, region_ip, service_file,
 };
 use crate::simulation::faults::{Event, Fault, schedule};
 use crate::simulation::invariants::{self, Invariant, UserView, View};
@@ -68,7 +68,11 @@ pub struct Violation {
 /// The first line is also read by `tests/controls`.
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { invariant, at, what } = self;
+        let Self {
+            invariant,
+            at,
+            what,
+        } = self;
         writeln!(f, "violated invariant {invariant} after {at} ms: {what}")?;
         write!(f, "invariant {invariant}: {}", invariants::text(*invariant))
     }
@@ -126,7 +130,8 @@ pub fn run(seed: u64) -> Result<Outcome, Violation> {
     run.write_late()?;
     let detection = run.lose_active_region()?;
     let installed = run.cluster.disks.values().map(Disk::installed).sum::<u64>();
-    run.events.insert("snapshot installed".to_owned(), installed);
+    run.events
+        .insert("snapshot installed".to_owned(), installed);
     Ok(Outcome {
         seed,
         fingerprint: run.fingerprint.finish(),
@@ -135,13 +140,22 @@ pub fn run(seed: u64) -> Result<Outcome, Violation> {
         writes: run.writes,
         events: run.events,
         detection,
-        user_view: run.invariants.iter().find_map(|invariant| invariant.user_view()).cloned().unwrap_or_default(),
+        user_view: run
+            .invariants
+            .iter()
+            .find_map(|invariant| invariant.user_view())
+            .cloned()
+            .unwrap_or_default(),
     })
 }
 
 impl Run<'_> {
     fn violation(&self, invariant: u8, what: impl Into<String>) -> Violation {
-        Violation { invariant, at: self.now, what: what.into() }
+        Violation {
+            invariant,
+            at: self.now,
+            what: what.into(),
+        }
     }
 
     /// Simulates [`TICK`] ms, and checks every invariant.
@@ -175,12 +189,21 @@ impl Run<'_> {
     /// Applies to the replica what nodes have applied, and checks each entry.
     fn check_entries(&mut self) -> Result<(), Violation> {
         let disks: Vec<_> = self.cluster.disks.values().cloned().collect();
-        for position in disks.iter().flat_map(|disk| disk.entries_from(self.replica.next())) {
-            self.stamped.entry((position.term, position.index)).or_insert(self.now);
+        for position in disks
+            .iter()
+            .flat_map(|disk| disk.entries_from(self.replica.next()))
+        {
+            self.stamped
+                .entry((position.term, position.index))
+                .or_insert(self.now);
         }
         for disk in &disks {
             while let Some(entry) = self.replica.apply_next(disk) {
-                (entry.position.term, entry.position.index, format!("{:?}", entry.response))
+                (
+                    entry.position.term,
+                    entry.position.index,
+                    format!("{:?}", entry.response),
+                )
                     .hash(&mut self.fingerprint);
                 if let Some((intent, epoch)) = invariants::authorised(&entry) {
                     self.switches += 1;
@@ -191,7 +214,9 @@ impl Run<'_> {
                         _ => {}
                     }
                     let (service, to, cause) = (&intent.service, &intent.to, intent.cause.word());
-                    self.trace(&format!("authorised: {service} to {to}, epoch {epoch} ({cause})"));
+                    self.trace(&format!(
+                        "authorised: {service} to {to}, epoch {epoch} ({cause})"
+                    ));
                 }
                 self.check(|invariant, view| invariant.on_applied(view, &entry))?;
             }
@@ -207,7 +232,11 @@ impl Run<'_> {
             (write.arrived_at, write.sender, epoch, write.is_applied).hash(&mut self.fingerprint);
             self.trace(&format!(
                 "provider {} node {}'s write of epoch {epoch} to {}, sent at {} ms",
-                if write.is_applied { "carried out" } else { "refused" },
+                if write.is_applied {
+                    "carried out"
+                } else {
+                    "refused"
+                },
                 write.sender,
                 write.change.record,
                 write.sent_at,
@@ -224,9 +253,21 @@ impl Run<'_> {
             return;
         }
         self.next_read = self.now + self.read_random.between(200, 2_000);
-        let (node, i) = (self.read_random.between(1, 4), self.read_random.between(0, services.len() as u64));
-        let (name, service) = services.iter().nth(usize::try_from(i).unwrap()).expect("there is such a service");
-        self.cluster.order(node, Order::Read { service: name.to_string(), at_least: service.epoch });
+        let (node, i) = (
+            self.read_random.between(1, 4),
+            self.read_random.between(0, services.len() as u64),
+        );
+        let (name, service) = services
+            .iter()
+            .nth(usize::try_from(i).unwrap())
+            .expect("there is such a service");
+        self.cluster.order(
+            node,
+            Order::Read {
+                service: name.to_string(),
+                at_least: service.epoch,
+            },
+        );
     }
 
     fn count(&mut self, event: &str) {
@@ -254,18 +295,30 @@ impl Run<'_> {
         };
         for invariant in &mut self.invariants {
             if let Err(what) = check(invariant, &view) {
-                return Err(Violation { invariant: invariant.number(), at: self.now, what });
+                return Err(Violation {
+                    invariant: invariant.number(),
+                    at: self.now,
+                    what,
+                });
             }
         }
         Ok(())
     }
 
     /// Continues until `is_done`. After `limit` ms invariant 9 is violated.
-    fn run_until(&mut self, limit: u64, goal: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Violation> {
+    fn run_until(
+        &mut self,
+        limit: u64,
+        goal: &str,
+        is_done: impl Fn(&Self) -> bool,
+    ) -> Result<(), Violation> {
         let end = self.now + limit;
         while !is_done(self) {
             if self.now >= end {
-                return Err(self.violation(9, format!("not reached within {limit} ms: {goal}. {}", self.services())));
+                return Err(self.violation(
+                    9,
+                    format!("not reached within {limit} ms: {goal}. {}", self.services()),
+                ));
             }
             self.tick()?;
         }
@@ -273,39 +326,65 @@ impl Run<'_> {
     }
 
     fn service(&self, name: &str) -> Option<&ServiceState> {
-        self.replica.state().services.values().find(|service| service.service.name.as_str() == name)
+        self.replica
+            .state()
+            .services
+            .values()
+            .find(|service| service.service.name.as_str() == name)
     }
 
     /// The state of all services, for the description of a violation.
     fn services(&self) -> String {
         let services = self.replica.state().services.iter().map(|(name, service)| {
-            let active = service.active.as_ref().map_or("no region", |region| region.as_str());
-            let trouble = service.stalled.as_ref().map(|text| format!(", stalled: {text:?}")).unwrap_or_default();
-            let drift = service.drift.as_ref().map(|text| format!(", drift: {text:?}")).unwrap_or_default();
-            format!("{name}: epoch {}, {active} is active{trouble}{drift}", service.epoch)
+            let active = service
+                .active
+                .as_ref()
+                .map_or("no region", |region| region.as_str());
+            let trouble = service
+                .stalled
+                .as_ref()
+                .map(|text| format!(", stalled: {text:?}"))
+                .unwrap_or_default();
+            let drift = service
+                .drift
+                .as_ref()
+                .map(|text| format!(", drift: {text:?}"))
+                .unwrap_or_default();
+            format!(
+                "{name}: epoch {}, {active} is active{trouble}{drift}",
+                service.epoch
+            )
         });
         services.collect::<Vec<_>>().join("; ")
     }
 
     fn form_cluster(&mut self) -> Result<(), Violation> {
         self.cluster.order(1, Order::Init);
-        self.run_until(FORMING, "the cluster has three voters", |run| run.replica.voters().len() == 3)?;
+        self.run_until(FORMING, "the cluster has three voters", |run| {
+            run.replica.voters().len() == 3
+        })?;
         for name in SERVICES.map(|service| service.name) {
             let is_known = |run: &Self| run.service(name).is_some();
             while !is_known(self) {
-                self.cluster.order(1, Order::Apply(name, ServiceFile::Correct));
+                self.cluster
+                    .order(1, Order::Apply(name, ServiceFile::Correct));
                 let retry_at = self.now + 3_000;
                 while !is_known(self) && self.now < retry_at {
                     self.tick()?;
                 }
                 if self.now > FORMING {
-                    return Err(
-                        self.violation(9, format!("not reached within {FORMING} ms: service {name} is applied"))
-                    );
+                    return Err(self.violation(
+                        9,
+                        format!("not reached within {FORMING} ms: service {name} is applied"),
+                    ));
                 }
             }
         }
-        self.run_until(FORMING, "all records are adopted and every region is up", Self::is_at_rest)
+        self.run_until(
+            FORMING,
+            "all records are adopted and every region is up",
+            Self::is_at_rest,
+        )
     }
 
     /// Whether no switch is open, no service is frozen or drifted, and every region is up for long enough to take over.
@@ -322,7 +401,10 @@ impl Run<'_> {
                     && service.open.is_none()
                     && service.running_rollout().is_none()
                     && service.drift.is_none()
-                    && service.verdicts.values().all(|current| current.verdict == Verdict::Up)
+                    && service
+                        .verdicts
+                        .values()
+                        .all(|current| current.verdict == Verdict::Up)
                     && service.verdicts.len() == REGIONS.len()
                     && REGIONS.iter().all(|region| {
                         let (now, steady) = (state.log_time, service.service.policy.steady);
@@ -357,7 +439,9 @@ impl Run<'_> {
                 Event::Outside(service, change) => {
                     self.count(&change.to_string());
                     self.trace(&format!("{change}: {service}"));
-                    self.cluster.world.change(self.service(service).expect("nobody removes it"), change);
+                    self.cluster
+                        .world
+                        .change(self.service(service).expect("nobody removes it"), change);
                 }
                 Event::Order(node, order) => {
                     if let Order::Apply(_, file) = &order {
@@ -387,7 +471,8 @@ impl Run<'_> {
     fn apply_faults(&mut self) {
         let faults: BTreeSet<Fault> = self.faults.values().cloned().collect();
         let nodes = 1..=NODES;
-        let (mut cut, mut paused, mut without_power) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut cut, mut paused, mut without_power) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let (mut provider_fault, mut refused) = (None, BTreeSet::new());
         let (mut loss, mut latency) = (0.0, Duration::from_millis(40));
         for shift in self.cluster.shifts.values() {
@@ -405,7 +490,9 @@ impl Run<'_> {
                         }
                     }
                 }
-                Fault::OneWayPartition(from, to) => drop(cut.insert((node_ip(*from), node_ip(*to)))),
+                Fault::OneWayPartition(from, to) => {
+                    drop(cut.insert((node_ip(*from), node_ip(*to))))
+                }
                 Fault::Chain => cut.extend([(node_ip(1), node_ip(3)), (node_ip(3), node_ip(1))]),
                 Fault::Paused(a) => {
                     for b in nodes.clone().filter(|b| b != a) {
@@ -415,19 +502,31 @@ impl Run<'_> {
                 Fault::PacketLoss => loss = 0.01,
                 Fault::Latency => latency = Duration::from_millis(400),
                 Fault::PowerLoss(node) => drop(without_power.insert(*node)),
-                Fault::SlowDisk(node, ms) => self.cluster.disks[node].set_sync(Duration::from_millis(*ms)),
+                Fault::SlowDisk(node, ms) => {
+                    self.cluster.disks[node].set_sync(Duration::from_millis(*ms))
+                }
                 Fault::WrongClock(node, ms) => self.cluster.shifts[node].set(*ms),
                 Fault::Blind(node) => {
-                    let outside = (0..REGIONS.len()).map(region_ip).chain((0..2).map(control_ip));
+                    let outside = (0..REGIONS.len())
+                        .map(region_ip)
+                        .chain((0..2).map(control_ip));
                     cut.extend(outside.flat_map(|ip| [(node_ip(*node), ip), (ip, node_ip(*node))]));
                 }
                 Fault::RegionDown(region) => {
                     let region = region_ip(*region);
-                    cut.extend(nodes.clone().flat_map(|node| [(node_ip(node), region), (region, node_ip(node))]));
+                    cut.extend(
+                        nodes
+                            .clone()
+                            .flat_map(|node| [(node_ip(node), region), (region, node_ip(node))]),
+                    );
                 }
                 Fault::RegionPartlyDown(region, nodes) => {
                     let region = region_ip(*region);
-                    cut.extend(nodes.iter().flat_map(|node| [(node_ip(*node), region), (region, node_ip(*node))]));
+                    cut.extend(
+                        nodes
+                            .iter()
+                            .flat_map(|node| [(node_ip(*node), region), (region, node_ip(*node))]),
+                    );
                 }
                 Fault::DatabaseDown(_) | Fault::Forgotten => {}
                 Fault::Provider(fault) => provider_fault = Some(*fault),
@@ -438,12 +537,18 @@ impl Run<'_> {
             }
         }
         self.cluster.world.set_down(down_services(&faults));
-        self.cluster.world.set_provider_fault(provider_fault, refused);
+        self.cluster
+            .world
+            .set_provider_fault(provider_fault, refused);
         self.set_links(cut, paused);
         for a in 1..=NODES {
             for b in a + 1..=NODES {
-                self.cluster.sim.set_link_fail_rate(node_ip(a), node_ip(b), loss);
-                self.cluster.sim.set_link_max_message_latency(node_ip(a), node_ip(b), latency);
+                self.cluster
+                    .sim
+                    .set_link_fail_rate(node_ip(a), node_ip(b), loss);
+                self.cluster
+                    .sim
+                    .set_link_max_message_latency(node_ip(a), node_ip(b), latency);
             }
         }
         for node in without_power.difference(&self.without_power) {
@@ -460,7 +565,11 @@ impl Run<'_> {
         for (from, to) in self.cut_links.difference(&cut) {
             self.cluster.sim.repair_oneway(*from, *to);
         }
-        for (from, to) in self.paused_links.difference(&paused).filter(|(from, to)| from < to) {
+        for (from, to) in self
+            .paused_links
+            .difference(&paused)
+            .filter(|(from, to)| from < to)
+        {
             self.cluster.sim.release(*from, *to);
         }
         for (from, to) in paused.iter().filter(|(from, to)| from < to) {
@@ -485,16 +594,30 @@ impl Run<'_> {
         let end = self.now + RECOVERY;
         while !self.is_at_rest() && self.now < end {
             for name in SERVICES.map(|service| service.name) {
-                let Some(service) = self.service(name) else { continue };
+                let Some(service) = self.service(name) else {
+                    continue;
+                };
                 let mut orders = vec![];
                 if service.frozen.is_some() {
                     orders.push(Order::Unfreeze(name.to_owned()));
                 }
                 // The record has a mistyped address, which no region has any more.
-                if let Some(active) = service.active.as_ref().filter(|_| self.cluster.world.has_foreign_values(service))
+                if let Some(active) = service
+                    .active
+                    .as_ref()
+                    .filter(|_| self.cluster.world.has_foreign_values(service))
                 {
-                    let (service, to, overrides) = (name.to_owned(), active.to_string(), vec!["drift".to_owned()]);
-                    orders.push(Order::Switch { service, to, overrides, expected: None });
+                    let (service, to, overrides) = (
+                        name.to_owned(),
+                        active.to_string(),
+                        vec!["drift".to_owned()],
+                    );
+                    orders.push(Order::Switch {
+                        service,
+                        to,
+                        overrides,
+                        expected: None,
+                    });
                 }
                 if service.source != service_file(name, ServiceFile::Correct) {
                     orders.push(Order::Apply(name, ServiceFile::Correct));
@@ -510,39 +633,76 @@ impl Run<'_> {
         }
         // A last late write may just have arrived.
         let end = self.now + CORRECTION;
-        while self.now < end && (!self.is_at_rest() || self.check(|invariant, view| invariant.at_rest(view)).is_err()) {
+        while self.now < end
+            && (!self.is_at_rest()
+                || self
+                    .check(|invariant, view| invariant.at_rest(view))
+                    .is_err())
+        {
             self.tick()?;
         }
         self.check(|invariant, view| invariant.at_rest(view))?;
-        self.run_until(0, &format!("the cluster is at rest {RECOVERY} ms after the last fault"), Self::is_at_rest)
+        self.run_until(
+            0,
+            &format!("the cluster is at rest {RECOVERY} ms after the last fault"),
+            Self::is_at_rest,
+        )
     }
 
     /// Moves a service, and lets its provider of grade C carry out the write of the epoch before once more.
     fn write_late(&mut self) -> Result<(), Violation> {
-        let service = self.service(WRITTEN_LATE).expect("nobody removes it").clone();
-        let (from, epoch) = (service.active.clone().expect("the cluster is at rest"), service.epoch);
-        let to = REGIONS.iter().find(|name| **name != from.as_str()).expect("there are two");
+        let service = self
+            .service(WRITTEN_LATE)
+            .expect("nobody removes it")
+            .clone();
+        let (from, epoch) = (
+            service.active.clone().expect("the cluster is at rest"),
+            service.epoch,
+        );
+        let to = REGIONS
+            .iter()
+            .find(|name| **name != from.as_str())
+            .expect("there are two");
         let (record, _) = service.answers(&from).remove(0);
         let before = self.cluster.world.read(&record);
         let (name, overrides, expected) = (WRITTEN_LATE.to_owned(), vec![], Some(epoch.0));
-        let order = Order::Switch { service: name, to: (*to).to_owned(), overrides, expected };
+        let order = Order::Switch {
+            service: name,
+            to: (*to).to_owned(),
+            overrides,
+            expected,
+        };
         (1..=3).for_each(|node| self.cluster.order(node, order.clone()));
-        let has_moved = |run: &Self| run.service(WRITTEN_LATE).is_some_and(|it| it.open.is_none() && it.epoch > epoch);
+        let has_moved = |run: &Self| {
+            run.service(WRITTEN_LATE)
+                .is_some_and(|it| it.open.is_none() && it.epoch > epoch)
+        };
         self.run_until(FORMING, "a person moves a service", has_moved)?;
         self.cluster.world.write_late(&record, before.clone());
-        self.run_until(FORMING, "a late write is corrected", |run| run.cluster.world.read(&record) != before)
+        self.run_until(FORMING, "a late write is corrected", |run| {
+            run.cluster.world.read(&record) != before
+        })
     }
 
     /// Takes a region down for every site. All records must leave it in time (invariant 9).
     fn lose_active_region(&mut self) -> Result<Duration, Violation> {
-        let active = |run: &Self| run.service("strict").and_then(|service| service.active.clone());
+        let active = |run: &Self| {
+            run.service("strict")
+                .and_then(|service| service.active.clone())
+        };
         let from = active(self).expect("the cluster is at rest");
-        let region = REGIONS.iter().position(|name| *name == from.as_str()).expect("it is one of the regions");
+        let region = REGIONS
+            .iter()
+            .position(|name| *name == from.as_str())
+            .expect("it is one of the regions");
         self.faults.insert(usize::MAX, Fault::RegionDown(region));
         // Sometimes the leader cannot write, and must hand over first.
         let hands_over = self.read_random.one_in(4);
         if hands_over {
-            self.faults.insert(usize::MAX - 2, self.with_current_leader(Fault::LeaderWrongKey));
+            self.faults.insert(
+                usize::MAX - 2,
+                self.with_current_leader(Fault::LeaderWrongKey),
+            );
         }
         let slack = if hands_over { SLACK + HANDOVER } else { SLACK };
         self.apply_faults();
@@ -550,38 +710,69 @@ impl Run<'_> {
         let down_since = self.now;
         let has_switched = |run: &Self| {
             let mut services = run.replica.state().services.values();
-            services.all(|service| service.service.name.as_str() == FORGOTTEN || service.active != Some(from.clone()))
+            services.all(|service| {
+                service.service.name.as_str() == FORGOTTEN || service.active != Some(from.clone())
+            })
         };
         let mut due_since = BTreeMap::new();
         while !has_switched(self) {
             self.tick()?;
-            let due: BTreeSet<_> = self.replica.state().due().into_iter().map(|intent| intent.service).collect();
+            let due: BTreeSet<_> = self
+                .replica
+                .state()
+                .due()
+                .into_iter()
+                .map(|intent| intent.service)
+                .collect();
             due_since.retain(|service, _| due.contains(service));
             for service in due {
                 let since = *due_since.entry(service.clone()).or_insert(self.now);
                 if self.now > since + PROPOSAL {
-                    return Err(self.violation(12, format!("{service}: its switch is due and nobody proposes it")));
+                    return Err(self.violation(
+                        12,
+                        format!("{service}: its switch is due and nobody proposes it"),
+                    ));
                 }
             }
             if self.now > down_since + floor(FALL) + slack {
-                let why = format!("some records stay in a region that is down for every site. {}", self.services());
+                let why = format!(
+                    "some records stay in a region that is down for every site. {}",
+                    self.services()
+                );
                 return Err(self.violation(9, why));
             }
         }
         let detection = Duration::from_millis(self.now - down_since);
-        self.check(|invariant, view| invariant.at_rest(view)).or_else(|violation| {
-            // A last switch may still be open.
-            if violation.invariant == 9 { Err(violation) } else { Ok(()) }
-        })?;
+        self.check(|invariant, view| invariant.at_rest(view))
+            .or_else(|violation| {
+                // A last switch may still be open.
+                if violation.invariant == 9 {
+                    Err(violation)
+                } else {
+                    Ok(())
+                }
+            })?;
         // Terraform sets a record back to the dead region, which Quorate corrects once.
-        self.cluster.world.change(self.service("strict").expect("nobody removes it"), OutsideChange::Reset(region));
+        self.cluster.world.change(
+            self.service("strict").expect("nobody removes it"),
+            OutsideChange::Reset(region),
+        );
         let is_corrected = |run: &Self| {
             let service = run.service("strict").expect("nobody removes it");
-            let answers = service.target().map(|active| service.answers(active)).unwrap_or_default();
-            answers.iter().all(|(record, rrset)| run.cluster.world.read(record).rrset.as_ref() == Some(rrset))
+            let answers = service
+                .target()
+                .map(|active| service.answers(active))
+                .unwrap_or_default();
+            answers
+                .iter()
+                .all(|(record, rrset)| run.cluster.world.read(record).rrset.as_ref() == Some(rrset))
         };
         let limit = 2 * u64::try_from(RECONCILE.as_millis()).expect("it is short") + slack;
-        self.run_until(limit, "a record that was reset to a dead region is corrected", is_corrected)?;
+        self.run_until(
+            limit,
+            "a record that was reset to a dead region is corrected",
+            is_corrected,
+        )?;
         Ok(detection)
     }
 }

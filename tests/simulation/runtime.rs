@@ -20,7 +20,9 @@ impl ClockShift {
     pub(super) fn now(&self) -> Option<Duration> {
         let ms = i64::try_from(turmoil::since_epoch()?.as_millis()).unwrap_or(i64::MAX);
         let shifted = ms.saturating_add(self.0.load(Ordering::Relaxed));
-        Some(Duration::from_millis(u64::try_from(shifted).unwrap_or_default()))
+        Some(Duration::from_millis(
+            u64::try_from(shifted).unwrap_or_default(),
+        ))
     }
 
     /// Sets the error.
@@ -39,6 +41,11 @@ impl WallClock {
 
 /// Connects for tonic.
 pub async fn dial(uri: Uri) -> io::Result<TokioIo<turmoil::net::TcpStream>> {
-    let (host, port) = (uri.host().unwrap_or_default().to_owned(), uri.port_u16().unwrap_or_default());
-    Ok(TokioIo::new(turmoil::net::TcpStream::connect((host, port)).await?))
+    let (host, port) = (
+        uri.host().unwrap_or_default().to_owned(),
+        uri.port_u16().unwrap_or_default(),
+    );
+    Ok(TokioIo::new(
+        turmoil::net::TcpStream::connect((host, port)).await?,
+    ))
 }

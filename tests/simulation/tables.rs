@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use quorate::aws::AwsError;
-use quorate::aws::dynamodb::{Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, ReplicaLine, Tables};
+use quorate::aws::dynamodb::{
+    Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, ReplicaLine, Tables,
+};
 use quorate::core::Table;
 use tokio::time::sleep;
 
@@ -53,7 +55,11 @@ impl GlobalTable {
     /// What was acknowledged until then has arrived in the other region, and nothing else.
     pub fn replicated_until(&self) -> Instant {
         let table = self.lock();
-        table.stalled.unwrap_or_else(Instant::now).checked_sub(table.delay).expect("the clock begins late enough")
+        table
+            .stalled
+            .unwrap_or_else(Instant::now)
+            .checked_sub(table.delay)
+            .expect("the clock begins late enough")
     }
 
     /// Lets a request travel to its region. A dead region never answers.
@@ -80,11 +86,20 @@ impl Tables for GlobalTable {
     async fn describe(&self, table: &Table) -> Result<Description, AwsError> {
         self.reach(table, TABLE_TIMEOUT).await?;
         sleep(LATENCY).await;
-        let active = ReplicaLine { status: "ACTIVE".to_owned(), description: None, progress: None };
+        let active = ReplicaLine {
+            status: "ACTIVE".to_owned(),
+            description: None,
+            progress: None,
+        };
         Ok(Description {
             status: active.status.clone(),
-            keys: KeySchema { hash: ("key".to_owned(), KeyType::Text), range: None },
-            replicas: AWS_REGIONS.map(|region| (region.to_owned(), active.clone())).into(),
+            keys: KeySchema {
+                hash: ("key".to_owned(), KeyType::Text),
+                range: None,
+            },
+            replicas: AWS_REGIONS
+                .map(|region| (region.to_owned(), active.clone()))
+                .into(),
             billing: "PAY_PER_REQUEST".to_owned(),
             stream: Some("NEW_AND_OLD_IMAGES".to_owned()),
             global_version: Some("2019.11.21".to_owned()),
@@ -93,7 +108,12 @@ impl Tables for GlobalTable {
         })
     }
 
-    async fn write_heartbeat(&self, table: &Table, key: &HeartbeatKey, heartbeat: Heartbeat) -> Result<(), AwsError> {
+    async fn write_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+        heartbeat: Heartbeat,
+    ) -> Result<(), AwsError> {
         self.reach(table, ITEM_TIMEOUT).await?;
         let is_newest = {
             let mut inner = self.lock();
@@ -106,20 +126,37 @@ impl Tables for GlobalTable {
         };
         sleep(LATENCY).await;
         let code = "ConditionalCheckFailedException".to_owned();
-        if is_newest { Ok(()) } else { Err(AwsError::Refused { code, message: String::new() }) }
+        if is_newest {
+            Ok(())
+        } else {
+            Err(AwsError::Refused {
+                code,
+                message: String::new(),
+            })
+        }
     }
 
     async fn may_write(&self, table: &Table, _: &HeartbeatKey) -> Result<(), AwsError> {
         self.reach(table, ITEM_TIMEOUT).await
     }
 
-    async fn read_heartbeat(&self, table: &Table, key: &HeartbeatKey) -> Result<Option<Heartbeat>, AwsError> {
+    async fn read_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+    ) -> Result<Option<Heartbeat>, AwsError> {
         self.reach(table, ITEM_TIMEOUT).await?;
         let until = self.replicated_until();
-        let newest = self.lock().heartbeats.get(&format!("{key:?}")).and_then(|accepted| {
-            let mut arrived = accepted.iter().filter(|(region, at, _)| *region == table.region || *at <= until);
-            arrived.next_back().map(|(_, _, heartbeat)| *heartbeat)
-        });
+        let newest = self
+            .lock()
+            .heartbeats
+            .get(&format!("{key:?}"))
+            .and_then(|accepted| {
+                let mut arrived = accepted
+                    .iter()
+                    .filter(|(region, at, _)| *region == table.region || *at <= until);
+                arrived.next_back().map(|(_, _, heartbeat)| *heartbeat)
+            });
         sleep(LATENCY).await;
         Ok(newest)
     }

@@ -35,12 +35,24 @@ impl Truth {
             self.down.insert(service, now);
         }
         for node in 1..=NODES {
-            track_since(&mut self.blind, node, faults.contains(&Fault::Blind(node)), now);
-            track_since(&mut self.dead, node, faults.contains(&Fault::PowerLoss(node)), now);
+            track_since(
+                &mut self.blind,
+                node,
+                faults.contains(&Fault::Blind(node)),
+                now,
+            );
+            track_since(
+                &mut self.dead,
+                node,
+                faults.contains(&Fault::PowerLoss(node)),
+                now,
+            );
             for region in 0..REGIONS.len() {
                 let is_cut_off = |fault: &Fault| match fault {
                     Fault::RegionDown(down) => *down == region,
-                    Fault::RegionPartlyDown(down, nodes) => *down == region && nodes.contains(&node),
+                    Fault::RegionPartlyDown(down, nodes) => {
+                        *down == region && nodes.contains(&node)
+                    }
                     _ => false,
                 };
                 if faults.iter().any(is_cut_off) {
@@ -51,9 +63,20 @@ impl Truth {
     }
 
     /// Whether a probe of the service in this region could fail at this site at any time in the last `within` ms.
-    pub fn has_failed_within(&self, node: NodeId, service: &str, region: usize, within: u64) -> bool {
-        let down = self.down.iter().filter(|((name, place), _)| (*name, *place) == (service, region));
-        let failed = down.map(|(_, at)| at).chain(self.failed.get(&(node, region)));
+    pub fn has_failed_within(
+        &self,
+        node: NodeId,
+        service: &str,
+        region: usize,
+        within: u64,
+    ) -> bool {
+        let down = self
+            .down
+            .iter()
+            .filter(|((name, place), _)| (*name, *place) == (service, region));
+        let failed = down
+            .map(|(_, at)| at)
+            .chain(self.failed.get(&(node, region)));
         failed.max().is_some_and(|at| self.now - at <= within)
     }
 
@@ -62,7 +85,9 @@ impl Truth {
     }
 
     pub fn provider_fault(&self) -> Option<&Fault> {
-        self.faults.iter().rfind(|fault| matches!(fault, Fault::Provider(_)))
+        self.faults
+            .iter()
+            .rfind(|fault| matches!(fault, Fault::Provider(_)))
     }
 
     /// Whether the service works in the region, and the network lets this site reach it.
@@ -78,7 +103,9 @@ impl Truth {
     pub fn has_connected_majority(&self, voters: &[NodeId]) -> bool {
         let is_working = |node: &NodeId| {
             !self.has_fault(|fault| match fault {
-                Fault::PowerLoss(other) | Fault::Paused(other) | Fault::Blind(other) => other == node,
+                Fault::PowerLoss(other) | Fault::Paused(other) | Fault::Blind(other) => {
+                    other == node
+                }
                 _ => false,
             })
         };
@@ -91,22 +118,32 @@ impl Truth {
             })
         };
         let working: Vec<NodeId> = voters.iter().copied().filter(is_working).collect();
-        let connected =
-            |node: &NodeId| working.iter().filter(|other| *other == node || !is_cut(*node, **other)).count();
-        working.iter().any(|node| connected(node) * 2 > voters.len())
+        let connected = |node: &NodeId| {
+            working
+                .iter()
+                .filter(|other| *other == node || !is_cut(*node, **other))
+                .count()
+        };
+        working
+            .iter()
+            .any(|node| connected(node) * 2 > voters.len())
     }
 
     /// For how long the site has been blind or its node without power, in ms.
     pub fn silent_for(&self, node: NodeId) -> u64 {
-        let duration = |starts: &BTreeMap<NodeId, u64>| starts.get(&node).map_or(0, |since| self.now - since);
+        let duration =
+            |starts: &BTreeMap<NodeId, u64>| starts.get(&node).map_or(0, |since| self.now - since);
         duration(&self.blind).max(duration(&self.dead))
     }
 }
 
 /// The services that are down for every site, and in which region.
 pub fn down_services(faults: &BTreeSet<Fault>) -> BTreeSet<(&'static str, usize)> {
-    let all = SERVICES.iter().flat_map(|service| (0..REGIONS.len()).map(|region| (service.name, region)));
-    all.filter(|(service, region)| faults.iter().any(|fault| stops(fault, service, *region))).collect()
+    let all = SERVICES
+        .iter()
+        .flat_map(|service| (0..REGIONS.len()).map(|region| (service.name, region)));
+    all.filter(|(service, region)| faults.iter().any(|fault| stops(fault, service, *region)))
+        .collect()
 }
 
 /// Whether the fault stops the service itself in this region.
@@ -114,7 +151,9 @@ fn stops(fault: &Fault, service: &str, region: usize) -> bool {
     match fault {
         Fault::Forgotten => service == FORGOTTEN,
         Fault::DatabaseDown(regions) => {
-            let needs_database = SERVICES.iter().any(|known| known.name == service && known.needs_database);
+            let needs_database = SERVICES
+                .iter()
+                .any(|known| known.name == service && known.needs_database);
             needs_database && regions.contains(&region)
         }
         _ => false,

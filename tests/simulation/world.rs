@@ -11,7 +11,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate::core::{Epoch, NameserverLine, NodeId, Record, RrSet, ServiceState};
 use quorate::leader::Nameservers;
-use quorate::providers::{ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt};
+use quorate::providers::{
+    ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
+};
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::simulation::{cluster::REGIONS, random::Random};
@@ -83,7 +85,10 @@ struct Pending {
 
 enum Request {
     Read(Record, oneshot::Sender<Result<Reading, ProviderError>>),
-    Write(Box<ConditionalWrite>, oneshot::Sender<Result<Receipt, ProviderError>>),
+    Write(
+        Box<ConditionalWrite>,
+        oneshot::Sender<Result<Receipt, ProviderError>>,
+    ),
 }
 
 #[derive(Default)]
@@ -129,7 +134,10 @@ impl World {
     }
 
     pub fn is_down(&self, service: &str, region: usize) -> bool {
-        self.lock().down.iter().any(|down| *down == (service, region))
+        self.lock()
+            .down
+            .iter()
+            .any(|down| *down == (service, region))
     }
 
     /// Lets the providers misbehave, and refuse the nodes with a wrong key.
@@ -143,12 +151,18 @@ impl World {
         let mut world = self.lock();
         match change {
             OutsideChange::Reset(region) => {
-                world.records.extend(service.answers(&REGIONS[region].parse().expect("a name")));
+                world
+                    .records
+                    .extend(service.answers(&REGIONS[region].parse().expect("a name")));
                 world.reset.extend(service.service.records.iter().cloned());
             }
             OutsideChange::DeleteFence => {
                 world.fences.retain(|name, _| {
-                    service.service.records.iter().all(|record| record.fence_name().to_string() != *name)
+                    service
+                        .service
+                        .records
+                        .iter()
+                        .all(|record| record.fence_name().to_string() != *name)
                 });
             }
         }
@@ -157,7 +171,9 @@ impl World {
     /// A write that left the record like this arrives now, long after it was sent.
     pub fn write_late(&self, record: &Record, left: Reading) {
         let mut world = self.lock();
-        world.records.extend(left.rrset.map(|rrset| (record.clone(), rrset)));
+        world
+            .records
+            .extend(left.rrset.map(|rrset| (record.clone(), rrset)));
         world.reset.remove(record);
         if let FenceReading::Present(fence) = left.fence {
             world.fences.insert(record.fence_name().to_string(), fence);
@@ -166,7 +182,11 @@ impl World {
 
     /// The provider of this grade, for one node.
     pub fn provider(&self, node: NodeId, grade: Grade) -> Arc<dyn Provider> {
-        Arc::new(SimulatedProvider { world: self.clone(), node, grade })
+        Arc::new(SimulatedProvider {
+            world: self.clone(),
+            node,
+            grade,
+        })
     }
 
     /// Moves the time to `now`. All requests that are due arrive.
@@ -174,8 +194,9 @@ impl World {
         let due = {
             let mut world = self.lock();
             world.now = now;
-            let (mut due, later): (Vec<_>, Vec<_>) =
-                std::mem::take(&mut world.pending).into_iter().partition(|pending| pending.due <= now);
+            let (mut due, later): (Vec<_>, Vec<_>) = std::mem::take(&mut world.pending)
+                .into_iter()
+                .partition(|pending| pending.due <= now);
             world.pending = later;
             due.sort_by_key(|pending| pending.due);
             due
@@ -193,11 +214,19 @@ impl World {
     /// Whether the cluster waits for a person, because somebody else wrote values that no region has now.
     pub fn has_foreign_values(&self, service: &ServiceState) -> bool {
         let world = self.lock();
-        let is_foreign =
-            |record| world.reset.contains(record) && service.answering_region(record, &world.records[record]).is_none();
+        let is_foreign = |record| {
+            world.reset.contains(record)
+                && service
+                    .answering_region(record, &world.records[record])
+                    .is_none()
+        };
         // During a switch, the leader reports them as the reason why it is stalled, not as drift.
-        let advises_override = service.stalled.as_ref().is_some_and(|why| why.to_string().contains("--override drift"));
-        service.has_foreign_values || advises_override && service.service.records.iter().any(is_foreign)
+        let advises_override = service
+            .stalled
+            .as_ref()
+            .is_some_and(|why| why.to_string().contains("--override drift"));
+        service.has_foreign_values
+            || advises_override && service.service.records.iter().any(is_foreign)
     }
 }
 
@@ -211,7 +240,16 @@ impl Inner {
     }
 
     fn arrive(&mut self, pending: Pending) {
-        let Pending { sent_at, sender, grade, request, is_first, has_false_answer, refusal, .. } = pending;
+        let Pending {
+            sent_at,
+            sender,
+            grade,
+            request,
+            is_first,
+            has_false_answer,
+            refusal,
+            ..
+        } = pending;
         self.requests += 1;
         match request {
             Request::Read(record, answer) => {
@@ -223,23 +261,36 @@ impl Inner {
             Request::Write(change, answer) => {
                 let current = self.read(&change.record);
                 // Only this comparison keeps out a late write. A provider of grade C compares nothing.
-                let condition_holds =
-                    grade == Grade::C || change.condition().is_none_or(|condition| *condition == current);
+                let condition_holds = grade == Grade::C
+                    || change
+                        .condition()
+                        .is_none_or(|condition| *condition == current);
                 let is_applied = refusal.is_none() && condition_holds;
                 if is_applied {
-                    self.records.insert(change.record.clone(), change.rrset.clone());
+                    self.records
+                        .insert(change.record.clone(), change.rrset.clone());
                     self.reset.remove(&change.record);
-                    self.fences.insert(change.record.fence_name().to_string(), change.fence.clone());
+                    self.fences
+                        .insert(change.record.fence_name().to_string(), change.fence.clone());
                 }
                 let arrived_at = self.now;
-                let arrived =
-                    ArrivedWrite { sent_at, arrived_at, sender, grade, change: *change, is_first, is_applied };
+                let arrived = ArrivedWrite {
+                    sent_at,
+                    arrived_at,
+                    sender,
+                    grade,
+                    change: *change,
+                    is_first,
+                    is_applied,
+                };
                 let result = match refusal {
                     Some(error) => Err(error),
-                    None if has_false_answer => {
-                        Err(ProviderError::Indeterminate("500, although the write was carried out".to_owned()))
-                    }
-                    None if !condition_holds => Err(ProviderError::Stale("the condition does not hold".to_owned())),
+                    None if has_false_answer => Err(ProviderError::Indeterminate(
+                        "500, although the write was carried out".to_owned(),
+                    )),
+                    None if !condition_holds => Err(ProviderError::Stale(
+                        "the condition does not hold".to_owned(),
+                    )),
                     None => Ok(Receipt(format!("request {}", self.requests))),
                 };
                 self.arrived.push_back(arrived);
@@ -260,7 +311,9 @@ impl Inner {
                 (20, false, Some(ProviderError::Permanent { message, hint }))
             }
             None => (random.between(5, 60), false, None),
-            Some(ProviderFault::Slow) if grade == Grade::C => (random.between(50, longest - 100), false, None),
+            Some(ProviderFault::Slow) if grade == Grade::C => {
+                (random.between(50, longest - 100), false, None)
+            }
             Some(ProviderFault::Slow) => (random.between(50, 15_000), false, None),
             Some(ProviderFault::DelayedWrites) if is_write && random.one_in(2) => {
                 let longest = if grade == Grade::C { longest } else { 15_000 };
@@ -270,12 +323,26 @@ impl Inner {
             Some(ProviderFault::NoAnswers) => (random.between(5, 2_000), true, None),
             Some(ProviderFault::TooManyRequests) => {
                 let retry_after = Some(Duration::from_millis(random.between(100, 3_000)));
-                (20, false, Some(ProviderError::Transient { message: "429".to_owned(), retry_after }))
+                (
+                    20,
+                    false,
+                    Some(ProviderError::Transient {
+                        message: "429".to_owned(),
+                        retry_after,
+                    }),
+                )
             }
-            Some(ProviderFault::ServerErrors) if is_write && random.one_in(2) => (random.between(5, 500), true, None),
-            Some(ProviderFault::ServerErrors) => {
-                (20, false, Some(ProviderError::Transient { message: "500".to_owned(), retry_after: None }))
+            Some(ProviderFault::ServerErrors) if is_write && random.one_in(2) => {
+                (random.between(5, 500), true, None)
             }
+            Some(ProviderFault::ServerErrors) => (
+                20,
+                false,
+                Some(ProviderError::Transient {
+                    message: "500".to_owned(),
+                    retry_after: None,
+                }),
+            ),
         };
         let is_first = match &request {
             Request::Write(change, _) => {
@@ -289,7 +356,16 @@ impl Inner {
             Request::Read(..) => false,
         };
         let (sent_at, due) = (self.now, self.now + delay);
-        self.pending.push(Pending { due, sent_at, sender, grade, request, is_first, has_false_answer, refusal });
+        self.pending.push(Pending {
+            due,
+            sent_at,
+            sender,
+            grade,
+            request,
+            is_first,
+            has_false_answer,
+            refusal,
+        });
     }
 }
 
@@ -322,17 +398,32 @@ impl Provider for SimulatedProvider {
 
     async fn read(&self, record: &Record) -> Result<Reading, ProviderError> {
         let (answer, read) = oneshot::channel();
-        self.world.lock().send(self.node, self.grade, Request::Read(record.clone(), answer));
-        let late = || ProviderError::Transient { message: "no answer".to_owned(), retry_after: None };
-        timeout(PATIENCE, read).await.map_err(|_| late())?.map_err(|_| late())?
+        self.world
+            .lock()
+            .send(self.node, self.grade, Request::Read(record.clone(), answer));
+        let late = || ProviderError::Transient {
+            message: "no answer".to_owned(),
+            retry_after: None,
+        };
+        timeout(PATIENCE, read)
+            .await
+            .map_err(|_| late())?
+            .map_err(|_| late())?
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt, ProviderError> {
         change.check_values(|_| true)?;
         let (answer, written) = oneshot::channel();
-        self.world.lock().send(self.node, self.grade, Request::Write(Box::new(change.clone()), answer));
+        self.world.lock().send(
+            self.node,
+            self.grade,
+            Request::Write(Box::new(change.clone()), answer),
+        );
         let unknown = || ProviderError::Indeterminate("no answer".to_owned());
-        timeout(PATIENCE, written).await.map_err(|_| unknown())?.map_err(|_| unknown())?
+        timeout(PATIENCE, written)
+            .await
+            .map_err(|_| unknown())?
+            .map_err(|_| unknown())?
     }
 }
 
@@ -341,7 +432,12 @@ pub struct SimulatedNameservers(pub World);
 
 #[async_trait]
 impl Nameservers for SimulatedNameservers {
-    async fn wait_for_answer(&self, record: &Record, wanted: &RrSet, within: Duration) -> Vec<NameserverLine> {
+    async fn wait_for_answer(
+        &self,
+        record: &Record,
+        wanted: &RrSet,
+        within: Duration,
+    ) -> Vec<NameserverLine> {
         let agrees = || self.0.read(record).rrset.as_ref() == Some(wanted);
         let settled = async {
             while !agrees() {
@@ -350,6 +446,11 @@ impl Nameservers for SimulatedNameservers {
         };
         let _ = timeout(within, settled).await;
         let (agrees, answer) = (agrees(), format!("{:?}", self.0.read(record).rrset));
-        vec![NameserverLine { record: record.to_string(), server: "ns.test".to_owned(), answer, agrees }]
+        vec![NameserverLine {
+            record: record.to_string(),
+            server: "ns.test".to_owned(),
+            answer,
+            agrees,
+        }]
     }
 }

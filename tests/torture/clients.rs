@@ -22,7 +22,10 @@ pub struct Client {
 
 impl Client {
     pub fn new(history: &Arc<History>) -> Self {
-        Self { history: Arc::clone(history), process: history.new_client() }
+        Self {
+            history: Arc::clone(history),
+            process: history.new_client(),
+        }
     }
 
     /// Performs an operation and records its beginning and its outcome. `value` makes the value of an `:ok` from the answer.
@@ -33,14 +36,20 @@ impl Client {
         call: impl FnOnce() -> Answer,
         value: impl FnOnce(&Value) -> Option<Edn>,
     ) -> Answer {
-        self.history.client(self.process, Type::Invoke, f, request.clone());
+        self.history
+            .client(self.process, Type::Invoke, f, request.clone());
         let answer = call();
-        let value = if answer.exit == 0 { value(&answer.json) } else { None };
+        let value = if answer.exit == 0 {
+            value(&answer.json)
+        } else {
+            None
+        };
         let kind = match (&value, answer.outcome()) {
             (None, Type::Ok) => Type::Info,
             (_, kind) => kind,
         };
-        self.history.client(self.process, kind, f, value.unwrap_or(request));
+        self.history
+            .client(self.process, kind, f, value.unwrap_or(request));
         if kind == Type::Info {
             self.process = self.history.new_client();
         }
@@ -54,9 +63,16 @@ impl Client {
         self.perform(
             "read",
             request,
-            || world.fleet.at(node, &["--timeout", "3s", "verdict", "get", REG.name]),
+            || {
+                world
+                    .fleet
+                    .at(node, &["--timeout", "3s", "verdict", "get", REG.name])
+            },
             |json| {
-                let (epoch, region) = (json["verdict"]["epoch"].as_u64()?, json["verdict"]["active_region"].as_str()?);
+                let (epoch, region) = (
+                    json["verdict"]["epoch"].as_u64()?,
+                    json["verdict"]["active_region"].as_str()?,
+                );
                 seen = Some((epoch, region.to_owned()));
                 Some(map([
                     ("service", REG.name.into()),
@@ -81,7 +97,17 @@ impl Client {
             ])
         };
         let wanted = expected.to_string();
-        let mut args = vec!["--timeout", "4s", "switch", "start", REG.name, "--to", to, "--expected-epoch", &wanted];
+        let mut args = vec![
+            "--timeout",
+            "4s",
+            "switch",
+            "start",
+            REG.name,
+            "--to",
+            to,
+            "--expected-epoch",
+            &wanted,
+        ];
         args.extend(["--override", "candidate-up"]);
         let mut got = None;
         self.perform(
@@ -104,14 +130,20 @@ pub fn register(world: &World, newest: &AtomicU64, seed: u64) {
     let mut active = REG.regions[0].0.to_owned();
     while !world.is_over() {
         let nodes = world.fleet.ids();
-        let Some(node) = nodes.choose(&mut random).copied() else { continue };
+        let Some(node) = nodes.choose(&mut random).copied() else {
+            continue;
+        };
         if random.random_bool(0.6) {
             if let Some((epoch, region)) = client.read(world, node) {
                 active = region;
                 newest.fetch_max(epoch, Ordering::Relaxed);
             }
         } else {
-            let to = if active == REG.regions[0].0 { REG.regions[1].0 } else { REG.regions[0].0 };
+            let to = if active == REG.regions[0].0 {
+                REG.regions[1].0
+            } else {
+                REG.regions[0].0
+            };
             // Sometimes an old epoch, which must be refused.
             let stale = u64::from(random.random_bool(0.1));
             let expected = newest.load(Ordering::Relaxed).saturating_sub(stale);
@@ -134,7 +166,11 @@ pub struct Observer<'w> {
 
 impl<'w> Observer<'w> {
     pub fn new(world: &'w World) -> Self {
-        Self { world, client: Client::new(&world.history), read_evidence: BTreeSet::new() }
+        Self {
+            world,
+            client: Client::new(&world.history),
+            read_evidence: BTreeSet::new(),
+        }
     }
 
     /// Observes until the run is over.
@@ -155,7 +191,17 @@ impl<'w> Observer<'w> {
         let answer = self.client.perform(
             "switches",
             map([("service", service.name.into())]),
-            || world.fleet.any(&["--timeout", "3s", "switch", "list", service.name, "--limit", "60"]),
+            || {
+                world.fleet.any(&[
+                    "--timeout",
+                    "3s",
+                    "switch",
+                    "list",
+                    service.name,
+                    "--limit",
+                    "60",
+                ])
+            },
             |json| {
                 let switches = json["switches"].as_array()?;
                 failovers = switches
@@ -164,12 +210,17 @@ impl<'w> Observer<'w> {
                     .filter_map(|of| of["epoch"].as_u64())
                     .collect();
                 let switches: Option<Vec<Edn>> = switches.iter().map(switch).collect();
-                Some(map([("service", service.name.into()), ("switches", Edn::Vector(switches?))]))
+                Some(map([
+                    ("service", service.name.into()),
+                    ("switches", Edn::Vector(switches?)),
+                ]))
             },
         );
         let mut all = answer.exit == 0;
         for epoch in failovers {
-            if !self.read_evidence.contains(&(service.name, epoch)) && !self.evidence(service, epoch) {
+            if !self.read_evidence.contains(&(service.name, epoch))
+                && !self.evidence(service, epoch)
+            {
                 all = false;
             }
         }
@@ -179,8 +230,18 @@ impl<'w> Observer<'w> {
     fn evidence(&mut self, service: &'static Service, epoch: u64) -> bool {
         let (world, number) = (self.world, epoch.to_string());
         let request = map([("service", service.name.into()), ("epoch", epoch.into())]);
-        let get = || world.fleet.any(&["--timeout", "3s", "switch", "show", service.name, &number]);
-        let read = self.client.perform("evidence", request, get, |json| evidence(service.name, json)).exit == 0;
+        let get = || {
+            world
+                .fleet
+                .any(&["--timeout", "3s", "switch", "show", service.name, &number])
+        };
+        let read = self
+            .client
+            .perform("evidence", request, get, |json| {
+                evidence(service.name, json)
+            })
+            .exit
+            == 0;
         if read {
             self.read_evidence.insert((service.name, epoch));
         }
@@ -192,9 +253,19 @@ impl<'w> Observer<'w> {
         let world = self.world;
         let nodes = world.fleet.ids();
         let answers: Vec<(u64, Answer)> = std::thread::scope(|scope| {
-            let ask = |node| (node, scope.spawn(move || world.fleet.at(node, &["--timeout", "2s", "member", "list"])));
+            let ask = |node| {
+                (
+                    node,
+                    scope.spawn(move || {
+                        world.fleet.at(node, &["--timeout", "2s", "member", "list"])
+                    }),
+                )
+            };
             let asked: Vec<_> = nodes.into_iter().map(ask).collect();
-            asked.into_iter().map(|(node, thread)| (node, thread.join().expect("no panic"))).collect()
+            asked
+                .into_iter()
+                .map(|(node, thread)| (node, thread.join().expect("no panic")))
+                .collect()
         });
         for (node, answer) in answers {
             self.client.perform(
@@ -204,7 +275,11 @@ impl<'w> Observer<'w> {
                 |json| {
                     let hash = json["state_hash"].as_str()?;
                     let applied = json["applied_index"].as_u64()?;
-                    Some(map([("node", node.into()), ("applied", applied.into()), ("hash", hash.into())]))
+                    Some(map([
+                        ("node", node.into()),
+                        ("applied", applied.into()),
+                        ("hash", hash.into()),
+                    ]))
                 },
             );
         }
@@ -245,7 +320,10 @@ impl<'w> Observer<'w> {
         };
         self.client.perform("members", map([]), list, |json| {
             let members = json["members"].as_array()?;
-            let voters = members.iter().filter(|of| of["role"] == "voter").filter_map(|of| of["id"].as_u64());
+            let voters = members
+                .iter()
+                .filter(|of| of["role"] == "voter")
+                .filter_map(|of| of["id"].as_u64());
             Some(map([("voters", vector(voters))]))
         });
     }
@@ -267,7 +345,12 @@ fn switch(of: &Value) -> Option<Edn> {
 
 fn evidence(service: &str, json: &Value) -> Option<Edn> {
     let (of, evidence) = (&json["switch"], &json["evidence"]);
-    let run = |of: &Value| Some(map([("probe", of["probe"].as_u64()?.into()), ("term", of["term"].as_u64()?.into())]));
+    let run = |of: &Value| {
+        Some(map([
+            ("probe", of["probe"].as_u64()?.into()),
+            ("term", of["term"].as_u64()?.into()),
+        ]))
+    };
     let vote = |of: &Value| {
         let runs: Option<Vec<Edn>> = of["runs"].as_array()?.iter().map(run).collect();
         Some(map([
@@ -279,12 +362,16 @@ fn evidence(service: &str, json: &Value) -> Option<Edn> {
     };
     let region = |of: &Value| {
         let votes: Option<Vec<Edn>> = of["votes"].as_array()?.iter().map(vote).collect();
-        Some(map([("region", of["region"].as_str()?.into()), ("votes", Edn::Vector(votes?))]))
+        Some(map([
+            ("region", of["region"].as_str()?.into()),
+            ("votes", Edn::Vector(votes?)),
+        ]))
     };
     let regions: Option<Vec<Edn>> = evidence["regions"].as_array()?.iter().map(region).collect();
     let electorate = evidence["electorate"].as_object()?.iter();
-    let electorate: Option<Vec<(Edn, Edn)>> =
-        electorate.map(|(node, site)| Some((Edn::Int(node.parse().ok()?), site.as_str()?.into()))).collect();
+    let electorate: Option<Vec<(Edn, Edn)>> = electorate
+        .map(|(node, site)| Some((Edn::Int(node.parse().ok()?), site.as_str()?.into())))
+        .collect();
     Some(map([
         ("service", service.into()),
         ("epoch", of["epoch"].as_u64()?.into()),

@@ -16,7 +16,12 @@ pub struct Disk {
 }
 
 fn run(program: &str, args: &[&str]) -> bool {
-    Command::new(program).args(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|s| s.success())
+    Command::new(program)
+        .args(args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status()
+        .is_ok_and(|s| s.success())
 }
 
 fn text(path: &Path) -> &str {
@@ -26,9 +31,14 @@ fn text(path: &Path) -> &str {
 impl Disk {
     /// Creates and mounts it; `None` if this machine cannot.
     pub fn make(dir: &Path) -> Option<Self> {
-        let disk = Self { mount: dir.join("disk"), image: dir.join("image") };
+        let disk = Self {
+            mount: dir.join("disk"),
+            image: dir.join("image"),
+        };
         fs::create_dir(&disk.mount).ok()?;
-        File::create(&disk.image).and_then(|file| file.set_len(SIZE)).ok()?;
+        File::create(&disk.image)
+            .and_then(|file| file.set_len(SIZE))
+            .ok()?;
         (run("mkfs.xfs", &["-q", text(&disk.image)]) && disk.mount()).then_some(disk)
     }
 
@@ -37,7 +47,17 @@ impl Disk {
     }
 
     fn mount(&self) -> bool {
-        run("mount", &["-t", "xfs", "-o", "loop", text(&self.image), text(&self.mount)])
+        run(
+            "mount",
+            &[
+                "-t",
+                "xfs",
+                "-o",
+                "loop",
+                text(&self.image),
+                text(&self.mount),
+            ],
+        )
     }
 
     fn unmount(&self) -> bool {
@@ -52,7 +72,10 @@ impl Disk {
 
     /// Cuts the power: what was not synced is lost.
     pub fn cut_power(&self) {
-        assert!(run("xfs_io", &["-x", "-c", "shutdown", text(&self.mount)]), "xfs_io shutdown");
+        assert!(
+            run("xfs_io", &["-x", "-c", "shutdown", text(&self.mount)]),
+            "xfs_io shutdown"
+        );
     }
 
     /// Restores the power. The node that ran on it must have ended.

@@ -23,7 +23,12 @@ pub fn key(word: &str) -> Edn {
 
 /// A map with keywords for keys.
 pub fn map<const N: usize>(entries: [(&str, Edn); N]) -> Edn {
-    Edn::Map(entries.into_iter().map(|(name, value)| (key(name), value)).collect())
+    Edn::Map(
+        entries
+            .into_iter()
+            .map(|(name, value)| (key(name), value))
+            .collect(),
+    )
 }
 
 /// A vector.
@@ -69,8 +74,15 @@ impl fmt::Display for Edn {
             Self::Int(number) => write!(f, "{number}"),
             // EDN does not have all of Rust's escapes.
             Self::Text(text) => {
-                let plain: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-                write!(f, "\"{}\"", plain.replace('\\', "\\\\").replace('"', "\\\""))
+                let plain: String = text
+                    .chars()
+                    .map(|c| if c.is_control() { ' ' } else { c })
+                    .collect();
+                write!(
+                    f,
+                    "\"{}\"",
+                    plain.replace('\\', "\\\\").replace('"', "\\\"")
+                )
             }
             Self::Key(word) => write!(f, ":{word}"),
             Self::Vector(items) => {

@@ -60,8 +60,13 @@ pub struct Fleet {
 
 /// The library that steps a process's wall clock, as Debian installs it.
 fn faketime() -> Option<PathBuf> {
-    let dirs = fs::read_dir("/usr/lib").ok()?.flatten().map(|entry| entry.path());
-    let found = dirs.map(|dir| dir.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists());
+    let dirs = fs::read_dir("/usr/lib")
+        .ok()?
+        .flatten()
+        .map(|entry| entry.path());
+    let found = dirs
+        .map(|dir| dir.join("faketime/libfaketimeMT.so.1"))
+        .find(|library| library.exists());
     if found.is_none() {
         let needed = "libfaketime is missing: apt-get install faketime";
         crate::common::skip(&format!("clocks are not stepped, {needed}"));
@@ -79,14 +84,30 @@ impl Fleet {
         common: String,
         environment: Vec<(String, String)>,
     ) -> Option<Arc<Self>> {
-        let dir = tempfile::Builder::new().prefix("quorate-torture-").tempdir().expect("a temporary directory");
+        let dir = tempfile::Builder::new()
+            .prefix("quorate-torture-")
+            .tempdir()
+            .expect("a temporary directory");
         let cluster: ClusterId = CLUSTER.parse().expect("a name");
         let pki_dir = dir.path().join("pki");
         pki::init(&pki_dir, &cluster, 2).expect("a CA");
         let ctl = Ctl::new(runtime, pki_dir, &cluster);
-        let inner = Mutex::new(Inner { nodes: BTreeMap::new(), next_id: 1 });
+        let inner = Mutex::new(Inner {
+            nodes: BTreeMap::new(),
+            next_id: 1,
+        });
         let faketime = faketime();
-        let fleet = Self { inner, net, history, ctl, common, environment, faketime, cluster, dir };
+        let fleet = Self {
+            inner,
+            net,
+            history,
+            ctl,
+            common,
+            environment,
+            faketime,
+            cluster,
+            dir,
+        };
         for slot in 1..=3 {
             fleet.new_node(slot)?;
         }
@@ -115,7 +136,10 @@ impl Fleet {
             inner.next_id += 1;
             inner.next_id - 1
         };
-        let node = Identity::Node { cluster: self.cluster.clone(), id };
+        let node = Identity::Node {
+            cluster: self.cluster.clone(),
+            id,
+        };
         pki::issue(&self.dir.path().join("pki"), &node, &[], 2).expect("the node's certificate");
         let home = self.dir.path().join(format!("node-{id}"));
         fs::create_dir(&home).expect("a directory");
@@ -124,10 +148,29 @@ impl Fleet {
             return None;
         };
         fs::write(home.join("faketime"), "+0").expect("the clock");
-        fs::write(home.join("node.toml"), self.configuration(id, slot, &home, &disk)).expect("the configuration");
-        let made = self.command(&home, slot, "init").output().expect("quorated to run");
-        assert!(made.status.success(), "quorated init: {}", String::from_utf8_lossy(&made.stderr));
-        self.lock().nodes.insert(id, Node { slot, home, disk, child: None });
+        fs::write(
+            home.join("node.toml"),
+            self.configuration(id, slot, &home, &disk),
+        )
+        .expect("the configuration");
+        let made = self
+            .command(&home, slot, "init")
+            .output()
+            .expect("quorated to run");
+        assert!(
+            made.status.success(),
+            "quorated init: {}",
+            String::from_utf8_lossy(&made.stderr)
+        );
+        self.lock().nodes.insert(
+            id,
+            Node {
+                slot,
+                home,
+                disk,
+                child: None,
+            },
+        );
         self.start_node(id);
         Some(id)
     }
@@ -153,16 +196,29 @@ impl Fleet {
         let space = format!("--net=/run/netns/{}", self.net.space(slot));
         command.args([space.as_str(), "setpriv", "--pdeathsig", "KILL"]);
         // Another build may be named, so that a long run is not disturbed by the next build.
-        let built = std::env::var_os("TORTURE_QUORATED").unwrap_or_else(|| env!("CARGO_BIN_EXE_quorated").into());
-        command.arg(built).args([what, "--config"]).arg(home.join("node.toml"));
+        let built = std::env::var_os("TORTURE_QUORATED")
+            .unwrap_or_else(|| env!("CARGO_BIN_EXE_quorated").into());
+        command
+            .arg(built)
+            .args([what, "--config"])
+            .arg(home.join("node.toml"));
         command.env("TORTURE_TSIG", SECRET);
-        command.env("TORTURE_AK", fake_ovh::APPLICATION_KEY).env("TORTURE_AS", fake_ovh::APPLICATION_SECRET);
+        command
+            .env("TORTURE_AK", fake_ovh::APPLICATION_KEY)
+            .env("TORTURE_AS", fake_ovh::APPLICATION_SECRET);
         command.env("TORTURE_CK", fake_ovh::CONSUMER_KEY);
-        command.env("RUST_LOG", "warn,openraft=error,quorate=info,quorate::node::reporter=debug");
+        command.env(
+            "RUST_LOG",
+            "warn,openraft=error,quorate=info,quorate::node::reporter=debug",
+        );
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(library) = &self.faketime {
-            command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", home.join("faketime"));
-            command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+            command
+                .env("LD_PRELOAD", library)
+                .env("FAKETIME_TIMESTAMP_FILE", home.join("faketime"));
+            command
+                .env("FAKETIME_CACHE_DURATION", "1")
+                .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
         command.stdin(Stdio::null());
         command
@@ -172,9 +228,15 @@ impl Fleet {
     pub fn start_node(&self, id: u64) {
         let mut inner = self.lock();
         let node = inner.nodes.get_mut(&id).expect("the node");
-        let log = fs::File::options().create(true).append(true).open(node.home.join("log")).expect("the log");
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(node.home.join("log"))
+            .expect("the log");
         let mut command = self.command(&node.home, node.slot, "run");
-        command.stdout(log.try_clone().expect("a second handle")).stderr(log);
+        command
+            .stdout(log.try_clone().expect("a second handle"))
+            .stderr(log);
         node.child = Some(command.spawn().expect("the node to start"));
     }
 
@@ -191,20 +253,30 @@ impl Fleet {
     /// Whether its process has ended by itself.
     pub fn ended(&self, id: u64) -> bool {
         let mut inner = self.lock();
-        let child = inner.nodes.get_mut(&id).and_then(|node| node.child.as_mut());
+        let child = inner
+            .nodes
+            .get_mut(&id)
+            .and_then(|node| node.child.as_mut());
         child.is_none_or(|child| child.try_wait().expect("a child to ask").is_some())
     }
 
     pub fn signal(&self, id: u64, signal: Signal) {
         let inner = self.lock();
-        let Some(child) = inner.nodes.get(&id).and_then(|node| node.child.as_ref()) else { return };
-        kill(Pid::from_raw(child.id().try_into().expect("a pid")), signal).expect("to signal our own child");
+        let Some(child) = inner.nodes.get(&id).and_then(|node| node.child.as_ref()) else {
+            return;
+        };
+        kill(Pid::from_raw(child.id().try_into().expect("a pid")), signal)
+            .expect("to signal our own child");
     }
 
     /// Steps a node's wall clock against the machine's.
     pub fn step_clock(&self, id: u64, seconds: i64) {
         let inner = self.lock();
-        fs::write(inner.nodes[&id].home.join("faketime"), format!("{seconds:+}")).expect("the clock");
+        fs::write(
+            inner.nodes[&id].home.join("faketime"),
+            format!("{seconds:+}"),
+        )
+        .expect("the clock");
     }
 
     /// Calls a function with a node's disk.
@@ -216,12 +288,22 @@ impl Fleet {
     pub fn remove_node(&self, id: u64) -> Vec<u8> {
         self.kill_node(id);
         let node = self.lock().nodes.remove(&id);
-        let dir = node.as_ref().map(|node| node.disk.path().join("data/history"));
-        let entries = dir.and_then(|dir| fs::read_dir(dir).ok()).into_iter().flatten().flatten();
+        let dir = node
+            .as_ref()
+            .map(|node| node.disk.path().join("data/history"));
+        let entries = dir
+            .and_then(|dir| fs::read_dir(dir).ok())
+            .into_iter()
+            .flatten()
+            .flatten();
         let mut segments: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
         // Their names end in numbers of one length.
         segments.sort();
-        segments.iter().filter_map(|segment| fs::read(segment).ok()).flatten().collect()
+        segments
+            .iter()
+            .filter_map(|segment| fs::read(segment).ok())
+            .flatten()
+            .collect()
     }
 
     pub fn slot(&self, id: u64) -> u8 {
@@ -237,7 +319,11 @@ impl Fleet {
     /// The node with this address.
     pub fn node_at(&self, ip: std::net::IpAddr) -> Option<u64> {
         let inner = self.lock();
-        inner.nodes.iter().find(|(_, node)| self.net.site(node.slot) == ip).map(|(id, _)| *id)
+        inner
+            .nodes
+            .iter()
+            .find(|(_, node)| self.net.site(node.slot) == ip)
+            .map(|(id, _)| *id)
     }
 
     fn slot_address(&self, slot: u8) -> SocketAddr {
@@ -251,7 +337,11 @@ impl Fleet {
 
     /// `ID=SITE@HOST:PORT`.
     pub fn as_member(&self, id: u64) -> String {
-        format!("{id}={}@{}", SITES[usize::from(self.slot(id)) - 1], self.address(id))
+        format!(
+            "{id}={}@{}",
+            SITES[usize::from(self.slot(id)) - 1],
+            self.address(id)
+        )
     }
 
     /// All nodes, members or not.
@@ -261,7 +351,11 @@ impl Fleet {
 
     fn addresses(&self) -> Vec<String> {
         let inner = self.lock();
-        inner.nodes.values().map(|node| self.slot_address(node.slot).to_string()).collect()
+        inner
+            .nodes
+            .values()
+            .map(|node| self.slot_address(node.slot).to_string())
+            .collect()
     }
 
     /// Runs a command at the first node that answers.
@@ -277,15 +371,21 @@ impl Fleet {
     /// All nodes' logs, also of removed ones.
     pub fn logs(&self) -> Vec<(u64, String)> {
         let last = self.lock().next_id;
-        let log =
-            |id: u64| fs::read_to_string(self.dir.path().join(format!("node-{id}/log"))).ok().map(|log| (id, log));
+        let log = |id: u64| {
+            fs::read_to_string(self.dir.path().join(format!("node-{id}/log")))
+                .ok()
+                .map(|log| (id, log))
+        };
         (1..last).filter_map(log).collect()
     }
 
     /// Prints the end of each log.
     fn print_logs(&self) {
         for (id, log) in self.logs() {
-            let lines: Vec<_> = log.lines().filter(|line| !line.contains("took the report")).collect();
+            let lines: Vec<_> = log
+                .lines()
+                .filter(|line| !line.contains("took the report"))
+                .collect();
             let tail = lines[lines.len().saturating_sub(25)..].join("\n");
             eprintln!("--- end of the log of node {id}:\n{tail}");
         }

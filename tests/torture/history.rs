@@ -59,7 +59,11 @@ pub struct History {
 
 impl History {
     pub fn begin() -> Self {
-        Self { start: Instant::now(), ops: Mutex::default(), clients: AtomicU64::new(0) }
+        Self {
+            start: Instant::now(),
+            ops: Mutex::default(),
+            clients: AtomicU64::new(0),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Op>> {
@@ -81,7 +85,13 @@ impl History {
     }
 
     pub fn add(&self, time: u64, process: Process, kind: Type, f: &'static str, value: Edn) {
-        self.lock().push(Op { time, process, kind, f, value });
+        self.lock().push(Op {
+            time,
+            process,
+            kind,
+            f,
+            value,
+        });
     }
 
     pub fn client(&self, process: u64, kind: Type, f: &'static str, value: Edn) {
@@ -98,12 +108,22 @@ impl History {
 
     /// The truth about a node: it is `dead`, `paused`, `blind` or `isolated`, or no longer.
     pub fn node(&self, node: u64, state: &str, on: bool) {
-        self.nemesis("node", map([("node", node.into()), ("state", key(state)), ("on", on.into())]));
+        self.nemesis(
+            "node",
+            map([
+                ("node", node.into()),
+                ("state", key(state)),
+                ("on", on.into()),
+            ]),
+        );
     }
 
     /// The voters from now on.
     pub fn electorate(&self, voters: &[u64]) {
-        self.nemesis("electorate", map([("voters", vector(voters.iter().copied()))]));
+        self.nemesis(
+            "electorate",
+            map([("voters", vector(voters.iter().copied()))]),
+        );
     }
 
     /// All lines in the order of their times.
@@ -143,7 +163,11 @@ impl History {
         let mut outcomes = BTreeMap::<_, BTreeMap<_, u64>>::new();
         for op in self.lock().iter() {
             if matches!(op.process, Process::Client(_)) && op.kind != Type::Invoke {
-                *outcomes.entry(op.f).or_default().entry(op.kind.word()).or_default() += 1;
+                *outcomes
+                    .entry(op.f)
+                    .or_default()
+                    .entry(op.kind.word())
+                    .or_default() += 1;
             }
         }
         outcomes

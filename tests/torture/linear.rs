@@ -56,16 +56,29 @@ struct Span {
 }
 
 fn field<'e>(value: &'e Edn, name: &str) -> Option<&'e Edn> {
-    let Edn::Map(entries) = value else { return None };
-    entries.iter().find(|(key, _)| matches!(key, Edn::Key(word) if word == name)).map(|(_, value)| value)
+    let Edn::Map(entries) = value else {
+        return None;
+    };
+    entries
+        .iter()
+        .find(|(key, _)| matches!(key, Edn::Key(word) if word == name))
+        .map(|(_, value)| value)
 }
 
 fn number(value: &Edn, name: &str) -> Option<u64> {
-    if let Edn::Int(number) = field(value, name)? { Some(*number) } else { None }
+    if let Edn::Int(number) = field(value, name)? {
+        Some(*number)
+    } else {
+        None
+    }
 }
 
 fn text(value: &Edn, name: &str) -> Option<String> {
-    if let Edn::Text(text) = field(value, name)? { Some(text.clone()) } else { None }
+    if let Edn::Text(text) = field(value, name)? {
+        Some(text.clone())
+    } else {
+        None
+    }
 }
 
 /// The operations on a register with a known outcome, and those with an unknown one.
@@ -73,29 +86,51 @@ fn spans(ops: &[Op], service: &str) -> (Vec<Span>, Vec<Span>) {
     let mut open = BTreeMap::<u64, &Op>::new();
     let (mut known, mut unknown) = (vec![], vec![]);
     for op in ops {
-        let Process::Client(client) = op.process else { continue };
+        let Process::Client(client) = op.process else {
+            continue;
+        };
         if op.kind == Type::Invoke {
             open.insert(client, op);
             continue;
         }
-        let Some(begun) = open.remove(&client) else { continue };
+        let Some(begun) = open.remove(&client) else {
+            continue;
+        };
         if text(&begun.value, "service").as_deref() != Some(service) {
             continue;
         }
-        let span = |ask, answer, ended| Span { client, began: begun.time, ended, ask, answer };
+        let span = |ask, answer, ended| Span {
+            client,
+            began: begun.time,
+            ended,
+            ask,
+            answer,
+        };
         match (op.f, op.kind) {
             ("read", Type::Ok) => {
-                if let (Some(epoch), Some(region)) = (number(&op.value, "epoch"), text(&op.value, "region")) {
+                if let (Some(epoch), Some(region)) =
+                    (number(&op.value, "epoch"), text(&op.value, "region"))
+                {
                     known.push(span(Ask::Read, Answer::Is(epoch, region), op.time));
                 }
             }
             ("switch", Type::Ok | Type::Info) => {
-                let (Some(expected), Some(to)) = (number(&begun.value, "expected"), text(&begun.value, "to")) else {
+                let (Some(expected), Some(to)) =
+                    (number(&begun.value, "expected"), text(&begun.value, "to"))
+                else {
                     continue;
                 };
                 let epoch = number(&op.value, "epoch").unwrap_or(expected + 1);
-                let list = if op.kind == Type::Ok { &mut known } else { &mut unknown };
-                list.push(span(Ask::Switch(expected, to), Answer::Switched(epoch), op.time));
+                let list = if op.kind == Type::Ok {
+                    &mut known
+                } else {
+                    &mut unknown
+                };
+                list.push(span(
+                    Ask::Switch(expected, to),
+                    Answer::Switched(epoch),
+                    op.time,
+                ));
             }
             _ => {}
         }
@@ -108,7 +143,13 @@ pub fn violation(ops: &[Op], service: &str, initial: Register) -> Option<String>
     let (mut spans, unknown) = spans(ops, service);
     let acknowledged: BTreeSet<u64> = spans
         .iter()
-        .filter_map(|span| if let Answer::Switched(epoch) = span.answer { Some(epoch) } else { None })
+        .filter_map(|span| {
+            if let Answer::Switched(epoch) = span.answer {
+                Some(epoch)
+            } else {
+                None
+            }
+        })
         .collect();
     let seen: Vec<(u64, u64, Option<String>)> = spans
         .iter()
@@ -120,12 +161,26 @@ pub fn violation(ops: &[Op], service: &str, initial: Register) -> Option<String>
         .collect();
     let mut resolved = BTreeSet::new();
     for mut span in unknown {
-        let (Answer::Switched(epoch), Ask::Switch(_, to)) = (&span.answer, &span.ask) else { continue };
+        let (Answer::Switched(epoch), Ask::Switch(_, to)) = (&span.answer, &span.ask) else {
+            continue;
+        };
         // It took effect before a client saw its epoch or a later one, unless another switch got this epoch.
-        let region = seen.iter().find(|(of, _, region)| of == epoch && region.is_some()).and_then(|of| of.2.clone());
-        let first = seen.iter().filter(|(of, _, _)| of >= epoch).map(|(_, ended, _)| *ended).min();
-        let Some(first) = first.filter(|first| *first > span.began) else { continue };
-        if acknowledged.contains(epoch) || region.is_some_and(|region| region != *to) || !resolved.insert(*epoch) {
+        let region = seen
+            .iter()
+            .find(|(of, _, region)| of == epoch && region.is_some())
+            .and_then(|of| of.2.clone());
+        let first = seen
+            .iter()
+            .filter(|(of, _, _)| of >= epoch)
+            .map(|(_, ended, _)| *ended)
+            .min();
+        let Some(first) = first.filter(|first| *first > span.began) else {
+            continue;
+        };
+        if acknowledged.contains(epoch)
+            || region.is_some_and(|region| region != *to)
+            || !resolved.insert(*epoch)
+        {
             continue;
         }
         span.ended = first;
@@ -151,8 +206,10 @@ pub fn violation(ops: &[Op], service: &str, initial: Register) -> Option<String>
 /// Checks operations that overlap, and moves the state on.
 fn section(spans: &[Span], state: &mut Register) -> Result<(), String> {
     let mut tester = LinearizabilityTester::new(state.clone());
-    let mut events: Vec<(u64, bool, &Span)> =
-        spans.iter().flat_map(|span| [(span.began, true, span), (span.ended, false, span)]).collect();
+    let mut events: Vec<(u64, bool, &Span)> = spans
+        .iter()
+        .flat_map(|span| [(span.began, true, span), (span.ended, false, span)])
+        .collect();
     // At equal times beginnings come first: then operations overlap, which allows more orders.
     events.sort_by_key(|(time, begins, _)| (*time, !begins));
     for (_, begins, span) in events {
@@ -164,8 +221,9 @@ fn section(spans: &[Span], state: &mut Register) -> Result<(), String> {
         noted.map_err(|why| format!("the history is malformed: {why}"))?;
     }
     let order = tester.serialized_history();
-    let order =
-        order.ok_or_else(|| format!("starting from {state:?}, no order explains these operations: {spans:#?}"))?;
+    let order = order.ok_or_else(|| {
+        format!("starting from {state:?}, no order explains these operations: {spans:#?}")
+    })?;
     for (ask, _) in order {
         state.invoke(&ask);
     }
@@ -178,23 +236,47 @@ mod tests {
     use crate::torture::edn::map;
 
     fn op(time: u64, client: u64, kind: Type, f: &'static str, value: Edn) -> Op {
-        Op { time, process: Process::Client(client), kind, f, value }
+        Op {
+            time,
+            process: Process::Client(client),
+            kind,
+            f,
+            value,
+        }
     }
 
     fn read(time: u64, ended: u64, client: u64, epoch: u64, region: &str) -> [Op; 2] {
-        let of = map([("service", "reg".into()), ("epoch", epoch.into()), ("region", region.into())]);
+        let of = map([
+            ("service", "reg".into()),
+            ("epoch", epoch.into()),
+            ("region", region.into()),
+        ]);
         [
-            op(time, client, Type::Invoke, "read", map([("service", "reg".into())])),
+            op(
+                time,
+                client,
+                Type::Invoke,
+                "read",
+                map([("service", "reg".into())]),
+            ),
             op(ended, client, Type::Ok, "read", of),
         ]
     }
 
     fn switch(time: u64, ended: u64, client: u64, expected: u64, to: &str, kind: Type) -> [Op; 2] {
         let of = |epoch: Option<u64>| {
-            map([("service", "reg".into()), ("expected", expected.into()), ("to", to.into()), ("epoch", epoch.into())])
+            map([
+                ("service", "reg".into()),
+                ("expected", expected.into()),
+                ("to", to.into()),
+                ("epoch", epoch.into()),
+            ])
         };
         let epoch = (kind == Type::Ok).then_some(expected + 1);
-        [op(time, client, Type::Invoke, "switch", of(None)), op(ended, client, kind, "switch", of(epoch))]
+        [
+            op(time, client, Type::Invoke, "switch", of(None)),
+            op(ended, client, kind, "switch", of(epoch)),
+        ]
     }
 
     fn judge(parts: &[[Op; 2]]) -> Option<String> {
@@ -206,19 +288,43 @@ mod tests {
     #[test]
     fn a_possible_order_is_found() {
         let ok = switch(10, 20, 0, 1, "south", Type::Ok);
-        assert_eq!(judge(&[ok.clone(), read(15, 30, 1, 1, "north")]), None, "the read may come first");
+        assert_eq!(
+            judge(&[ok.clone(), read(15, 30, 1, 1, "north")]),
+            None,
+            "the read may come first"
+        );
         let lost = switch(40, 50, 2, 2, "north", Type::Info);
-        assert_eq!(judge(&[ok.clone(), lost.clone(), read(60, 70, 1, 3, "north")]), None, "it happened");
-        assert_eq!(judge(&[ok, lost, read(60, 70, 1, 2, "south")]), None, "it never happened");
+        assert_eq!(
+            judge(&[ok.clone(), lost.clone(), read(60, 70, 1, 3, "north")]),
+            None,
+            "it happened"
+        );
+        assert_eq!(
+            judge(&[ok, lost, read(60, 70, 1, 2, "south")]),
+            None,
+            "it never happened"
+        );
     }
 
     #[test]
     fn an_impossible_history_is_found() {
         let ok = switch(10, 20, 0, 1, "south", Type::Ok);
-        assert!(judge(&[ok.clone(), read(25, 30, 1, 1, "north")]).is_some(), "a stale read");
-        assert!(judge(&[ok.clone(), switch(25, 30, 1, 1, "south", Type::Ok)]).is_some(), "an epoch given twice");
-        assert!(judge(&[ok, read(25, 30, 1, 2, "north")]).is_some(), "a value that nobody wrote");
+        assert!(
+            judge(&[ok.clone(), read(25, 30, 1, 1, "north")]).is_some(),
+            "a stale read"
+        );
+        assert!(
+            judge(&[ok.clone(), switch(25, 30, 1, 1, "south", Type::Ok)]).is_some(),
+            "an epoch given twice"
+        );
+        assert!(
+            judge(&[ok, read(25, 30, 1, 2, "north")]).is_some(),
+            "a value that nobody wrote"
+        );
         let late = switch(40, 50, 2, 2, "north", Type::Info);
-        assert!(judge(&[late, read(5, 8, 1, 3, "north")]).is_some(), "seen before it began");
+        assert!(
+            judge(&[late, read(5, 8, 1, 3, "north")]).is_some(),
+            "seen before it began"
+        );
     }
 }

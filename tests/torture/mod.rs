@@ -40,7 +40,10 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "timed out after {within:?}; expected: {what}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {within:?}; expected: {what}"
+        );
         std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -81,12 +81,20 @@ impl Kind {
     }
 
     fn changes_members(self) -> bool {
-        matches!(self, Self::MemberAdd | Self::MemberRemove | Self::MemberReplace)
+        matches!(
+            self,
+            Self::MemberAdd | Self::MemberRemove | Self::MemberReplace
+        )
     }
 }
 
 /// Faults of the providers, by name.
-const PROVIDER: [&str; 4] = ["provider-delay", "provider-drop-answer", "provider-429", "provider-500"];
+const PROVIDER: [&str; 4] = [
+    "provider-delay",
+    "provider-drop-answer",
+    "provider-429",
+    "provider-500",
+];
 
 pub struct Nemesis<'w> {
     world: &'w World,
@@ -124,7 +132,8 @@ impl<'w> Nemesis<'w> {
         while Instant::now() < until {
             // A pause, so that some outages happen without a fault.
             let pause = self.between(7000, 12_000);
-            self.world.rest(pause.min(until.saturating_duration_since(Instant::now())));
+            self.world
+                .rest(pause.min(until.saturating_duration_since(Instant::now())));
             if Instant::now() >= until {
                 return;
             }
@@ -137,7 +146,11 @@ impl<'w> Nemesis<'w> {
                 self.provider_bag.shuffle(&mut self.random);
             }
             let kind = self.bag.pop().expect("the bag was just filled");
-            let provider_fault = if self.random.random_bool(0.5) { self.provider_bag.pop() } else { None };
+            let provider_fault = if self.random.random_bool(0.5) {
+                self.provider_bag.pop()
+            } else {
+                None
+            };
             self.round(kind, provider_fault);
         }
     }
@@ -147,14 +160,26 @@ impl<'w> Nemesis<'w> {
         if start {
             *self.count.entry(kind).or_default() += 1;
         }
-        let value = map([("id", id.into()), ("kind", key(kind)), ("phase", key(phase))]);
+        let value = map([
+            ("id", id.into()),
+            ("kind", key(kind)),
+            ("phase", key(phase)),
+        ]);
         self.world.history.nemesis("fault", value);
-        println!("{:>9.3} s  {kind} {phase}s", Duration::from_nanos(self.world.history.now()).as_secs_f64());
+        println!(
+            "{:>9.3} s  {kind} {phase}s",
+            Duration::from_nanos(self.world.history.now()).as_secs_f64()
+        );
     }
 
     fn round(&mut self, kind: Kind, provider_fault: Option<&'static str>) {
         // Locked before the providers fail: this waits for an outage, which cannot end while they do.
-        let members = kind.changes_members().then(|| self.world.membership.write().expect("no panic under the lock"));
+        let members = kind.changes_members().then(|| {
+            self.world
+                .membership
+                .write()
+                .expect("no panic under the lock")
+        });
         self.faults += 2;
         let (id, provider_id) = (self.faults, self.faults + 1);
         if let Some(word) = provider_fault {
@@ -202,7 +227,11 @@ impl<'w> Nemesis<'w> {
             Kind::KillLeader => self.kill(&[leader], hold),
             Kind::KillAll => self.kill(&voters, Duration::ZERO),
             Kind::Pause => {
-                let victim = if self.random.random_bool(0.5) { leader } else { one };
+                let victim = if self.random.random_bool(0.5) {
+                    leader
+                } else {
+                    one
+                };
                 world.history.node(victim, "paused", true);
                 world.fleet.signal(victim, Signal::SIGSTOP);
                 std::thread::sleep(hold);
@@ -217,7 +246,10 @@ impl<'w> Nemesis<'w> {
                 let slot = world.fleet.slot(one);
                 world.history.node(one, "blind", true);
                 for control in &world.controls {
-                    world.fleet.net.cut_to_as(Cut::Controls, slot, control.address());
+                    world
+                        .fleet
+                        .net
+                        .cut_to_as(Cut::Controls, slot, control.address());
                 }
                 std::thread::sleep(hold);
                 world.fleet.net.heal(slot, Cut::Controls);
@@ -258,12 +290,16 @@ impl<'w> Nemesis<'w> {
     fn power(&self, nodes: &[u64], hold: Duration) {
         // All disks first: a node that still runs could send others what its own disk will lose.
         for node in nodes {
-            self.world.fleet.with_disk(*node, crate::torture::disk::Disk::cut_power);
+            self.world
+                .fleet
+                .with_disk(*node, crate::torture::disk::Disk::cut_power);
         }
         for node in nodes {
             self.world.fleet.kill_node(*node);
             self.world.history.node(*node, "dead", true);
-            self.world.fleet.with_disk(*node, crate::torture::disk::Disk::restore_power);
+            self.world
+                .fleet
+                .with_disk(*node, crate::torture::disk::Disk::restore_power);
         }
         std::thread::sleep(hold);
         for node in nodes {
@@ -303,7 +339,8 @@ impl<'w> Nemesis<'w> {
             stepped[0] = leader;
         }
         for node in &stepped {
-            let by = self.random.random_range(20..240) * if self.random.random_bool(0.5) { 1 } else { -1 };
+            let by = self.random.random_range(20..240)
+                * if self.random.random_bool(0.5) { 1 } else { -1 };
             self.world.fleet.step_clock(*node, by);
         }
         std::thread::sleep(hold);
@@ -323,12 +360,19 @@ impl<'w> Nemesis<'w> {
                     world.fleet.kill_node(*node);
                     world.fleet.start_node(*node);
                 }
-                world.fleet.at(*node, &["--timeout", "2s", "verdict", "get", "reg"]).exit == 0
+                world
+                    .fleet
+                    .at(*node, &["--timeout", "2s", "verdict", "get", "reg"])
+                    .exit
+                    == 0
             });
             let settled = |name| {
-                let Some(of) = world.verdict(name) else { return false };
-                let formed =
-                    of["regions"].as_array().is_some_and(|regions| regions.iter().all(|of| of["verdict"] == "up"));
+                let Some(of) = world.verdict(name) else {
+                    return false;
+                };
+                let formed = of["regions"]
+                    .as_array()
+                    .is_some_and(|regions| regions.iter().all(|of| of["verdict"] == "up"));
                 of["stalled"].is_null() && (name != "reg" || formed)
             };
             if all && ["app", "shop", "reg"].into_iter().all(settled) {

@@ -30,7 +30,13 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [Self::Die, Self::Hang, Self::MostlyUnreachable, Self::HalfReachable, Self::Flap];
+    const ALL: [Self; 5] = [
+        Self::Die,
+        Self::Hang,
+        Self::MostlyUnreachable,
+        Self::HalfReachable,
+        Self::Flap,
+    ];
 
     pub fn word(self) -> &'static str {
         match self {
@@ -58,7 +64,14 @@ pub struct Outages<'w> {
 impl<'w> Outages<'w> {
     pub fn new(world: &'w World, service: &'static Service, cut: u8, seed: u64) -> Self {
         let random = StdRng::seed_from_u64(seed);
-        Self { world, service, cut: Cut::Region(cut), random, bag: vec![], up_since: None }
+        Self {
+            world,
+            service,
+            cut: Cut::Region(cut),
+            random,
+            bag: vec![],
+            up_since: None,
+        }
     }
 
     pub fn run(mut self) {
@@ -67,7 +80,8 @@ impl<'w> Outages<'w> {
                 self.world.rest(Duration::from_millis(300));
                 continue;
             };
-            self.world.rest(Duration::from_millis(self.random.random_range(0..2500)));
+            self.world
+                .rest(Duration::from_millis(self.random.random_range(0..2500)));
             if self.bag.is_empty() {
                 self.bag = Kind::ALL.into();
                 self.bag.shuffle(&mut self.random);
@@ -82,8 +96,12 @@ impl<'w> Outages<'w> {
     fn switchable_region(&mut self) -> Option<usize> {
         let name = self.service.name;
         let app = self.world.verdict(name)?;
-        let all_up = app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up");
-        let is_blocked = !app["drift"].is_null() || !app["stalled"].is_null() || !app["frozen"].is_null();
+        let all_up = app["regions"]
+            .as_array()?
+            .iter()
+            .all(|region| region["verdict"] == "up");
+        let is_blocked =
+            !app["drift"].is_null() || !app["stalled"].is_null() || !app["frozen"].is_null();
         if app["phase"] != "serving" || !all_up || is_blocked {
             self.up_since = None;
             return None;
@@ -96,7 +114,13 @@ impl<'w> Outages<'w> {
         (app["active_region"] == self.service.regions[active].0).then_some(active)
     }
 
-    fn note(&self, active: usize, dead_for: impl IntoIterator<Item = u64>, outage: bool, kind: Kind) {
+    fn note(
+        &self,
+        active: usize,
+        dead_for: impl IntoIterator<Item = u64>,
+        outage: bool,
+        kind: Kind,
+    ) {
         let value = map([
             ("service", self.service.name.into()),
             ("region", self.service.regions[active].0.into()),
@@ -113,7 +137,11 @@ impl<'w> Outages<'w> {
         match kind {
             Kind::Die | Kind::Hang => {
                 self.note(active, EVERYBODY, true, kind);
-                region.set(if kind == Kind::Die { Health::Closed } else { Health::BlackHole });
+                region.set(if kind == Kind::Die {
+                    Health::Closed
+                } else {
+                    Health::BlackHole
+                });
                 self.until_switched(kind, active);
                 region.set(Health::Up);
                 self.note(active, [], false, kind);
@@ -128,20 +156,32 @@ impl<'w> Outages<'w> {
                     std::thread::sleep(down);
                     region.set(Health::Up);
                     self.note(active, [], false, kind);
-                    std::thread::sleep(INTERVAL + Duration::from_millis(self.random.random_range(400..900)));
+                    std::thread::sleep(
+                        INTERVAL + Duration::from_millis(self.random.random_range(400..900)),
+                    );
                 }
             }
             Kind::HalfReachable | Kind::MostlyUnreachable => {
-                let members = self.world.membership.read().expect("no panic under the lock");
+                let members = self
+                    .world
+                    .membership
+                    .read()
+                    .expect("no panic under the lock");
                 let mut voters = self.world.voters();
                 voters.shuffle(&mut self.random);
                 let outage = kind == Kind::MostlyUnreachable;
                 let cut = if outage { voters.len() / 2 + 1 } else { 1 };
                 voters.truncate(cut);
                 self.note(active, voters.iter().copied(), outage, kind);
-                let slots: Vec<u8> = voters.iter().map(|node| self.world.fleet.slot(*node)).collect();
+                let slots: Vec<u8> = voters
+                    .iter()
+                    .map(|node| self.world.fleet.slot(*node))
+                    .collect();
                 for slot in &slots {
-                    self.world.fleet.net.cut_to_as(self.cut, *slot, region.address());
+                    self.world
+                        .fleet
+                        .net
+                        .cut_to_as(self.cut, *slot, region.address());
                 }
                 if outage {
                     self.until_switched(kind, active);
@@ -155,7 +195,9 @@ impl<'w> Outages<'w> {
                 drop(members);
             }
         }
-        self.world.history.nemesis("region-fault", Edn::Vector(vec![key(kind.word())]));
+        self.world
+            .history
+            .nemesis("region-fault", Edn::Vector(vec![key(kind.word())]));
     }
 
     /// Waits until the record has left the region, and a little longer.
@@ -171,9 +213,19 @@ impl<'w> Outages<'w> {
             switched = left();
         }
         if switched.is_some() || began.elapsed() >= PATIENCE {
-            let outage = Outage { service: self.service.name, kind: kind.word(), began, switched };
-            self.world.outages.lock().expect("no panic under the lock").push(outage);
+            let outage = Outage {
+                service: self.service.name,
+                kind: kind.word(),
+                began,
+                switched,
+            };
+            self.world
+                .outages
+                .lock()
+                .expect("no panic under the lock")
+                .push(outage);
         }
-        self.world.rest(Duration::from_millis(self.random.random_range(0..1500)));
+        self.world
+            .rest(Duration::from_millis(self.random.random_range(0..1500)));
     }
 }

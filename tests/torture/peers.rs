@@ -40,16 +40,30 @@ async fn a_follower_that_was_taken_over_disturbs_nothing_for_ten_minutes() {
 
 async fn attack(length: Duration) {
     let _running = exclusive().await;
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else { return };
-    let regions = [("west", WEST), ("east", EAST)]
-        .map(|(name, value)| async move { (Region::start(name, Ipv4Addr::LOCALHOST).await.expect("a region"), value) });
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
+    let regions = [("west", WEST), ("east", EAST)].map(|(name, value)| async move {
+        (
+            Region::start(name, Ipv4Addr::LOCALHOST)
+                .await
+                .expect("a region"),
+            value,
+        )
+    });
     let regions = futures::future::join_all(regions).await;
-    let place = Place { timing: "", ..Place::local(rfc2136(server.address(), server.address())) };
+    let place = Place {
+        timing: "",
+        ..Place::local(rfc2136(server.address(), server.address()))
+    };
     let mut cluster = Cluster::start(vec![place; 3]);
     cluster.apply(&service(&regions));
     let status = |cluster: &Cluster| cluster.seen().first().cloned().expect("an answer");
     let before = status(&cluster);
-    let (leader, term) = (before["leader"].as_u64().expect("a leader"), before["term"].as_u64().expect("a term"));
+    let (leader, term) = (
+        before["leader"].as_u64().expect("a leader"),
+        before["term"].as_u64().expect("a term"),
+    );
     let stolen = (1..=3).find(|id| *id != leader).expect("a follower");
     let soa = server.dig(ZONE, "SOA");
     let memory = largest_rss_mb(&cluster);
@@ -58,30 +72,73 @@ async fn attack(length: Duration) {
     println!("the key of node {stolen} is stolen, node {leader} leads; seed {seed}");
     let until = Instant::now() + length;
     let senders = (0..SENDERS).map(|number| {
-        let to = cluster.nodes.iter().filter(|node| node.id != stolen).map(|node| (node.id, node.grpc)).collect();
-        let (tls, random) = (cluster.node_tls(stolen), StdRng::seed_from_u64(seed + number));
-        let proof = cluster.nodes.iter().find(|node| node.id == stolen).expect("the node").proof();
+        let to = cluster
+            .nodes
+            .iter()
+            .filter(|node| node.id != stolen)
+            .map(|node| (node.id, node.grpc))
+            .collect();
+        let (tls, random) = (
+            cluster.node_tls(stolen),
+            StdRng::seed_from_u64(seed + number),
+        );
+        let proof = cluster
+            .nodes
+            .iter()
+            .find(|node| node.id == stolen)
+            .expect("the node")
+            .proof();
         let index = before["applied_index"].as_u64().expect("an index");
-        tokio::spawn(Sender { stolen, proof, term, index, random, calls: 0, accepted: 0 }.run(tls, to, until))
+        tokio::spawn(
+            Sender {
+                stolen,
+                proof,
+                term,
+                index,
+                random,
+                calls: 0,
+                accepted: 0,
+            }
+            .run(tls, to, until),
+        )
     });
     let mut sent = (0, 0);
     for sender in futures::future::join_all(senders).await {
-        let Sender { calls, accepted, .. } = sender.expect("the sender does not panic");
+        let Sender {
+            calls, accepted, ..
+        } = sender.expect("the sender does not panic");
         sent = (sent.0 + calls, sent.1 + accepted);
     }
     let panics = cluster.nodes.iter().flat_map(|node| {
-        node.log().lines().filter(|line| line.contains("panic")).map(str::to_owned).collect::<Vec<_>>()
+        node.log()
+            .lines()
+            .filter(|line| line.contains("panic"))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
     });
     assert_eq!(panics.collect::<Vec<_>>(), [""; 0], "a node panicked");
-    assert!(cluster.nodes.iter_mut().all(|node| node.ended().is_none()), "a node ended");
+    assert!(
+        cluster.nodes.iter_mut().all(|node| node.ended().is_none()),
+        "a node ended"
+    );
     let (after, grown) = (status(&cluster), largest_rss_mb(&cluster));
-    println!("MEASURED {} calls, {} accepted; largest node: {memory} MB before, {grown} MB after", sent.0, sent.1);
+    println!(
+        "MEASURED {} calls, {} accepted; largest node: {memory} MB before, {grown} MB after",
+        sent.0, sent.1
+    );
     assert!(sent.0 > 100, "hardly anything was sent");
-    assert_eq!((after["leader"].as_u64(), after["term"].as_u64()), (Some(leader), Some(term)), "the leader was lost");
+    assert_eq!(
+        (after["leader"].as_u64(), after["term"].as_u64()),
+        (Some(leader), Some(term)),
+        "the leader was lost"
+    );
     assert_eq!(server.dig(ZONE, "SOA"), soa, "the zone was written");
     cluster.check_switches(&["adopt"]);
     cluster.check_hashes();
-    assert!(grown < 150 && grown < memory + 50, "memory grew from {memory} to {grown} MB");
+    assert!(
+        grown < 150 && grown < memory + 50,
+        "memory grew from {memory} to {grown} MB"
+    );
 }
 
 fn service(regions: &[(Region, &str)]) -> String {
@@ -92,17 +149,33 @@ fn service(regions: &[(Region, &str)]) -> String {
             region.name()
         )
     };
-    let record = format!("provider = '{PROVIDER}'\nzone = '{ZONE}'\nname = 'app'\ntype = 'A'\nttl = 30\n");
-    format!("name = 'app'\n[[record]]\n{record}{}", regions.iter().map(region).collect::<String>())
+    let record =
+        format!("provider = '{PROVIDER}'\nzone = '{ZONE}'\nname = 'app'\ntype = 'A'\nttl = 30\n");
+    format!(
+        "name = 'app'\n[[record]]\n{record}{}",
+        regions.iter().map(region).collect::<String>()
+    )
 }
 
 fn largest_rss_mb(cluster: &Cluster) -> u64 {
     let rss = |pid| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
-        line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") / 1000
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .expect("VmRSS");
+        line.trim()
+            .trim_end_matches(" kB")
+            .parse::<u64>()
+            .expect("a number")
+            / 1000
     };
-    cluster.nodes.iter().map(|node| rss(node.pid().expect("it runs"))).max().expect("nodes")
+    cluster
+        .nodes
+        .iter()
+        .map(|node| rss(node.pid().expect("it runs")))
+        .max()
+        .expect("nodes")
 }
 
 /// Sends one call after the other.
@@ -119,17 +192,30 @@ struct Sender {
 }
 
 impl Sender {
-    async fn run(mut self, tls: PeerTls, to: Vec<(NodeId, std::net::SocketAddr)>, until: Instant) -> Self {
+    async fn run(
+        mut self,
+        tls: PeerTls,
+        to: Vec<(NodeId, std::net::SocketAddr)>,
+        until: Instant,
+    ) -> Self {
         let connect = |(_, address)| {
             let endpoint = Endpoint::from_shared(format!("https://{address}")).expect("an address");
-            endpoint.tls_config(tls.client(ANY_NODE)).expect("certificates").timeout(CALL).connect_lazy()
+            endpoint
+                .tls_config(tls.client(ANY_NODE))
+                .expect("certificates")
+                .timeout(CALL)
+                .connect_lazy()
         };
         let nodes: Vec<Channel> = to.into_iter().map(connect).collect();
         while Instant::now() < until {
             let node = nodes.choose(&mut self.random).expect("nodes").clone();
             let (method, messages) = self.call();
             self.calls += 1;
-            self.accepted += u64::from(send(node, method, messages, self.proof.clone()).await.is_ok());
+            self.accepted += u64::from(
+                send(node, method, messages, self.proof.clone())
+                    .await
+                    .is_ok(),
+            );
         }
         self
     }
@@ -141,15 +227,44 @@ impl Sender {
             1 => ("PreVote", vec![self.vote_request().encode_to_vec()]),
             2 => {
                 let (to, last) = (self.node(), self.log_id());
-                ("TransferLeader", vec![pb::TransferLeaderRequest { from: self.vote(), to, last }.encode_to_vec()])
+                (
+                    "TransferLeader",
+                    vec![
+                        pb::TransferLeaderRequest {
+                            from: self.vote(),
+                            to,
+                            last,
+                        }
+                        .encode_to_vec(),
+                    ],
+                )
             }
             3 => ("InstallSnapshot", self.snapshot()),
-            4 => ("Report", vec![pb::ReportRequest { report: self.report().into() }.encode_to_vec()]),
+            4 => (
+                "Report",
+                vec![
+                    pb::ReportRequest {
+                        report: self.report().into(),
+                    }
+                    .encode_to_vec(),
+                ],
+            ),
             5 => ("ReadIndex", vec![vec![]]),
-            6 => ("Inspect", vec![pb::InspectRequest { inspection: self.noise().into() }.encode_to_vec()]),
+            6 => (
+                "Inspect",
+                vec![
+                    pb::InspectRequest {
+                        inspection: self.noise().into(),
+                    }
+                    .encode_to_vec(),
+                ],
+            ),
             _ => {
                 let count = self.random.random_range(1..4);
-                ("StreamAppend", (0..count).map(|_| self.append().encode_to_vec()).collect())
+                (
+                    "StreamAppend",
+                    (0..count).map(|_| self.append().encode_to_vec()).collect(),
+                )
             }
         };
         if self.random.random_ratio(1, 10) {
@@ -162,33 +277,59 @@ impl Sender {
     }
 
     fn noise(&mut self) -> Vec<u8> {
-        (0..self.random.random_range(0..256)).map(|_| self.random.random()).collect()
+        (0..self.random.random_range(0..256))
+            .map(|_| self.random.random())
+            .collect()
     }
 
     /// A number around this one, or at an end of its range.
     fn number(&mut self, near: u64) -> u64 {
-        let numbers =
-            [0, near - 1, near, near, near + 1, near + 2, near + 1_000, near + 1_000_000, u64::MAX - 1, u64::MAX];
+        let numbers = [
+            0,
+            near - 1,
+            near,
+            near,
+            near + 1,
+            near + 2,
+            near + 1_000,
+            near + 1_000_000,
+            u64::MAX - 1,
+            u64::MAX,
+        ];
         *numbers.choose(&mut self.random).expect("numbers")
     }
 
     /// Mostly the node whose key it has.
     fn node(&mut self) -> NodeId {
-        if self.random.random_ratio(4, 5) { self.stolen } else { self.random.random_range(0..5) }
+        if self.random.random_ratio(4, 5) {
+            self.stolen
+        } else {
+            self.random.random_range(0..5)
+        }
     }
 
     fn vote(&mut self) -> Option<pb::Vote> {
         let (term, node, committed) = (self.number(self.term), self.node(), self.random.random());
-        self.random.random_ratio(19, 20).then_some(pb::Vote { term, node, committed })
+        self.random.random_ratio(19, 20).then_some(pb::Vote {
+            term,
+            node,
+            committed,
+        })
     }
 
     fn log_id(&mut self) -> Option<pb::LogId> {
         let (term, index) = (self.number(self.term), self.number(self.index));
-        self.random.random_ratio(9, 10).then_some(pb::LogId { term, index })
+        self.random
+            .random_ratio(9, 10)
+            .then_some(pb::LogId { term, index })
     }
 
     fn vote_request(&mut self) -> pb::VoteRequest {
-        pb::VoteRequest { vote: self.vote(), last: self.log_id(), leadership_transfer: self.random.random() }
+        pb::VoteRequest {
+            vote: self.vote(),
+            last: self.log_id(),
+            leadership_transfer: self.random.random(),
+        }
     }
 
     /// Entries that follow each other, as a leader would send them.
@@ -201,57 +342,120 @@ impl Sender {
                 0 => pb::entry::Payload::Blank(pb::Blank {}),
                 1 => pb::entry::Payload::CommandV2(self.noise().into()),
                 _ => pb::entry::Payload::Membership(pb::Membership {
-                    configs: vec![pb::VoterSet { ids: vec![self.stolen] }],
-                    members: vec![pb::Member { id: self.stolen, site: "x".into(), address: "127.0.0.1:1".into() }],
+                    configs: vec![pb::VoterSet {
+                        ids: vec![self.stolen],
+                    }],
+                    members: vec![pb::Member {
+                        id: self.stolen,
+                        site: "x".into(),
+                        address: "127.0.0.1:1".into(),
+                    }],
                 }),
             };
-            let log_id = Some(pb::LogId { term, index: first.wrapping_add(i) });
-            pb::Entry { log_id, payload: Some(payload) }
+            let log_id = Some(pb::LogId {
+                term,
+                index: first.wrapping_add(i),
+            });
+            pb::Entry {
+                log_id,
+                payload: Some(payload),
+            }
         });
-        pb::AppendEntriesRequest { vote, prev, entries: entries.collect(), committed }
+        pb::AppendEntriesRequest {
+            vote,
+            prev,
+            entries: entries.collect(),
+            committed,
+        }
     }
 
     fn snapshot(&mut self) -> Vec<Vec<u8>> {
         let data = self.noise();
-        let length = if self.random.random() { data.len() as u64 } else { self.number(1 << 20) };
-        let header = Some(pb::SnapshotHeader { vote: self.vote(), length });
-        vec![pb::SnapshotChunk { header, data: data.into() }.encode_to_vec()]
+        let length = if self.random.random() {
+            data.len() as u64
+        } else {
+            self.number(1 << 20)
+        };
+        let header = Some(pb::SnapshotHeader {
+            vote: self.vote(),
+            length,
+        });
+        vec![
+            pb::SnapshotChunk {
+                header,
+                data: data.into(),
+            }
+            .encode_to_vec(),
+        ]
     }
 
     /// A report that calls every region dead, with numbers as a node might send them, or with any.
     fn report(&mut self) -> Vec<u8> {
         let runs = (0..self.random.random_range(0..6)).map(|_| Run {
             endpoint: EndpointId(self.random.random_range(0..8)),
-            outcome: if self.random.random_ratio(3, 4) { Outcome::Fail } else { Outcome::Pass },
+            outcome: if self.random.random_ratio(3, 4) {
+                Outcome::Fail
+            } else {
+                Outcome::Pass
+            },
             number: self.random.random_range(0..u32::MAX),
             count: self.random.random(),
             before: Some(self.random.random()),
             reason: "x".repeat(self.random.random_range(0..2_000)),
-            dependencies: vec!["x".repeat(self.random.random_range(0..2_000)); self.random.random_range(0..50)],
+            dependencies: vec![
+                "x".repeat(self.random.random_range(0..2_000));
+                self.random.random_range(0..50)
+            ],
         });
-        let report = Report { runs: runs.collect(), ..Report::default() };
+        let report = Report {
+            runs: runs.collect(),
+            ..Report::default()
+        };
         let seq = self.number(1 << 20);
-        let base = self.random.random_ratio(1, 2).then_some(seq.wrapping_sub(1));
+        let base = self
+            .random
+            .random_ratio(1, 2)
+            .then_some(seq.wrapping_sub(1));
         let mut bytes = Vec::new();
-        let report = Report { node: self.node(), seq, base, unchanged: self.random.random_range(0..3), ..report };
+        let report = Report {
+            node: self.node(),
+            seq,
+            base,
+            unchanged: self.random.random_range(0..3),
+            ..report
+        };
         ciborium::into_writer(&report, &mut bytes).expect("a report serialises");
         bytes
     }
 }
 
 /// Makes one call and reads all its answers. The wire has one form for every kind of call.
-async fn send(node: Channel, method: &str, messages: Vec<Vec<u8>>, proof: BinaryMetadataValue) -> Result<(), Status> {
+async fn send(
+    node: Channel,
+    method: &str,
+    messages: Vec<Vec<u8>>,
+    proof: BinaryMetadataValue,
+) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(node);
-    client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    let path = format!("/quorate.raft.v1.PeerService/{method}").parse().expect("a path");
+    client
+        .ready()
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
+    let path = format!("/quorate.raft.v1.PeerService/{method}")
+        .parse()
+        .expect("a path");
     let call = async {
         let mut request = Request::new(futures::stream::iter(messages));
-        request.metadata_mut().insert_bin("quorate-store-bin", proof);
+        request
+            .metadata_mut()
+            .insert_bin("quorate-store-bin", proof);
         let mut answers = client.streaming(request, path, Encoded).await?.into_inner();
         while answers.message().await?.is_some() {}
         Ok(())
     };
-    tokio::time::timeout(CALL, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no end")))
+    tokio::time::timeout(CALL, call)
+        .await
+        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no end")))
 }
 
 /// Messages that are encoded already.

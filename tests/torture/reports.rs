@@ -14,10 +14,23 @@ pub fn note_acknowledged(world: &World) -> u64 {
     let mut count = 0;
     for (node, log) in world.fleet.logs() {
         let mut client = Client::new(&world.history);
-        for line in log.lines().filter(|line| line.contains("the leader took the report")) {
-            let Some(number) = line.rsplit("seq=").next().and_then(|rest| rest.trim().parse().ok()) else { continue };
+        for line in log
+            .lines()
+            .filter(|line| line.contains("the leader took the report"))
+        {
+            let Some(number) = line
+                .rsplit("seq=")
+                .next()
+                .and_then(|rest| rest.trim().parse().ok())
+            else {
+                continue;
+            };
             let element: Edn = vector([node, number]);
-            let answer = crate::torture::ctl::Answer { exit: 0, json: serde_json::Value::Null, stderr: String::new() };
+            let answer = crate::torture::ctl::Answer {
+                exit: 0,
+                json: serde_json::Value::Null,
+                stderr: String::new(),
+            };
             client.perform("add", element.clone(), || answer, |_| Some(element));
             count += 1;
         }
@@ -31,10 +44,19 @@ pub fn export_recordings(world: &World) {
     for node in world.fleet.ids() {
         let file = world.fleet.dir().join(format!("recording-{node}"));
         let path = file.to_str().expect("UTF-8").to_owned();
-        let export = || world.fleet.at(node, &["--timeout", "60s", "history", "export", "--out", &path]);
+        let export = || {
+            world.fleet.at(
+                node,
+                &["--timeout", "60s", "history", "export", "--out", &path],
+            )
+        };
         client.perform("reports", map([("node", node.into())]), export, |_| {
             let (elements, covered) = read(&fs::read(&file).ok()?);
-            Some(map([("node", node.into()), ("elements", elements), ("covered", covered)]))
+            Some(map([
+                ("node", node.into()),
+                ("elements", elements),
+                ("covered", covered),
+            ]))
         });
     }
 }
@@ -42,9 +64,22 @@ pub fn export_recordings(world: &World) {
 /// Notes the recording of a node that was removed.
 pub fn note_recording(client: &mut Client, node: u64, bytes: &[u8]) {
     let (elements, covered) = read(bytes);
-    let answer = crate::torture::ctl::Answer { exit: 0, json: serde_json::Value::Null, stderr: String::new() };
-    let recording = map([("node", node.into()), ("elements", elements), ("covered", covered)]);
-    client.perform("reports", map([("node", node.into())]), || answer, |_| Some(recording));
+    let answer = crate::torture::ctl::Answer {
+        exit: 0,
+        json: serde_json::Value::Null,
+        stderr: String::new(),
+    };
+    let recording = map([
+        ("node", node.into()),
+        ("elements", elements),
+        ("covered", covered),
+    ]);
+    client.perform(
+        "reports",
+        map([("node", node.into())]),
+        || answer,
+        |_| Some(recording),
+    );
 }
 
 fn read(bytes: &[u8]) -> (Edn, Edn) {
@@ -54,12 +89,17 @@ fn read(bytes: &[u8]) -> (Edn, Edn) {
     let mut entries = BTreeMap::<u64, Vec<(u64, u64)>>::new();
     while let Some(item) = decoder.next_item() {
         let Item::Record(record) = item else { continue };
-        let Some(position) = record.position() else { continue };
+        let Some(position) = record.position() else {
+            continue;
+        };
         match *record {
             Record::Header(_) | Record::State { .. } => {}
             Record::Entry { command, .. } => {
                 let reports = match command.action {
-                    Action::Reports(reports) => reports.iter().map(|report| (report.node, report.seq)).collect(),
+                    Action::Reports(reports) => reports
+                        .iter()
+                        .map(|report| (report.node, report.seq))
+                        .collect(),
                     _ => vec![],
                 };
                 entries.insert(position.index, reports);
@@ -74,6 +114,11 @@ fn read(bytes: &[u8]) -> (Edn, Edn) {
             _ => covered.push((*index, *index)),
         }
     }
-    let elements = entries.iter().flat_map(|(index, of)| of.iter().map(|(node, seq)| vector([*node, *seq, *index])));
-    (vector(elements), vector(covered.into_iter().map(|(from, to)| vector([from, to]))))
+    let elements = entries
+        .iter()
+        .flat_map(|(index, of)| of.iter().map(|(node, seq)| vector([*node, *seq, *index])));
+    (
+        vector(elements),
+        vector(covered.into_iter().map(|(from, to)| vector([from, to]))),
+    )
 }

@@ -21,7 +21,10 @@ use crate::torture::{exclusive, reports};
 const SLACK: Duration = Duration::from_secs(3);
 
 fn from_environment(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name}: `{text}` is not a number")))
+    std::env::var(name).ok().map(|text| {
+        text.parse()
+            .unwrap_or_else(|_| panic!("{name}: `{text}` is not a number"))
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,12 +34,19 @@ async fn faults_of_every_kind_violate_nothing() {
     let command = format!("tests/torture/long --seconds {seconds} --seed {seed}");
     println!("{command}");
     let _running = exclusive().await;
-    let Some(world) = World::start(SLACK, TIMING, vec![]).await else { return };
-    let summary = tokio::task::block_in_place(|| torture(&world, seed, Duration::from_secs(seconds)));
+    let Some(world) = World::start(SLACK, TIMING, vec![]).await else {
+        return;
+    };
+    let summary =
+        tokio::task::block_in_place(|| torture(&world, seed, Duration::from_secs(seconds)));
     println!("{}", summary.json());
     let problems = summary.problems();
     let list = problems.join("\n  ");
-    assert!(problems.is_empty(), "the run found {} problems:\n  {list}\nRepeat it with: {command}", problems.len());
+    assert!(
+        problems.is_empty(),
+        "the run found {} problems:\n  {list}\nRepeat it with: {command}",
+        problems.len()
+    );
 }
 
 fn torture(world: &Arc<World>, seed: u64, length: Duration) -> Summary {
@@ -69,9 +79,16 @@ fn torture(world: &Arc<World>, seed: u64, length: Duration) -> Summary {
 /// A node that panics is started again, and the others go on. So no history shows an assertion that failed.
 fn panics(world: &World) -> Vec<String> {
     let first_panic = |(node, log): (u64, String)| {
-        log.lines().find(|line| line.contains("panic at ")).map(|line| format!("10: node {node} panicked: {line}"))
+        log.lines()
+            .find(|line| line.contains("panic at "))
+            .map(|line| format!("10: node {node} panicked: {line}"))
     };
-    world.fleet.logs().into_iter().filter_map(first_panic).collect()
+    world
+        .fleet
+        .logs()
+        .into_iter()
+        .filter_map(first_panic)
+        .collect()
 }
 
 /// Records every change of a nameserver's answer, and what OVH publishes.
@@ -80,9 +97,13 @@ fn watch(world: &World) {
     while !world.is_over() {
         world.witness.poll_ovh();
         for service in services::ALL {
-            let Some(values) = world.witness.ask(service.name) else { continue };
+            let Some(values) = world.witness.ask(service.name) else {
+                continue;
+            };
             if seen.get(service.name) != Some(&values) {
-                world.history.witness("answer", answer(service.name, &values));
+                world
+                    .history
+                    .witness("answer", answer(service.name, &values));
                 seen.insert(service.name, values);
             }
         }
@@ -92,7 +113,10 @@ fn watch(world: &World) {
 
 fn answer(service: &str, values: &[String]) -> crate::torture::edn::Edn {
     use crate::torture::edn::{map, vector};
-    map([("service", service.into()), ("values", vector(values.iter().map(String::as_str)))])
+    map([
+        ("service", service.into()),
+        ("values", vector(values.iter().map(String::as_str))),
+    ])
 }
 
 /// Records the final state, once the cluster has recovered.
@@ -101,8 +125,12 @@ pub fn end(world: &World) {
     let mut observer = Observer::new(world);
     let all_serve = |observer: &mut Observer| {
         services::ALL.into_iter().all(|service| {
-            world.verdict(service.name).is_some_and(|of| of["phase"] == "serving" && of["stalled"].is_null())
-        }) && services::ALL.into_iter().all(|service| observer.switches(service))
+            world
+                .verdict(service.name)
+                .is_some_and(|of| of["phase"] == "serving" && of["stalled"].is_null())
+        }) && services::ALL
+            .into_iter()
+            .all(|service| observer.switches(service))
     };
     // The checkers say whether they serve.
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -134,14 +162,24 @@ pub fn end(world: &World) {
 pub fn judge(world: &World, seed: u64) -> Vec<String> {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     let file = dir.join(format!("torture-{seed}.edn"));
-    let count = world.history.write(&file).expect("the history to be written");
+    let count = world
+        .history
+        .write(&file)
+        .expect("the history to be written");
     println!("{count} operations in {}", file.display());
     let ops = world.history.ops();
     let register = linear::violation(&ops, REG.name, Register(1, REG.regions[0].0.to_owned()));
-    let mut violations: Vec<String> = register.map(|why| format!("linearizability: {why}")).into_iter().collect();
+    let mut violations: Vec<String> = register
+        .map(|why| format!("linearizability: {why}"))
+        .into_iter()
+        .collect();
     if let Some(ran) = clojure::run_checkers(&[file.to_str().expect("UTF-8")]) {
         print!("{}", ran.said);
-        let lines = ran.said.lines().filter_map(|line| line.strip_prefix("    ")).map(str::to_owned);
+        let lines = ran
+            .said
+            .lines()
+            .filter_map(|line| line.strip_prefix("    "))
+            .map(str::to_owned);
         violations.extend(lines);
         if ran.violations() != Some(0) && violations.is_empty() {
             violations.push(format!("the checkers failed with exit code {}", ran.exit));
@@ -150,27 +188,56 @@ pub fn judge(world: &World, seed: u64) -> Vec<String> {
     violations
 }
 
-fn summarise(world: &World, seed: u64, length: Duration, nemesis: &Nemesis<'_>, violations: Vec<String>) -> Summary {
+fn summarise(
+    world: &World,
+    seed: u64,
+    length: Duration,
+    nemesis: &Nemesis<'_>,
+    violations: Vec<String>,
+) -> Summary {
     let ops: Vec<Op> = world.history.ops();
     let windows = summary::windows(&ops);
-    let outages = world.outages.lock().expect("no panic under the lock").clone();
+    let outages = world
+        .outages
+        .lock()
+        .expect("no panic under the lock")
+        .clone();
     let undisturbed = outages.iter().filter_map(|of| {
-        let (from, to) = (world.history.time(of.began), world.history.time(of.switched?));
-        let free = windows.iter().all(|(a, b)| to < *a || b.saturating_add(2_000_000_000) < from);
-        free.then(|| of.switched.expect("checked").saturating_duration_since(of.began))
+        let (from, to) = (
+            world.history.time(of.began),
+            world.history.time(of.switched?),
+        );
+        let free = windows
+            .iter()
+            .all(|(a, b)| to < *a || b.saturating_add(2_000_000_000) < from);
+        free.then(|| {
+            of.switched
+                .expect("checked")
+                .saturating_duration_since(of.began)
+        })
     });
     let undisturbed = undisturbed.collect();
     let mut faults = nemesis.count.clone();
     for op in ops.iter().filter(|op| op.f == "region-fault") {
         let value = op.value.to_string();
-        let known =
-            ["region-dies", "region-hangs", "region-mostly-unreachable", "region-half-reachable", "region-flaps"];
+        let known = [
+            "region-dies",
+            "region-hangs",
+            "region-mostly-unreachable",
+            "region-half-reachable",
+            "region-flaps",
+        ];
         if let Some(kind) = known.into_iter().find(|kind| value.contains(kind)) {
             *faults.entry(kind).or_default() += 1;
         }
     }
-    let epochs = services::ALL.into_iter().filter_map(|service| world.verdict(service.name)?["epoch"].as_u64());
-    let false_switches = violations.iter().filter(|why| why.contains("a false switch")).count() as u64;
+    let epochs = services::ALL
+        .into_iter()
+        .filter_map(|service| world.verdict(service.name)?["epoch"].as_u64());
+    let false_switches = violations
+        .iter()
+        .filter(|why| why.contains("a false switch"))
+        .count() as u64;
     Summary {
         seed,
         seconds: length.as_secs(),

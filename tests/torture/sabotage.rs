@@ -25,18 +25,31 @@ type Scenario = fn(&World);
 async fn detects(rule: Sabotage, timing: &str, scenario: Scenario, expected: &[&str]) {
     let _running = exclusive().await;
     for sabotage in [None, Some(rule)] {
-        let environment = sabotage.map(|rule| ("QUORATE_SABOTAGE".to_owned(), rule.as_str().to_owned()));
-        let Some(world) = World::start(SLACK, timing, environment.into_iter().collect()).await else { return };
-        let violations = tokio::task::block_in_place(|| run_scenario(&world, scenario, rule as u64));
+        let environment =
+            sabotage.map(|rule| ("QUORATE_SABOTAGE".to_owned(), rule.as_str().to_owned()));
+        let Some(world) = World::start(SLACK, timing, environment.into_iter().collect()).await
+        else {
+            return;
+        };
+        let violations =
+            tokio::task::block_in_place(|| run_scenario(&world, scenario, rule as u64));
         println!("{rule:?} {sabotage:?}: {violations:#?}");
         if sabotage.is_none() {
-            assert!(violations.is_empty(), "no rule is broken, but the checkers found: {violations:#?}");
+            assert!(
+                violations.is_empty(),
+                "no rule is broken, but the checkers found: {violations:#?}"
+            );
             continue;
         }
         for invariant in expected {
             let named = format!("{invariant}: ");
-            let found = violations.iter().any(|why| why.trim_start_matches(':').starts_with(&named));
-            assert!(found, "breaking {rule:?} must violate {invariant}, but the checkers found: {violations:#?}");
+            let found = violations
+                .iter()
+                .any(|why| why.trim_start_matches(':').starts_with(&named));
+            assert!(
+                found,
+                "breaking {rule:?} must violate {invariant}, but the checkers found: {violations:#?}"
+            );
         }
     }
 }
@@ -63,7 +76,12 @@ fn mend(world: &World, node: u64, cut: &partition::Partition) {
     world.history.node(node, "isolated", false);
     cut.heal(&world.fleet);
     until("the node follows again", LONG, || {
-        (world.fleet.at(node, &["--timeout", "2s", "verdict", "get", REG.name]).exit == 0).then_some(())
+        (world
+            .fleet
+            .at(node, &["--timeout", "2s", "verdict", "get", REG.name])
+            .exit
+            == 0)
+            .then_some(())
     });
 }
 
@@ -73,12 +91,18 @@ fn leader(world: &World) -> u64 {
 
 /// Another voter.
 fn other(world: &World, than: u64) -> u64 {
-    world.voters().into_iter().find(|node| *node != than).expect("another voter")
+    world
+        .voters()
+        .into_iter()
+        .find(|node| *node != than)
+        .expect("another voter")
 }
 
 /// Switches the register at this node and waits for the write.
 fn switch(world: &World, client: &mut Client, node: u64, expected: u64, to: &str) {
-    until("the register is switched", LONG, || client.switch(world, node, expected, to));
+    until("the register is switched", LONG, || {
+        client.switch(world, node, expected, to)
+    });
     until("the switch is written", LONG, || {
         (world.witness.record(REG.name)?.epoch == Some(expected + 1)).then_some(())
     });
@@ -100,7 +124,13 @@ fn a_cut_off_leader_is_read(world: &World) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn stale_reads_are_noticed() {
-    detects(Sabotage::StaleReads, TIMING, a_cut_off_leader_is_read, &["linearizability"]).await;
+    detects(
+        Sabotage::StaleReads,
+        TIMING,
+        a_cut_off_leader_is_read,
+        &["linearizability"],
+    )
+    .await;
 }
 
 /// A leader is about to write and waits for the provider's answer about the record. It is isolated, its lease ends, and the answer
@@ -109,37 +139,64 @@ fn a_cut_off_leader_has_an_intent(world: &World) {
     let mut client = Client::new(&world.history);
     let old = leader(world);
     // The others cannot reach the provider, so that only the old leader could write.
-    let others: Vec<u8> =
-        world.voters().into_iter().filter(|node| *node != old).map(|node| world.fleet.slot(node)).collect();
+    let others: Vec<u8> = world
+        .voters()
+        .into_iter()
+        .filter(|node| *node != old)
+        .map(|node| world.fleet.slot(node))
+        .collect();
     for slot in &others {
         world.fleet.net.cut_to(*slot, world.witness.proxy);
     }
     let step_downs = || {
-        let logs = world.fleet.logs().into_iter().filter(|(node, _)| *node == old);
-        logs.map(|(_, log)| log.matches("stepped down").count()).sum::<usize>()
+        let logs = world
+            .fleet
+            .logs()
+            .into_iter()
+            .filter(|(node, _)| *node == old);
+        logs.map(|(_, log)| log.matches("stepped down").count())
+            .sum::<usize>()
     };
     let before = step_downs();
     world.witness.set(Fault::HoldQuestions);
-    until("the intent is committed", LONG, || client.switch(world, old, 1, "south"));
-    until("the leader asks for the record", LONG, || world.witness.holds_question_of(old, REG.name).then_some(()));
+    until("the intent is committed", LONG, || {
+        client.switch(world, old, 1, "south")
+    });
+    until("the leader asks for the record", LONG, || {
+        world.witness.holds_question_of(old, REG.name).then_some(())
+    });
     let cut = isolate(world, old);
     // Longer than any lease. A question that timed out is asked again, and waits, too.
     std::thread::sleep(Duration::from_millis(crate::torture::fleet::LEASE_MS) + SLACK * 2);
-    assert_eq!(step_downs(), before, "the leader stepped down too early for this test");
+    assert_eq!(
+        step_downs(),
+        before,
+        "the leader stepped down too early for this test"
+    );
     world.witness.set(Fault::None);
     // After that it cannot write, even with the broken rule.
-    until("the old leader steps down", LONG, || (step_downs() > before).then_some(()));
+    until("the old leader steps down", LONG, || {
+        (step_downs() > before).then_some(())
+    });
     for slot in others {
         world.fleet.net.heal(slot, Cut::Ways);
     }
-    until("epoch 2 is written", LONG, || (world.witness.record(REG.name)?.epoch == Some(2)).then_some(()));
+    until("epoch 2 is written", LONG, || {
+        (world.witness.record(REG.name)?.epoch == Some(2)).then_some(())
+    });
     mend(world, old, &cut);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn writes_without_a_quorum_are_noticed() {
-    detects(Sabotage::NoReadIndex, TIMING, a_cut_off_leader_has_an_intent, &["2"]).await;
+    detects(
+        Sabotage::NoReadIndex,
+        TIMING,
+        a_cut_off_leader_has_an_intent,
+        &["2"],
+    )
+    .await;
 }
 
 /// Two sites are blind, and only the third does not reach the active region.
@@ -176,7 +233,13 @@ fn one_site_of_three_reports(world: &World) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_quorum_of_those_that_report_is_noticed() {
-    detects(Sabotage::QuorumOfReachable, TIMING, one_site_of_three_reports, &["3"]).await;
+    detects(
+        Sabotage::QuorumOfReachable,
+        TIMING,
+        one_site_of_three_reports,
+        &["3"],
+    )
+    .await;
 }
 
 /// A leader is paused while its write is on the way. A successor finishes the epoch and switches back. Then the write arrives.
@@ -184,19 +247,30 @@ fn a_write_arrives_late(world: &World) {
     let mut client = Client::new(&world.history);
     let old = leader(world);
     world.witness.set(Fault::Hold);
-    until("the intent is committed", LONG, || client.switch(world, old, 1, "south"));
+    until("the intent is committed", LONG, || {
+        client.switch(world, old, 1, "south")
+    });
     let caught = tokio::time::timeout(LONG, world.witness.update_held());
-    Handle::current().block_on(caught).expect("the leader sends its update");
+    Handle::current()
+        .block_on(caught)
+        .expect("the leader sends its update");
     world.history.node(old, "paused", true);
     world.fleet.signal(old, Signal::SIGSTOP);
-    until("a successor finishes epoch 2", LONG, || (world.witness.record(REG.name)?.epoch == Some(2)).then_some(()));
+    until("a successor finishes epoch 2", LONG, || {
+        (world.witness.record(REG.name)?.epoch == Some(2)).then_some(())
+    });
     switch(world, &mut client, other(world, old), 2, "north");
     world.witness.release_update();
     std::thread::sleep(Duration::from_secs(2));
     world.fleet.signal(old, Signal::SIGCONT);
     world.history.node(old, "paused", false);
     until("the old leader follows", LONG, || {
-        (world.fleet.at(old, &["--timeout", "2s", "verdict", "get", REG.name]).exit == 0).then_some(())
+        (world
+            .fleet
+            .at(old, &["--timeout", "2s", "verdict", "get", REG.name])
+            .exit
+            == 0)
+            .then_some(())
     });
 }
 

@@ -33,18 +33,32 @@ pub struct Service {
     pub regions: [(&'static str, &'static str); 2],
 }
 
-pub const APP: Service =
-    Service { name: "app", grade: "A", provider: "main", regions: [("west", "192.0.2.10"), ("east", "192.0.2.20")] };
-pub const SHOP: Service =
-    Service { name: "shop", grade: "C", provider: "ovh", regions: [("west", "192.0.2.50"), ("east", "192.0.2.60")] };
-pub const REG: Service =
-    Service { name: "reg", grade: "A", provider: "main", regions: [("north", "192.0.2.30"), ("south", "192.0.2.40")] };
+pub const APP: Service = Service {
+    name: "app",
+    grade: "A",
+    provider: "main",
+    regions: [("west", "192.0.2.10"), ("east", "192.0.2.20")],
+};
+pub const SHOP: Service = Service {
+    name: "shop",
+    grade: "C",
+    provider: "ovh",
+    regions: [("west", "192.0.2.50"), ("east", "192.0.2.60")],
+};
+pub const REG: Service = Service {
+    name: "reg",
+    grade: "A",
+    provider: "main",
+    regions: [("north", "192.0.2.30"), ("south", "192.0.2.40")],
+};
 pub const ALL: [&Service; 3] = [&APP, &SHOP, &REG];
 
 impl Service {
     /// The region that has these values.
     pub fn region_of(&self, values: &[String]) -> Option<usize> {
-        self.regions.iter().position(|(_, value)| values == [*value])
+        self.regions
+            .iter()
+            .position(|(_, value)| values == [*value])
     }
 
     /// The service file, with regions at these addresses.
@@ -72,7 +86,9 @@ impl Service {
 
     fn setup(&self, register: Option<(u64, &str)>) -> (Edn, Edn) {
         let ms = |span: Duration| Edn::Int(u64::try_from(span.as_millis()).expect("a short span"));
-        let values = self.regions.map(|(name, value)| (Edn::from(name), vector([value])));
+        let values = self
+            .regions
+            .map(|(name, value)| (Edn::from(name), vector([value])));
         let settings = map([
             ("grade", key(self.grade)),
             ("values", Edn::Map(values.into())),
@@ -81,9 +97,17 @@ impl Service {
             ("reconcile-ms", ms(RECONCILE)),
             // From the first failure to the write, with the time that elections and faults may add.
             ("window-ms", 60_000_u64.into()),
-            ("least-dead-ms", ms((INTERVAL * (FALL - 1)).saturating_sub(Duration::from_millis(500)))),
+            (
+                "least-dead-ms",
+                ms((INTERVAL * (FALL - 1)).saturating_sub(Duration::from_millis(500))),
+            ),
             ("bound-ms", ms(FLOOR * 2 + Duration::from_secs(3))),
-            ("register", register.map_or(Edn::Nil, |(epoch, to)| Edn::Vector(vec![epoch.into(), to.into()]))),
+            (
+                "register",
+                register.map_or(Edn::Nil, |(epoch, to)| {
+                    Edn::Vector(vec![epoch.into(), to.into()])
+                }),
+            ),
         ]);
         (self.name.into(), settings)
     }
@@ -92,12 +116,20 @@ impl Service {
 /// The setup, for the checkers.
 pub fn setup(slack: Duration, register: (u64, &str)) -> Edn {
     let services = ALL.map(|service| service.setup((service.name == REG.name).then_some(register)));
-    let sites = (1_u64..).zip(SITES).take(3).map(|(id, site)| (id.into(), site.into()));
+    let sites = (1_u64..)
+        .zip(SITES)
+        .take(3)
+        .map(|(id, site)| (id.into(), site.into()));
     map([
         ("cluster", CLUSTER.into()),
         ("sites", Edn::Map(sites.collect())),
         ("lease-ms", LEASE_MS.into()),
-        ("slack-ms", u64::try_from(slack.as_millis()).expect("a short span").into()),
+        (
+            "slack-ms",
+            u64::try_from(slack.as_millis())
+                .expect("a short span")
+                .into(),
+        ),
         // How long a fault has effects after the cluster recovered.
         ("grace-ms", 2_000_u64.into()),
         ("services", Edn::Map(services.into())),

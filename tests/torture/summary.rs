@@ -37,8 +37,13 @@ fn over_floor(span: Duration) -> f64 {
 /// The value that so many thousandths do not exceed.
 fn quantile(sorted: &[Duration], thousandths: usize) -> Value {
     let last = sorted.len().saturating_sub(1);
-    let place = (sorted.len() * thousandths).div_ceil(1000).saturating_sub(1).min(last);
-    sorted.get(place).map_or(Value::Null, |span| over_floor(*span).into())
+    let place = (sorted.len() * thousandths)
+        .div_ceil(1000)
+        .saturating_sub(1)
+        .min(last);
+    sorted
+        .get(place)
+        .map_or(Value::Null, |span| over_floor(*span).into())
 }
 
 impl Summary {
@@ -46,13 +51,22 @@ impl Summary {
     pub fn problems(&self) -> Vec<String> {
         let mut problems = self.violations.clone();
         if self.unrecovered > 0 {
-            problems.push(format!("the cluster did not recover in time after {} faults", self.unrecovered));
+            problems.push(format!(
+                "the cluster did not recover in time after {} faults",
+                self.unrecovered
+            ));
         }
         if self.seconds < FULL_RUN {
             return problems;
         }
-        for Outage { service, kind, .. } in self.outages.iter().filter(|outage| outage.switched.is_none()) {
-            problems.push(format!("{service}: the record never left the region after the fault {kind}"));
+        for Outage { service, kind, .. } in self
+            .outages
+            .iter()
+            .filter(|outage| outage.switched.is_none())
+        {
+            problems.push(format!(
+                "{service}: the record never left the region after the fault {kind}"
+            ));
         }
         match self.p99() {
             None => problems.push("no outage happened without a fault, so detection was not measured".to_owned()),
@@ -75,14 +89,21 @@ impl Summary {
     pub fn json(&self) -> Value {
         let mut sorted = self.undisturbed.clone();
         sorted.sort();
-        let mut all: Vec<Duration> =
-            self.outages.iter().filter_map(|of| Some(of.switched?.saturating_duration_since(of.began))).collect();
+        let mut all: Vec<Duration> = self
+            .outages
+            .iter()
+            .filter_map(|of| Some(of.switched?.saturating_duration_since(of.began)))
+            .collect();
         all.sort();
         let of = |sorted: &[Duration]| {
             json!({ "count": sorted.len(), "p50": quantile(sorted, 500), "p99": quantile(sorted, 990),
                     "max": quantile(sorted, 1000) })
         };
-        let missed = self.outages.iter().filter(|of| of.switched.is_none()).count();
+        let missed = self
+            .outages
+            .iter()
+            .filter(|of| of.switched.is_none())
+            .count();
         json!({
             "event": "summary", "seed": self.seed, "seconds": self.seconds, "operations": self.operations,
             "outcomes": self.outcomes, "faults": self.faults,
@@ -99,11 +120,22 @@ impl Summary {
 pub fn windows(ops: &[Op]) -> Vec<(u64, u64)> {
     let mut open = BTreeMap::<String, u64>::new();
     let mut windows = vec![];
-    for op in ops.iter().filter(|op| op.process == Process::Nemesis && op.f == "fault") {
-        let Edn::Map(entries) = &op.value else { continue };
-        let of =
-            |name: &str| entries.iter().find(|(key, _)| key.to_string() == name).map(|(_, value)| value.to_string());
-        let (Some(id), Some(phase)) = (of(":id"), of(":phase")) else { continue };
+    for op in ops
+        .iter()
+        .filter(|op| op.process == Process::Nemesis && op.f == "fault")
+    {
+        let Edn::Map(entries) = &op.value else {
+            continue;
+        };
+        let of = |name: &str| {
+            entries
+                .iter()
+                .find(|(key, _)| key.to_string() == name)
+                .map(|(_, value)| value.to_string())
+        };
+        let (Some(id), Some(phase)) = (of(":id"), of(":phase")) else {
+            continue;
+        };
         if phase == ":start" {
             open.insert(id, op.time);
         } else if let Some(from) = open.remove(&id) {
@@ -118,7 +150,11 @@ pub fn windows(ops: &[Op]) -> Vec<(u64, u64)> {
 fn quantiles_of_sorted_spans() {
     let spans: Vec<Duration> = (1..=100).map(|i| FLOOR * i).collect();
     assert_eq!(
-        (quantile(&spans, 500), quantile(&spans, 990), quantile(&spans, 1000)),
+        (
+            quantile(&spans, 500),
+            quantile(&spans, 990),
+            quantile(&spans, 1000)
+        ),
         (50.0.into(), 99.0.into(), 100.0.into())
     );
     assert_eq!(quantile(&[], 990), Value::Null);

@@ -126,8 +126,16 @@ impl Witness {
             // The fake has no clock of its own: a call that hangs for ever is what a long delay looks like.
             Fault::Delay(_) => OvhFault::Hang,
             Fault::DropAnswer => OvhFault::Drop { applied: true },
-            Fault::Busy => OvhFault::Error { status: 429, code: "TOO_MANY_REQUESTS", retry_after: Some(1) },
-            Fault::Error => OvhFault::Error { status: 500, code: "INTERNAL_SERVER_ERROR", retry_after: None },
+            Fault::Busy => OvhFault::Error {
+                status: 429,
+                code: "TOO_MANY_REQUESTS",
+                retry_after: Some(1),
+            },
+            Fault::Error => OvhFault::Error {
+                status: 500,
+                code: "INTERNAL_SERVER_ERROR",
+                retry_after: None,
+            },
         };
         for _ in 0..40 {
             self.ovh.fail_next("*", "/domain/zone", ovh.clone());
@@ -155,7 +163,10 @@ impl Witness {
             let answer = if update {
                 // Executed even if the client goes away.
                 let (witness, message) = (Arc::clone(&self), message.clone());
-                tokio::spawn(async move { witness.update(&message, from).await }).await.ok().flatten()
+                tokio::spawn(async move { witness.update(&message, from).await })
+                    .await
+                    .ok()
+                    .flatten()
             } else {
                 if self.fault() == Fault::HoldQuestions {
                     self.hold_question(&message, from).await;
@@ -175,7 +186,10 @@ impl Witness {
 
     /// Waits until [`Fault::HoldQuestions`] is over.
     async fn hold_question(&self, message: &[u8], from: IpAddr) {
-        if let Some(service) = Message::from_vec(message).ok().and_then(|message| service_in_question(&message)) {
+        if let Some(service) = Message::from_vec(message)
+            .ok()
+            .and_then(|message| service_in_question(&message))
+        {
             lock(&self.held_questions).insert((self.sender(from), service));
         }
         let mut fault = self.faults.subscribe();
@@ -214,7 +228,10 @@ impl Witness {
         }
         let _turn = self.turn.lock().await;
         let answer = dns_frame::deliver(self.bind.address(), message).await;
-        let rcode = answer.as_ref().and_then(|answer| answer.get(3)).map(|flags| u64::from(flags & 0x0f));
+        let rcode = answer
+            .as_ref()
+            .and_then(|answer| answer.get(3))
+            .map(|flags| u64::from(flags & 0x0f));
         let outcome = match rcode {
             Some(0) => "accepted",
             Some(_) => "refused",
@@ -224,15 +241,42 @@ impl Witness {
         answer.filter(|_| fault != Fault::DropAnswer)
     }
 
-    fn note(&self, message: &[u8], from: IpAddr, arrived: Instant, outcome: &'static str, rcode: Option<u64>) {
-        let changes = Message::from_vec(message).map(|message| changes(&message)).unwrap_or_default();
+    fn note(
+        &self,
+        message: &[u8],
+        from: IpAddr,
+        arrived: Instant,
+        outcome: &'static str,
+        rcode: Option<u64>,
+    ) {
+        let changes = Message::from_vec(message)
+            .map(|message| changes(&message))
+            .unwrap_or_default();
         for change in changes {
-            let Change { service, epoch, values } = change;
-            let value = write(&service, self.sender(from), epoch, &values, outcome, Some(self.history.time(arrived)));
+            let Change {
+                service,
+                epoch,
+                values,
+            } = change;
+            let value = write(
+                &service,
+                self.sender(from),
+                epoch,
+                &values,
+                outcome,
+                Some(self.history.time(arrived)),
+            );
             let value = with(value, "rcode", rcode.into());
             self.history.witness("write", value);
             if outcome == "accepted" {
-                lock(&self.records).insert(service, RecordState { values, epoch, since: Instant::now() });
+                lock(&self.records).insert(
+                    service,
+                    RecordState {
+                        values,
+                        epoch,
+                        since: Instant::now(),
+                    },
+                );
             }
         }
     }
@@ -244,8 +288,12 @@ impl Witness {
         for (set, (at, from)) in sets.iter().zip(by).skip(*recorded) {
             *recorded += 1;
             let of = |kind: &str, name: &str| -> Vec<String> {
-                let found = set.iter().filter(|record| record.field_type == kind && record.sub_domain == name);
-                found.map(|record| record.target.trim_matches('"').to_owned()).collect()
+                let found = set
+                    .iter()
+                    .filter(|record| record.field_type == kind && record.sub_domain == name);
+                found
+                    .map(|record| record.target.trim_matches('"').to_owned())
+                    .collect()
             };
             let (values, fences) = (of("A", "shop"), of("TXT", "_quorate.shop"));
             let epoch = fences.first().and_then(|fence| epoch_of(fence));
@@ -255,24 +303,50 @@ impl Witness {
                 continue;
             }
             // OVH publishes the values first, and the fence later.
-            let is_partial = before.is_some_and(|(of, fence)| of != values && fence == epoch) || epoch.is_none();
+            let is_partial =
+                before.is_some_and(|(of, fence)| of != values && fence == epoch) || epoch.is_none();
             let outcome = if is_partial { "partial" } else { "accepted" };
             let value = write("shop", self.sender(from), epoch, &values, outcome, None);
-            self.history.add(self.history.time(at), Process::Witness, Type::Info, "write", value);
-            records.insert("shop".to_owned(), RecordState { values, epoch, since: at });
+            self.history.add(
+                self.history.time(at),
+                Process::Witness,
+                Type::Info,
+                "write",
+                value,
+            );
+            records.insert(
+                "shop".to_owned(),
+                RecordState {
+                    values,
+                    epoch,
+                    since: at,
+                },
+            );
         }
     }
 
     /// What a nameserver answers for a service's record; `None` without an answer.
     pub fn ask(&self, service: &str) -> Option<Vec<String>> {
-        let server = if service == "shop" { self.ovh.dns } else { self.bind.address() };
+        let server = if service == "shop" {
+            self.ovh.dns
+        } else {
+            self.bind.address()
+        };
         ask(server, &format!("{service}.{ZONE}."), RecordType::A)
     }
 
     /// The epoch in the fence that a nameserver answers.
     pub fn ask_epoch(&self, service: &str) -> Option<u64> {
-        let server = if service == "shop" { self.ovh.dns } else { self.bind.address() };
-        let fences = ask(server, &format!("_quorate.{service}.{ZONE}."), RecordType::TXT)?;
+        let server = if service == "shop" {
+            self.ovh.dns
+        } else {
+            self.bind.address()
+        };
+        let fences = ask(
+            server,
+            &format!("_quorate.{service}.{ZONE}."),
+            RecordType::TXT,
+        )?;
         fences.first().and_then(|fence| epoch_of(fence))
     }
 }
@@ -314,15 +388,26 @@ fn epoch_of(fence: &str) -> Option<u64> {
 /// The service whose record or fence a question is about.
 fn service_in_question(message: &Message) -> Option<String> {
     let name = message.queries.first()?.name().to_ascii();
-    Some(name.trim_start_matches("_quorate.").split('.').next()?.to_owned())
+    Some(
+        name.trim_start_matches("_quorate.")
+            .split('.')
+            .next()?
+            .to_owned(),
+    )
 }
 
 /// What an UPDATE adds, by service (RFC 2136 §2.5.1: class IN adds).
 fn changes(message: &Message) -> Vec<Change> {
     let mut found = BTreeMap::<String, Change>::new();
-    for record in message.authorities.iter().filter(|record| record.dns_class == DNSClass::IN) {
+    for record in message
+        .authorities
+        .iter()
+        .filter(|record| record.dns_class == DNSClass::IN)
+    {
         let name = record.name.to_ascii();
-        let Some(service) = name.trim_start_matches("_quorate.").split('.').next() else { continue };
+        let Some(service) = name.trim_start_matches("_quorate.").split('.').next() else {
+            continue;
+        };
         let change = found.entry(service.to_owned()).or_insert_with(|| Change {
             service: service.to_owned(),
             epoch: None,
@@ -360,8 +445,11 @@ fn ask(server: SocketAddr, name: &str, rtype: RecordType) -> Option<Vec<String>>
     let answer = Message::from_vec(&bytes[..length]).ok()?;
     let usable = answer.metadata.id == question.metadata.id
         && [ResponseCode::NoError, ResponseCode::NXDomain].contains(&answer.metadata.response_code);
-    let mut values: Vec<String> =
-        answer.answers.iter().map(|record| record.data.to_string().trim_matches('"').to_owned()).collect();
+    let mut values: Vec<String> = answer
+        .answers
+        .iter()
+        .map(|record| record.data.to_string().trim_matches('"').to_owned())
+        .collect();
     values.sort();
     usable.then_some(values)
 }

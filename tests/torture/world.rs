@@ -45,7 +45,11 @@ pub struct World {
 impl World {
     /// Starts three nodes, two providers and three services, each adopted in its first region. `None` if this machine cannot do
     /// it and tests may be skipped.
-    pub async fn start(slack: Duration, timing: &str, environment: Vec<(String, String)>) -> Option<Arc<Self>> {
+    pub async fn start(
+        slack: Duration,
+        timing: &str,
+        environment: Vec<(String, String)>,
+    ) -> Option<Arc<Self>> {
         let net = Net::build(5)?;
         let gateway = net.gateway();
         let history = Arc::new(History::begin());
@@ -56,14 +60,20 @@ impl World {
             let [(first, _), (second, _)] = service.regions;
             regions.insert(service.name, [region(first).await, region(second).await]);
         }
-        let controls = [region("one").await, region("two").await, region("three").await];
+        let controls = [
+            region("one").await,
+            region("two").await,
+            region("three").await,
+        ];
         for site in 1..=5 {
             net.lead_loopback(site, OVH_PORT, witness.ovh.http);
         }
         let common = timing.to_owned() + &configuration(&witness, &controls);
         let (runtime, starting) = (tokio::runtime::Handle::current(), Arc::clone(&history));
         // Nodes die with the thread that starts them: this one waits for the run's end in `block_in_place`.
-        let fleet = tokio::task::block_in_place(|| Fleet::start(net, starting, runtime, common, environment))?;
+        let fleet = tokio::task::block_in_place(|| {
+            Fleet::start(net, starting, runtime, common, environment)
+        })?;
         witness.set_fleet(Arc::clone(&fleet));
         let world = Arc::new(Self {
             fleet,
@@ -83,7 +93,8 @@ impl World {
     fn apply(&self, slack: Duration) {
         for service in services::ALL {
             let file = self.fleet.dir().join(format!("{}.toml", service.name));
-            std::fs::write(&file, service.file(&self.regions[service.name])).expect("the service file");
+            std::fs::write(&file, service.file(&self.regions[service.name]))
+                .expect("the service file");
             let file = file.to_str().expect("UTF-8").to_owned();
             crate::torture::until("the service is applied", crate::torture::LONG, || {
                 let answer = self.fleet.any(&["service", "apply", "--yes", &file]);
@@ -96,18 +107,23 @@ impl World {
         let adopted = |service: &Service| {
             self.witness.poll_ovh();
             let app = self.verdict(service.name)?;
-            let all_up = app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up");
+            let all_up = app["regions"]
+                .as_array()?
+                .iter()
+                .all(|region| region["verdict"] == "up");
             (app["phase"] == "serving" && all_up).then(|| app["epoch"].as_u64())?
         };
         for service in services::ALL {
-            let epoch =
-                crate::torture::until("the service is adopted and its regions are up", crate::torture::LONG, || {
-                    adopted(service)
-                });
+            let epoch = crate::torture::until(
+                "the service is adopted and its regions are up",
+                crate::torture::LONG,
+                || adopted(service),
+            );
             assert_eq!(epoch, 1, "{}", service.name);
         }
         let setup = services::setup(slack, (1, services::REG.regions[0].0));
-        self.history.add(0, Process::Nemesis, Type::Info, "setup", setup);
+        self.history
+            .add(0, Process::Nemesis, Type::Info, "setup", setup);
     }
 
     /// Whether the run is over.
@@ -125,7 +141,9 @@ impl World {
 
     /// The verdict on a service, linearizable; `None` if no node can answer.
     pub fn verdict(&self, service: &str) -> Option<Value> {
-        let answer = self.fleet.any(&["--timeout", "3s", "verdict", "get", service]);
+        let answer = self
+            .fleet
+            .any(&["--timeout", "3s", "verdict", "get", service]);
         (answer.exit == 0).then(|| answer.json["verdict"].clone())
     }
 
@@ -144,11 +162,19 @@ impl World {
     pub fn leader(&self) -> Option<u64> {
         let nodes = self.fleet.ids();
         // A removed node answers, too, but with an old leader.
-        let named = nodes
-            .iter()
-            .filter_map(|node| self.fleet.at(*node, &["--timeout", "2s", "member", "list"]).json["leader"].as_u64());
+        let named = nodes.iter().filter_map(|node| {
+            self.fleet
+                .at(*node, &["--timeout", "2s", "member", "list"])
+                .json["leader"]
+                .as_u64()
+        });
         let named: BTreeSet<u64> = named.filter(|leader| nodes.contains(leader)).collect();
-        named.into_iter().find(|leader| self.fleet.at(*leader, &["--timeout", "2s", "verdict", "list"]).exit == 0)
+        named.into_iter().find(|leader| {
+            self.fleet
+                .at(*leader, &["--timeout", "2s", "verdict", "list"])
+                .exit
+                == 0
+        })
     }
 }
 

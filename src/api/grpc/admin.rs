@@ -16,8 +16,8 @@ use crate::api::reads::compute;
 use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::service_file;
 use crate::core::{
-    Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, Refusal, RegionName,
-    Response as Applied, RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
+    Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, Refusal,
+    RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
 };
 use crate::proto::v1;
 use crate::proto::v1::admin_service_server::AdminService;
@@ -43,12 +43,22 @@ impl Admin {
     /// Proposes to `cluster`.
     #[must_use]
     pub fn new(cluster: Arc<dyn Cluster>) -> Self {
-        Self { cluster, removal_previews: Arc::default() }
+        Self {
+            cluster,
+            removal_previews: Arc::default(),
+        }
     }
 
     /// Proposes a change, so that the audit log has it even if the state refuses it. A refusal becomes an error.
     async fn propose(&self, by: Actor, action: Action) -> Result<Applied, Status> {
-        match self.cluster.propose(Action::Audited { by, action: Box::new(action) }).await? {
+        match self
+            .cluster
+            .propose(Action::Audited {
+                by,
+                action: Box::new(action),
+            })
+            .await?
+        {
             Applied::Refused(refusal) => Err(refused(refusal)),
             done => Ok(done),
         }
@@ -56,78 +66,149 @@ impl Admin {
 
     /// Why automatic switches of the service are stopped; `None` also if nobody can tell now.
     async fn frozen(&self, service: &ServiceName) -> Option<String> {
-        let look = |state: &State| state.why_frozen(state.services.get(service)?).map(|why| why.to_string());
-        self.cluster.read(v1::Consistency::Linearizable, look).await.ok()?.0
+        let look = |state: &State| {
+            state
+                .why_frozen(state.services.get(service)?)
+                .map(|why| why.to_string())
+        };
+        self.cluster
+            .read(v1::Consistency::Linearizable, look)
+            .await
+            .ok()?
+            .0
     }
 
     fn members(&self) -> Response<v1::MembershipResponse> {
-        Response::new(v1::MembershipResponse { members: self.cluster.membership().members })
+        Response::new(v1::MembershipResponse {
+            members: self.cluster.membership().members,
+        })
     }
 }
 
 #[tonic::async_trait]
 impl AdminService for Admin {
-    async fn preview_service(&self, request: Request<v1::PreviewServiceRequest>) -> Reply<v1::PreviewServiceResponse> {
+    async fn preview_service(
+        &self,
+        request: Request<v1::PreviewServiceRequest>,
+    ) -> Reply<v1::PreviewServiceResponse> {
         let by = caller(&request)?;
-        let v1::PreviewServiceRequest { toml, remove, view_only } = request.into_inner();
+        let v1::PreviewServiceRequest {
+            toml,
+            remove,
+            view_only,
+        } = request.into_inner();
         let answer = match convert::optional_name("remove", &remove)? {
-            Some(service) if view_only => preview::preview_removal(self.cluster.clone(), service).await,
-            Some(service) => self.removal_previews.preview(self.cluster.clone(), &by, service).await,
+            Some(service) if view_only => {
+                preview::preview_removal(self.cluster.clone(), service).await
+            }
+            Some(service) => {
+                self.removal_previews
+                    .preview(self.cluster.clone(), &by, service)
+                    .await
+            }
             None => preview::preview(self.cluster.clone(), toml).await,
         };
         answer.map(Response::new)
     }
 
-    async fn apply_service(&self, request: Request<v1::ApplyServiceRequest>) -> Reply<v1::ApplyServiceResponse> {
+    async fn apply_service(
+        &self,
+        request: Request<v1::ApplyServiceRequest>,
+    ) -> Reply<v1::ApplyServiceResponse> {
         let by = caller(&request)?;
         let request = request.into_inner();
         let (service, warnings) = parse(&request.toml)?;
         let look = |state: &State| {
-            let known = state.services.get(&service.name).map(|known| known.service.policy.practice.clone());
-            (known, Plan::new(state, service.clone(), request.toml.clone()))
+            let known = state
+                .services
+                .get(&service.name)
+                .map(|known| known.service.policy.practice.clone());
+            (
+                known,
+                Plan::new(state, service.clone(), request.toml.clone()),
+            )
         };
-        let ((known, plan), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        let ((known, plan), _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, look)
+            .await?;
         warn_of_outdated_keys(&service.name, &request.toml);
         let (is_known, practice) = (known.is_some(), service.policy.practice.as_ref());
-        if practice.is_some_and(|practice| practice.by != by.name) && known.flatten().as_ref() != practice {
-            let why = format!("only the person who enables the practice can be named here, and you are `{}`", by.name);
+        if practice.is_some_and(|practice| practice.by != by.name)
+            && known.flatten().as_ref() != practice
+        {
+            let why = format!(
+                "only the person who enables the practice can be named here, and you are `{}`",
+                by.name
+            );
             return Err(invalid_field("policy.practice.by", why));
         }
         let confirmed = confirmation::check(&self.cluster, plan, &request).await?;
-        let action =
-            Action::ApplyService { service: Box::new(service), source: request.toml, by: by.name.clone(), confirmed };
+        let action = Action::ApplyService {
+            service: Box::new(service),
+            source: request.toml,
+            by: by.name.clone(),
+            confirmed,
+        };
         let result = apply_result(&self.propose(by, action).await?, is_known);
         let warnings = warnings.iter().map(describe_warning).collect();
-        let answer = v1::ApplyServiceResponse { result: result.into(), warnings, ..Default::default() };
+        let answer = v1::ApplyServiceResponse {
+            result: result.into(),
+            warnings,
+            ..Default::default()
+        };
         Ok(Response::new(earlier::with_result_flags(answer)))
     }
 
-    async fn remove_service(&self, request: Request<v1::RemoveServiceRequest>) -> Reply<v1::RemoveServiceResponse> {
+    async fn remove_service(
+        &self,
+        request: Request<v1::RemoveServiceRequest>,
+    ) -> Reply<v1::RemoveServiceResponse> {
         let by = caller(&request)?;
         let v1::RemoveServiceRequest { service, confirmed } = request.into_inner();
         let service = convert::name("service", &service)?;
         if !confirmed {
-            self.removal_previews.require(self.cluster.as_ref(), &by, &service).await?;
+            self.removal_previews
+                .require(self.cluster.as_ref(), &by, &service)
+                .await?;
         }
         self.propose(by, Action::RemoveService { service }).await?;
         Ok(Response::new(v1::RemoveServiceResponse {}))
     }
 
-    async fn list_services(&self, request: Request<v1::ListServicesRequest>) -> Reply<v1::ListServicesResponse> {
+    async fn list_services(
+        &self,
+        request: Request<v1::ListServicesRequest>,
+    ) -> Reply<v1::ListServicesResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
         let look = |state: &State| {
             let applied = state.services.iter();
             applied
-                .map(|(name, service)| v1::AppliedService { name: name.to_string(), toml: service.source.clone() })
+                .map(|(name, service)| v1::AppliedService {
+                    name: name.to_string(),
+                    toml: service.source.clone(),
+                })
                 .collect()
         };
         let (services, read) = self.cluster.read(consistency, look).await?;
-        Ok(Response::new(v1::ListServicesResponse { services, read: Some(read) }))
+        Ok(Response::new(v1::ListServicesResponse {
+            services,
+            read: Some(read),
+        }))
     }
 
-    async fn start_switch(&self, request: Request<v1::StartSwitchRequest>) -> Reply<v1::StartSwitchResponse> {
+    async fn start_switch(
+        &self,
+        request: Request<v1::StartSwitchRequest>,
+    ) -> Reply<v1::StartSwitchResponse> {
         let by = caller(&request)?;
-        let v1::StartSwitchRequest { service, to, overrides, expected_epoch, reason } = request.into_inner();
+        let v1::StartSwitchRequest {
+            service,
+            to,
+            overrides,
+            expected_epoch,
+            reason,
+        } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let to: RegionName = convert::name("to", &to)?;
         let overrides: BTreeSet<Rule> = overrides
@@ -137,19 +218,37 @@ impl AdminService for Admin {
             .collect::<Result<_, _>>()?;
         let reason = bounded(reason)?;
         let look = |state: &State| state.services.get(&service).map(|service| service.epoch);
-        let (current, _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        let (current, _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, look)
+            .await?;
         // `apply` refuses the switch if another one came first. All other checks are left to it too, so that the audit log has
         // them.
         let expected = expected_epoch.map(Epoch).or(current).unwrap_or_default();
-        let cause = Cause::Manual { by: by.name.clone(), reason, overrides };
-        let intent = Intent { service: service.clone(), epoch: expected.next(), to, cause };
+        let cause = Cause::Manual {
+            by: by.name.clone(),
+            reason,
+            overrides,
+        };
+        let intent = Intent {
+            service: service.clone(),
+            epoch: expected.next(),
+            to,
+            cause,
+        };
         match self.propose(by, Action::Authorise(intent)).await? {
-            Applied::Authorised(epoch) => {
-                Ok(Response::new(v1::StartSwitchResponse { epoch: epoch.0, frozen: self.frozen(&service).await }))
-            }
+            Applied::Authorised(epoch) => Ok(Response::new(v1::StartSwitchResponse {
+                epoch: epoch.0,
+                frozen: self.frozen(&service).await,
+            })),
             other => {
                 let message = format!("the log answered {other:?} to a switch");
-                Err(status(Code::Internal, "INTERNAL", message, [(EPOCH, expected.to_string())]))
+                Err(status(
+                    Code::Internal,
+                    "INTERNAL",
+                    message,
+                    [(EPOCH, expected.to_string())],
+                ))
             }
         }
     }
@@ -158,37 +257,80 @@ impl AdminService for Admin {
         earlier::switch(self, request).await
     }
 
-    async fn abort_switch(&self, request: Request<v1::AbortSwitchRequest>) -> Reply<v1::AbortSwitchResponse> {
+    async fn abort_switch(
+        &self,
+        request: Request<v1::AbortSwitchRequest>,
+    ) -> Reply<v1::AbortSwitchResponse> {
         let by = caller(&request)?;
-        let v1::AbortSwitchRequest { service, expected_epoch, reason, only_rollout } = request.into_inner();
+        let v1::AbortSwitchRequest {
+            service,
+            expected_epoch,
+            reason,
+            only_rollout,
+        } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let reason = bounded(reason)?;
         let look = |state: &State| {
             let current = state.services.get(&service);
-            let back = current.and_then(|current| current.abort_target().ok().or(current.target()).cloned());
-            let is_ordinary_switch =
-                current.is_some_and(|current| current.running_rollout().is_none() && current.abort_target().is_ok());
-            (current.map(|current| current.epoch), back, is_ordinary_switch)
+            let back = current
+                .and_then(|current| current.abort_target().ok().or(current.target()).cloned());
+            let is_ordinary_switch = current.is_some_and(|current| {
+                current.running_rollout().is_none() && current.abort_target().is_ok()
+            });
+            (
+                current.map(|current| current.epoch),
+                back,
+                is_ordinary_switch,
+            )
         };
-        let ((current, back, is_ordinary_switch), _) = self.cluster.read(v1::Consistency::Linearizable, look).await?;
+        let ((current, back, is_ordinary_switch), _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, look)
+            .await?;
         if only_rollout && is_ordinary_switch {
             return Err(refused(Refusal::NoRollout(service)));
         }
 
         // `apply` checks again, so that the audit log has every refusal. When there is no region to return to, it refuses
         // before it reads the region, so any name will do.
-        let epoch = expected_epoch.map(Epoch).or(current).unwrap_or_default().next();
+        let epoch = expected_epoch
+            .map(Epoch)
+            .or(current)
+            .unwrap_or_default()
+            .next();
         let to = back.map_or_else(|| convert::name("service", service.as_str()), Ok)?;
-        let cause = Cause::Abort { by: by.name.clone(), reason };
-        let intent = Intent { service: service.clone(), epoch, to: to.clone(), cause };
+        let cause = Cause::Abort {
+            by: by.name.clone(),
+            reason,
+        };
+        let intent = Intent {
+            service: service.clone(),
+            epoch,
+            to: to.clone(),
+            cause,
+        };
         self.propose(by, Action::Authorise(intent)).await?;
         let frozen = self.frozen(&service).await;
-        Ok(Response::new(v1::AbortSwitchResponse { epoch: epoch.0, to: to.to_string(), frozen }))
+        Ok(Response::new(v1::AbortSwitchResponse {
+            epoch: epoch.0,
+            to: to.to_string(),
+            frozen,
+        }))
     }
 
-    async fn start_rollout(&self, request: Request<v1::StartRolloutRequest>) -> Reply<v1::StartRolloutResponse> {
+    async fn start_rollout(
+        &self,
+        request: Request<v1::StartRolloutRequest>,
+    ) -> Reply<v1::StartRolloutResponse> {
         let by = caller(&request)?;
-        let v1::StartRolloutRequest { service, to, steps, every_ms, reason, plan_only } = request.into_inner();
+        let v1::StartRolloutRequest {
+            service,
+            to,
+            steps,
+            every_ms,
+            reason,
+            plan_only,
+        } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let plan = RolloutPlan {
             to: convert::name("to", &to)?,
@@ -197,32 +339,64 @@ impl AdminService for Admin {
             by: by.name.clone(),
             reason: bounded(reason)?,
         };
-        let (mut state, _) =
-            self.cluster.read(v1::Consistency::Linearizable, |state: &State| state.excerpt(&service)).await?;
-        let records = state.services.get(&service).map(|service| service.service.records.clone());
-        let whole = records.into_iter().flatten().find(|record| !self.cluster.supports_weights(record));
+        let (mut state, _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, |state: &State| {
+                state.excerpt(&service)
+            })
+            .await?;
+        let records = state
+            .services
+            .get(&service)
+            .map(|service| service.service.records.clone());
+        let whole = records
+            .into_iter()
+            .flatten()
+            .find(|record| !self.cluster.supports_weights(record));
         if let Some(record) = whole.filter(|_| plan.steps.count() > 1) {
-            let why = format!("{record} has no weights, so its traffic can only move at once: use `--steps 100`");
+            let why = format!(
+                "{record} has no weights, so its traffic can only move at once: use `--steps 100`"
+            );
             return Err(invalid_field("steps", why));
         }
-        let action = Action::Rollout { service: service.clone(), change: RolloutChange::Start(plan) };
+        let action = Action::Rollout {
+            service: service.clone(),
+            change: RolloutChange::Start(plan),
+        };
         if !plan_only {
             self.propose(by, action.clone()).await?;
         }
         // Compute the answer on the copy of the state, so that a dry run and a real start answer alike.
-        if let Applied::Refused(refusal) = state.apply(state.position, &Command::stamped(state.log_time, 0, action)) {
+        if let Applied::Refused(refusal) =
+            state.apply(state.position, &Command::stamped(state.log_time, 0, action))
+        {
             return Err(refused(refusal));
         }
         let service = state.services.get(&service);
-        let rollout = service.and_then(|it| Some(convert::rollout(&state, it, it.rollout.as_ref()?)));
+        let rollout =
+            service.and_then(|it| Some(convert::rollout(&state, it, it.rollout.as_ref()?)));
         Ok(Response::new(v1::StartRolloutResponse { rollout }))
     }
 
-    async fn pause_rollout(&self, request: Request<v1::PauseRolloutRequest>) -> Reply<v1::PauseRolloutResponse> {
+    async fn pause_rollout(
+        &self,
+        request: Request<v1::PauseRolloutRequest>,
+    ) -> Reply<v1::PauseRolloutResponse> {
         let by = caller(&request)?;
         let v1::PauseRolloutRequest { service, resume } = request.into_inner();
-        let change = if resume { RolloutChange::Resume } else { RolloutChange::Pause };
-        self.propose(by, Action::Rollout { service: convert::name("service", &service)?, change }).await?;
+        let change = if resume {
+            RolloutChange::Resume
+        } else {
+            RolloutChange::Pause
+        };
+        self.propose(
+            by,
+            Action::Rollout {
+                service: convert::name("service", &service)?,
+                change,
+            },
+        )
+        .await?;
         Ok(Response::new(v1::PauseRolloutResponse {}))
     }
 
@@ -232,9 +406,15 @@ impl AdminService for Admin {
         let service = convert::optional_name("service", &service)?;
         let reason = bounded(reason)?;
         if reason.trim().is_empty() {
-            return Err(invalid_field("reason", "say why, for the people who will see it"));
+            return Err(invalid_field(
+                "reason",
+                "say why, for the people who will see it",
+            ));
         }
-        let freeze = Freeze { by: by.name.clone(), reason: reason.into() };
+        let freeze = Freeze {
+            by: by.name.clone(),
+            reason: reason.into(),
+        };
         self.propose(by, Action::Freeze { service, freeze }).await?;
         Ok(Response::new(v1::FreezeResponse {}))
     }
@@ -249,35 +429,61 @@ impl AdminService for Admin {
     type DrillStream = Messages<v1::DrillResponse>;
 
     async fn drill(&self, request: Request<v1::DrillRequest>) -> Reply<Self::DrillStream> {
-        drill::drill(self.cluster.clone(), request.into_inner()).await.map(Response::new)
+        drill::drill(self.cluster.clone(), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
-    async fn list_providers(&self, _: Request<v1::ListProvidersRequest>) -> Reply<v1::ListProvidersResponse> {
-        providers::list(self.cluster.clone()).await.map(Response::new)
+    async fn list_providers(
+        &self,
+        _: Request<v1::ListProvidersRequest>,
+    ) -> Reply<v1::ListProvidersResponse> {
+        providers::list(self.cluster.clone())
+            .await
+            .map(Response::new)
     }
 
     type CheckProvidersStream = Messages<v1::CheckProvidersResponse>;
 
-    async fn check_providers(&self, request: Request<v1::CheckProvidersRequest>) -> Reply<Self::CheckProvidersStream> {
+    async fn check_providers(
+        &self,
+        request: Request<v1::CheckProvidersRequest>,
+    ) -> Reply<Self::CheckProvidersStream> {
         providers::check(self.cluster.clone(), request.into_inner()).map(Response::new)
     }
 
-    async fn test_channels(&self, _: Request<v1::TestChannelsRequest>) -> Reply<v1::TestChannelsResponse> {
-        providers::test_channels(self.cluster.clone()).await.map(Response::new)
+    async fn test_channels(
+        &self,
+        _: Request<v1::TestChannelsRequest>,
+    ) -> Reply<v1::TestChannelsResponse> {
+        providers::test_channels(self.cluster.clone())
+            .await
+            .map(Response::new)
     }
 
-    async fn init_cluster(&self, request: Request<v1::InitClusterRequest>) -> Reply<v1::InitClusterResponse> {
+    async fn init_cluster(
+        &self,
+        request: Request<v1::InitClusterRequest>,
+    ) -> Reply<v1::InitClusterResponse> {
         let by = caller(&request)?;
         let members = request.into_inner().members;
         if members.is_empty() || members.len() > MEMBERS_LIMIT {
-            return Err(invalid_field("members", format!("1 to {MEMBERS_LIMIT} are possible, 3 or 5 are usual")));
+            return Err(invalid_field(
+                "members",
+                format!("1 to {MEMBERS_LIMIT} are possible, 3 or 5 are usual"),
+            ));
         }
-        let members: Vec<_> =
-            members.into_iter().map(|member| convert::member(Some(member))).collect::<Result<_, _>>()?;
+        let members: Vec<_> = members
+            .into_iter()
+            .map(|member| convert::member(Some(member)))
+            .collect::<Result<_, _>>()?;
         let ids: BTreeSet<_> = members.iter().map(|(id, ..)| id).collect();
         let addresses: BTreeSet<_> = members.iter().map(|(.., address)| address).collect();
         if ids.len() < members.len() || addresses.len() < members.len() {
-            return Err(invalid_field("members", "an id or an address is given twice"));
+            return Err(invalid_field(
+                "members",
+                "an id or an address is given twice",
+            ));
         }
         let change = MembershipChange::Init { members };
         self.cluster.change_members(change.clone()).await?;
@@ -285,37 +491,59 @@ impl AdminService for Admin {
         Ok(Response::new(v1::InitClusterResponse {}))
     }
 
-    async fn list_members(&self, _: Request<v1::ListMembersRequest>) -> Reply<v1::ListMembersResponse> {
+    async fn list_members(
+        &self,
+        _: Request<v1::ListMembersRequest>,
+    ) -> Reply<v1::ListMembersResponse> {
         let (applied_index, state_hash) = compute(|| self.cluster.state_hash()).await;
-        let membership = v1::ListMembersResponse { applied_index, state_hash, ..self.cluster.membership() };
+        let membership = v1::ListMembersResponse {
+            applied_index,
+            state_hash,
+            ..self.cluster.membership()
+        };
         if membership.members.is_empty() {
             return Err(ClusterError::NotInitialised.into());
         }
         Ok(Response::new(membership))
     }
 
-    async fn add_member(&self, request: Request<v1::AddMemberRequest>) -> Reply<v1::MembershipResponse> {
+    async fn add_member(
+        &self,
+        request: Request<v1::AddMemberRequest>,
+    ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
         let (id, site, address) = convert::member(request.into_inner().member)?;
-        self.run_audited(by, MembershipChange::Add { id, site, address }).await?;
+        self.run_audited(by, MembershipChange::Add { id, site, address })
+            .await?;
         Ok(self.members())
     }
 
-    async fn promote_member(&self, request: Request<v1::PromoteMemberRequest>) -> Reply<v1::MembershipResponse> {
+    async fn promote_member(
+        &self,
+        request: Request<v1::PromoteMemberRequest>,
+    ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
         let id = request.into_inner().id;
-        self.run_audited(by, MembershipChange::Promote { id }).await?;
+        self.run_audited(by, MembershipChange::Promote { id })
+            .await?;
         Ok(self.members())
     }
 
-    async fn remove_member(&self, request: Request<v1::RemoveMemberRequest>) -> Reply<v1::MembershipResponse> {
+    async fn remove_member(
+        &self,
+        request: Request<v1::RemoveMemberRequest>,
+    ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
         let id = request.into_inner().id;
-        self.run_audited(by, MembershipChange::Remove { id }).await?;
+        self.run_audited(by, MembershipChange::Remove { id })
+            .await?;
         Ok(self.members())
     }
 
-    async fn replace_member(&self, request: Request<v1::ReplaceMemberRequest>) -> Reply<v1::MembershipResponse> {
+    async fn replace_member(
+        &self,
+        request: Request<v1::ReplaceMemberRequest>,
+    ) -> Reply<v1::MembershipResponse> {
         let by = caller(&request)?;
         let v1::ReplaceMemberRequest { old_id, member } = request.into_inner();
         let (id, site, address) = convert::member(member)?;
@@ -323,7 +551,16 @@ impl AdminService for Admin {
             let why = "use a new id: the old store has lost votes that it gave, and a new one must not vote again under that id";
             return Err(invalid_field("member.id", why));
         }
-        self.run_audited(by, MembershipChange::Replace { old: old_id, id, site, address }).await?;
+        self.run_audited(
+            by,
+            MembershipChange::Replace {
+                old: old_id,
+                id,
+                site,
+                address,
+            },
+        )
+        .await?;
         Ok(self.members())
     }
 
@@ -334,17 +571,37 @@ impl AdminService for Admin {
         let by = caller(&request)?;
         let v1::TransferLeadershipRequest { to, force } = request.into_inner();
         let members = self.cluster.membership().members;
-        let errors = members.iter().find(|member| member.id == to).map_or(&[][..], |member| &member.write_errors);
+        let errors = members
+            .iter()
+            .find(|member| member.id == to)
+            .map_or(&[][..], |member| &member.write_errors);
         if let Some(error) = errors.first().filter(|_| !force) {
             let message = format!("node {to} cannot write {error}");
-            return Err(status(Code::FailedPrecondition, "CANNOT_WRITE", message, []));
+            return Err(status(
+                Code::FailedPrecondition,
+                "CANNOT_WRITE",
+                message,
+                [],
+            ));
         }
-        self.run_audited(by, MembershipChange::Transfer { to, reason: String::new() }).await?;
+        self.run_audited(
+            by,
+            MembershipChange::Transfer {
+                to,
+                reason: String::new(),
+            },
+        )
+        .await?;
         Ok(Response::new(v1::TransferLeadershipResponse { leader: to }))
     }
 
-    async fn list_audit_log(&self, request: Request<v1::ListAuditLogRequest>) -> Reply<v1::ListAuditLogResponse> {
-        audit::list(self.cluster.as_ref(), request.into_inner()).await.map(Response::new)
+    async fn list_audit_log(
+        &self,
+        request: Request<v1::ListAuditLogRequest>,
+    ) -> Reply<v1::ListAuditLogResponse> {
+        audit::list(self.cluster.as_ref(), request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn revoke(&self, request: Request<v1::RevokeRequest>) -> Reply<v1::RevokeResponse> {
@@ -352,14 +609,24 @@ impl AdminService for Admin {
         let v1::RevokeRequest { holder, reason } = request.into_inner();
         let holder = convert::holder(holder)?;
         if holder == Holder::Person(by.name.clone()) {
-            return Err(invalid_field("holder.person", "this is you: let another admin revoke your certificates"));
+            return Err(invalid_field(
+                "holder.person",
+                "this is you: let another admin revoke your certificates",
+            ));
         }
-        let action = Action::Revoke { holder, by: by.name.clone(), reason: bounded(reason)? };
+        let action = Action::Revoke {
+            holder,
+            by: by.name.clone(),
+            reason: bounded(reason)?,
+        };
         self.propose(by, action).await?;
         Ok(Response::new(v1::RevokeResponse {}))
     }
 
-    async fn reinstate(&self, request: Request<v1::ReinstateRequest>) -> Reply<v1::ReinstateResponse> {
+    async fn reinstate(
+        &self,
+        request: Request<v1::ReinstateRequest>,
+    ) -> Reply<v1::ReinstateResponse> {
         let by = caller(&request)?;
         let holder = convert::holder(request.into_inner().holder)?;
         self.propose(by, Action::Reinstate { holder }).await?;
@@ -373,13 +640,20 @@ impl AdminService for Admin {
         let consistency = convert::consistency(request.into_inner().consistency);
         let look = |state: &State| state.revocations.iter().map(convert::revocation).collect();
         let (revocations, read) = self.cluster.read(consistency, look).await?;
-        Ok(Response::new(v1::ListRevocationsResponse { revocations, read: Some(read) }))
+        Ok(Response::new(v1::ListRevocationsResponse {
+            revocations,
+            read: Some(read),
+        }))
     }
 }
 
 fn place(problem: &Diagnostic) -> String {
     let path = problem.path.to_string();
-    let path = if path.is_empty() { path } else { format!(" ({path})") };
+    let path = if path.is_empty() {
+        path
+    } else {
+        format!(" ({path})")
+    };
     format!("line {}, column {}{path}", problem.line, problem.column)
 }
 
@@ -404,12 +678,21 @@ pub(super) fn describe_warning(warning: &Diagnostic) -> String {
 /// A service file, or every problem in it.
 pub(super) fn parse(toml: &str) -> Result<(Service, Vec<Diagnostic>), Status> {
     if toml.len() > FILE_LIMIT {
-        return Err(invalid_field("toml", format!("{} bytes; at most {FILE_LIMIT} are allowed", toml.len())));
+        return Err(invalid_field(
+            "toml",
+            format!("{} bytes; at most {FILE_LIMIT} are allowed", toml.len()),
+        ));
     }
     let wrong = |problems: Problems| {
-        let violation = |problem: &Diagnostic| Violation { field: place(problem), description: described(problem) };
+        let violation = |problem: &Diagnostic| Violation {
+            field: place(problem),
+            description: described(problem),
+        };
         let count = problems.count();
-        let message = format!("{count} {} in the service file", if count == 1 { "problem" } else { "problems" });
+        let message = format!(
+            "{count} {} in the service file",
+            if count == 1 { "problem" } else { "problems" }
+        );
         invalid(message, problems.iter().map(violation).collect())
     };
     service_file::parse(toml).map_err(wrong)
@@ -426,7 +709,10 @@ pub(super) fn apply_result(response: &Applied, is_known: bool) -> v1::ApplyResul
 
 pub(super) fn bounded(reason: String) -> Result<String, Status> {
     if reason.len() > REASON_LIMIT || reason.contains(char::is_control) {
-        return Err(invalid_field("reason", format!("one line of at most {REASON_LIMIT} bytes")));
+        return Err(invalid_field(
+            "reason",
+            format!("one line of at most {REASON_LIMIT} bytes"),
+        ));
     }
     Ok(reason)
 }

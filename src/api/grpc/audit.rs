@@ -10,7 +10,8 @@ use super::admin::Admin;
 use super::cluster::{Cluster, ClusterError};
 use super::convert;
 use crate::core::{
-    Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied, ServiceName, State,
+    Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied,
+    ServiceName, State,
 };
 use crate::proto::v1;
 
@@ -28,7 +29,11 @@ impl Admin {
     /// Changes the membership. The change is logged before it is attempted, and its outcome afterwards.
     ///
     /// A change that cannot be logged is not attempted. It continues if the caller disconnects.
-    pub(super) async fn run_audited(&self, by: Actor, change: MembershipChange) -> Result<(), Status> {
+    pub(super) async fn run_audited(
+        &self,
+        by: Actor,
+        change: MembershipChange,
+    ) -> Result<(), Status> {
         let done = tokio::spawn(run_audited(self.cluster.clone(), by, change)).await;
         done.map_err(|error| Status::internal(format!("the membership change failed: {error}")))?
     }
@@ -39,24 +44,39 @@ impl Admin {
         tokio::spawn(async move {
             let until = Instant::now() + FIRST_LEADER_TIMEOUT;
             while Instant::now() < until {
-                let Some(alive) = cluster.upgrade() else { return };
+                let Some(alive) = cluster.upgrade() else {
+                    return;
+                };
                 if run_audited(alive, by.clone(), change.clone()).await.is_ok() {
                     return;
                 }
                 sleep(RETRY_INTERVAL).await;
             }
             let minutes = FIRST_LEADER_TIMEOUT.as_secs() / 60;
-            warn!("the new cluster had no leader for {minutes} minutes: the audit log does not say who formed it");
+            warn!(
+                "the new cluster had no leader for {minutes} minutes: the audit log does not say who formed it"
+            );
         });
     }
 }
 
 /// Makes a change between two audit entries: one that announces it, and one with its outcome.
-pub async fn run_audited(cluster: Arc<dyn Cluster>, by: Actor, change: MembershipChange) -> Result<(), Status> {
-    let announcement = Action::Audited { by, action: Box::new(Action::MembershipChangeStarted(change.clone())) };
+pub async fn run_audited(
+    cluster: Arc<dyn Cluster>,
+    by: Actor,
+    change: MembershipChange,
+) -> Result<(), Status> {
+    let announcement = Action::Audited {
+        by,
+        action: Box::new(Action::MembershipChangeStarted(change.clone())),
+    };
     let started = match cluster.propose(announcement).await {
         Ok(Applied::Started(index)) => index,
-        Ok(other) => return Err(Status::internal(format!("the log answered {other:?} to a membership change"))),
+        Ok(other) => {
+            return Err(Status::internal(format!(
+                "the log answered {other:?} to a membership change"
+            )));
+        }
         Err(ClusterError::OutcomeUnknown) => {
             let why = "the change could not be logged: nothing was changed".to_owned();
             return Err(ClusterError::Unavailable { why, leader: None }.into());
@@ -97,15 +117,33 @@ pub(super) async fn list(
     request: v1::ListAuditLogRequest,
 ) -> Result<v1::ListAuditLogResponse, Status> {
     let look = |state: &State| page(state, &request).map_err(Box::new);
-    let (page, read) = cluster.read(convert::consistency(request.consistency), look).await?;
-    Ok(v1::ListAuditLogResponse { read: Some(read), ..page.map_err(|status| *status)? })
+    let (page, read) = cluster
+        .read(convert::consistency(request.consistency), look)
+        .await?;
+    Ok(v1::ListAuditLogResponse {
+        read: Some(read),
+        ..page.map_err(|status| *status)?
+    })
 }
 
 /// The requested page. The caller sets `read`.
-pub(super) fn page(state: &State, request: &v1::ListAuditLogRequest) -> Result<v1::ListAuditLogResponse, Status> {
-    let v1::ListAuditLogRequest { service, limit, before_index, since_wall_ms, .. } = request;
+pub(super) fn page(
+    state: &State,
+    request: &v1::ListAuditLogRequest,
+) -> Result<v1::ListAuditLogResponse, Status> {
+    let v1::ListAuditLogRequest {
+        service,
+        limit,
+        before_index,
+        since_wall_ms,
+        ..
+    } = request;
     let service: Option<ServiceName> = convert::optional_name("service", service)?;
-    let limit = if *limit == 0 { PAGE } else { (*limit as usize).min(PAGE_LIMIT) };
+    let limit = if *limit == 0 {
+        PAGE
+    } else {
+        (*limit as usize).min(PAGE_LIMIT)
+    };
     let wanted = |entry: &&AuditEntry| {
         (*before_index == 0 || entry.at.index < *before_index)
             && entry.at.wall >= *since_wall_ms
@@ -113,13 +151,26 @@ pub(super) fn page(state: &State, request: &v1::ListAuditLogRequest) -> Result<v
     };
     let mut wanted = state.audit.entries.iter().rev().filter(wanted);
     let entries: Vec<_> = wanted.by_ref().take(limit).map(entry).collect();
-    let next_before_index = wanted.next().and_then(|_| entries.last()).map(|last| last.index);
-    Ok(v1::ListAuditLogResponse { entries, next_before_index, forgotten: state.audit.forgotten, read: None })
+    let next_before_index = wanted
+        .next()
+        .and_then(|_| entries.last())
+        .map(|last| last.index);
+    Ok(v1::ListAuditLogResponse {
+        entries,
+        next_before_index,
+        forgotten: state.audit.forgotten,
+        read: None,
+    })
 }
 
 fn entry(entry: &AuditEntry) -> v1::AuditEntry {
     let (epoch, to, overrides) = match &entry.action {
-        AuditAction::Switch { epoch, to, overrides, .. } => (Some(*epoch), Some(to.to_string()), overrides.clone()),
+        AuditAction::Switch {
+            epoch,
+            to,
+            overrides,
+            ..
+        } => (Some(*epoch), Some(to.to_string()), overrides.clone()),
         AuditAction::Abort { epoch, to, .. } => (Some(*epoch), Some(to.to_string()), vec![]),
         _ => (None, None, vec![]),
     };

@@ -36,8 +36,8 @@ pub fn access(path: &str) -> Option<Access> {
     let role = match (service, method) {
         (
             "quorate.v1.VerdictService",
-            "GetVerdict" | "ListVerdicts" | "WatchVerdicts" | "Explain" | "ListSwitches" | "GetEvidence"
-            | "ExportEvidence" | "ListReplication",
+            "GetVerdict" | "ListVerdicts" | "WatchVerdicts" | "Explain" | "ListSwitches"
+            | "GetEvidence" | "ExportEvidence" | "ListReplication",
         )
         | (
             "quorate.v1.AdminService",
@@ -56,8 +56,8 @@ pub fn access(path: &str) -> Option<Access> {
         ) => Role::Operator,
         (
             "quorate.v1.AdminService",
-            "PreviewService" | "ApplyService" | "RemoveService" | "InitCluster" | "AddMember" | "PromoteMember"
-            | "RemoveMember" | "ReplaceMember" | "Revoke" | "Reinstate",
+            "PreviewService" | "ApplyService" | "RemoveService" | "InitCluster" | "AddMember"
+            | "PromoteMember" | "RemoveMember" | "ReplaceMember" | "Revoke" | "Reinstate",
         ) => Role::Admin,
         ("quorate.raft.v1.PeerService", _) => return Some(Access::Peer),
         _ => return None,
@@ -69,43 +69,75 @@ pub fn access(path: &str) -> Option<Access> {
 fn check(cluster: &ClusterId, identity: &Identity, path: &str) -> Result<(), Box<Status>> {
     let denied = |why: String| Box::new(status(Code::PermissionDenied, "PERMISSION", why, []));
     if identity.cluster() != cluster {
-        return Err(denied(format!("{identity} belongs to another cluster, this is {cluster}")));
+        return Err(denied(format!(
+            "{identity} belongs to another cluster, this is {cluster}"
+        )));
     }
     match (access(path), identity) {
         (None, _) => Err(denied(format!("nobody may call {path}"))),
         (Some(Access::Peer), Identity::Node { .. }) => Ok(()),
-        (Some(Access::Peer), Identity::Person { .. }) => Err(denied(format!("only nodes may call {path}"))),
+        (Some(Access::Peer), Identity::Person { .. }) => {
+            Err(denied(format!("only nodes may call {path}")))
+        }
         (Some(Access::Role(needed)), identity) => {
             let has = match identity {
                 Identity::Node { .. } => Role::Viewer,
                 Identity::Person { role, .. } => *role,
             };
-            let message = || format!("{path} needs the role {needed}, {identity} has the role {has}");
-            if has >= needed { Ok(()) } else { Err(denied(message())) }
+            let message =
+                || format!("{path} needs the role {needed}, {identity} has the role {has}");
+            if has >= needed {
+                Ok(())
+            } else {
+                Err(denied(message()))
+            }
         }
     }
 }
 
 /// Checks what may have happened to the caller's certificate since the connection was made. The service for peers does this itself.
-pub(super) fn check_certificate<T>(node: &dyn Cluster, request: &Request<T>) -> Result<(), Box<Status>> {
-    let Some(identity) = request.extensions().get::<Identity>() else { return Ok(()) };
+pub(super) fn check_certificate<T>(
+    node: &dyn Cluster,
+    request: &Request<T>,
+) -> Result<(), Box<Status>> {
+    let Some(identity) = request.extensions().get::<Identity>() else {
+        return Ok(());
+    };
     let why = match identity {
-        Identity::Node { id, .. } if node.is_removed(*id) => "this node was removed from the cluster",
+        Identity::Node { id, .. } if node.is_removed(*id) => {
+            "this node was removed from the cluster"
+        }
         _ if node.is_revoked(identity) => "its certificates are revoked",
         Identity::Person { .. } if is_expired(request) => {
             "its certificate has expired: `quoratectl pki issue` makes a new one"
         }
         _ => return Ok(()),
     };
-    Err(Box::new(status(Code::Unauthenticated, "CERTIFICATE", format!("{identity}: {why}"), [])))
+    Err(Box::new(status(
+        Code::Unauthenticated,
+        "CERTIFICATE",
+        format!("{identity}: {why}"),
+        [],
+    )))
 }
 
 /// The name and role of the caller, for the audit log.
 pub fn caller<T>(request: &Request<T>) -> Result<Actor, Status> {
     match request.extensions().get::<Identity>() {
-        Some(Identity::Person { name, role, .. }) => Ok(Actor { name: name.clone(), role: role.to_string() }),
-        Some(Identity::Node { id, .. }) => Ok(Actor { name: format!("node {id}"), role: "node".to_owned() }),
-        None => Err(status(Code::Unauthenticated, "NO_CERTIFICATE", "the caller was not identified", [])),
+        Some(Identity::Person { name, role, .. }) => Ok(Actor {
+            name: name.clone(),
+            role: role.to_string(),
+        }),
+        Some(Identity::Node { id, .. }) => Ok(Actor {
+            name: format!("node {id}"),
+            role: "node".to_owned(),
+        }),
+        None => Err(status(
+            Code::Unauthenticated,
+            "NO_CERTIFICATE",
+            "the caller was not identified",
+            [],
+        )),
     }
 }
 
@@ -113,8 +145,15 @@ pub fn caller<T>(request: &Request<T>) -> Result<Actor, Status> {
 ///
 /// It admits the nodes and people of this cluster. `node` knows whose certificates are revoked.
 #[must_use]
-pub fn layer<S>(cluster: ClusterId, node: Arc<dyn Cluster>) -> impl Layer<S, Service = Auth<S>> + Clone {
-    layer_fn(move |inner: S| Auth { inner, cluster: cluster.clone(), node: node.clone() })
+pub fn layer<S>(
+    cluster: ClusterId,
+    node: Arc<dyn Cluster>,
+) -> impl Layer<S, Service = Auth<S>> + Clone {
+    layer_fn(move |inner: S| Auth {
+        inner,
+        cluster: cluster.clone(),
+        node: node.clone(),
+    })
 }
 
 /// A service behind the check.
@@ -175,9 +214,18 @@ mod tests {
     use super::*;
 
     const PROTOS: [(&str, &str); 3] = [
-        ("VerdictService", include_str!("../../../proto/quorate/v1/verdict.proto")),
-        ("AdminService", include_str!("../../../proto/quorate/v1/admin.proto")),
-        ("HistoryService", include_str!("../../../proto/quorate/v1/history.proto")),
+        (
+            "VerdictService",
+            include_str!("../../../proto/quorate/v1/verdict.proto"),
+        ),
+        (
+            "AdminService",
+            include_str!("../../../proto/quorate/v1/admin.proto"),
+        ),
+        (
+            "HistoryService",
+            include_str!("../../../proto/quorate/v1/history.proto"),
+        ),
     ];
 
     /// Every method of the public API, and the role that its comment names; verdicts all need the viewer's.
@@ -192,7 +240,10 @@ mod tests {
                 if let Some(rest) = line.strip_prefix("rpc ") {
                     let method = rest.split_once('(').unwrap().0;
                     let role = role.take().unwrap_or(Role::Viewer);
-                    assert!(service == "VerdictService" || line.contains("rpc"), "{line}");
+                    assert!(
+                        service == "VerdictService" || line.contains("rpc"),
+                        "{line}"
+                    );
                     methods.insert(format!("/quorate.v1.{service}/{method}"), role);
                 }
             }
@@ -201,7 +252,11 @@ mod tests {
     }
 
     fn person(role: Role) -> Identity {
-        Identity::Person { cluster: "c".parse().unwrap(), role, name: "ada".into() }
+        Identity::Person {
+            cluster: "c".parse().unwrap(),
+            role,
+            name: "ada".into(),
+        }
     }
 
     #[test]
@@ -229,14 +284,40 @@ mod tests {
     #[test]
     fn it_fails_closed() {
         let cluster: ClusterId = "c".parse().unwrap();
-        let node = Identity::Node { cluster: cluster.clone(), id: 1 };
-        for path in ["", "/", "/quorate.v1.AdminService/", "/quorate.v1.AdminService/Backup", "/other.Service/Get", "x"]
-        {
-            assert!(check(&cluster, &person(Role::Admin), path).is_err(), "{path}");
+        let node = Identity::Node {
+            cluster: cluster.clone(),
+            id: 1,
+        };
+        for path in [
+            "",
+            "/",
+            "/quorate.v1.AdminService/",
+            "/quorate.v1.AdminService/Backup",
+            "/other.Service/Get",
+            "x",
+        ] {
+            assert!(
+                check(&cluster, &person(Role::Admin), path).is_err(),
+                "{path}"
+            );
             assert!(check(&cluster, &node, path).is_err(), "{path}");
         }
-        assert!(check(&"d".parse().unwrap(), &person(Role::Admin), "/quorate.v1.VerdictService/GetVerdict").is_err());
-        assert!(check(&cluster, &person(Role::Admin), "/quorate.raft.v1.PeerService/Vote").is_err());
+        assert!(
+            check(
+                &"d".parse().unwrap(),
+                &person(Role::Admin),
+                "/quorate.v1.VerdictService/GetVerdict"
+            )
+            .is_err()
+        );
+        assert!(
+            check(
+                &cluster,
+                &person(Role::Admin),
+                "/quorate.raft.v1.PeerService/Vote"
+            )
+            .is_err()
+        );
         assert!(check(&cluster, &node, "/quorate.raft.v1.PeerService/Vote").is_ok());
         assert!(check(&cluster, &node, "/quorate.v1.AdminService/Freeze").is_err());
         assert!(caller(&Request::new(())).is_err());

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 
 use crate::api::reads::compute;
-use crate::core::{Action, Holder, MembershipChange, NodeId, Position, ProviderName, Record, Response, State};
+use crate::core::{
+    Action, Holder, MembershipChange, NodeId, Position, ProviderName, Record, Response, State,
+};
 use crate::inspect::{InspectionRequest, NodeAnswer};
 use crate::leader::VerdictChange;
 use crate::proto::raft::EndpointChecks;

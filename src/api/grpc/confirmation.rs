@@ -36,12 +36,18 @@ pub(super) struct Confirmation {
 impl Confirmation {
     /// Confirms all that the preview of this plan shows.
     pub fn of(plan: &Plan) -> Self {
-        Self { effect: plan.effect.digest(), plan: plan.fingerprint() }
+        Self {
+            effect: plan.effect.digest(),
+            plan: plan.fingerprint(),
+        }
     }
 
     fn parse(text: &str) -> Self {
         let (effect, plan) = text.split_once('+').unwrap_or((text, ""));
-        Self { effect: effect.to_owned(), plan: plan.to_owned() }
+        Self {
+            effect: effect.to_owned(),
+            plan: plan.to_owned(),
+        }
     }
 }
 
@@ -59,7 +65,9 @@ pub(super) async fn check(
 ) -> Result<Hash, Status> {
     // What the state refuses is still proposed, so that the audit log has it. It was not checked here, so it must not pass even
     // if the state changes meanwhile.
-    let Ok(plan) = plan else { return Ok(NO_DIGEST.to_owned()) };
+    let Ok(plan) = plan else {
+        return Ok(NO_DIGEST.to_owned());
+    };
     check_providers(cluster, &plan.records).await?;
     let given = Confirmation::parse(&request.confirmed);
     if given.effect != plan.effect.digest() {
@@ -75,7 +83,9 @@ pub(super) async fn check(
 /// Refuses records whose provider no node has. No confirmation helps, because no leader could ever write them.
 async fn check_providers(cluster: &Arc<dyn Cluster>, records: &[Record]) -> Result<(), Status> {
     let providers = records.iter().map(|record| &record.provider);
-    let mut missing: BTreeSet<&ProviderName> = providers.filter(|name| !cluster.has_provider(name)).collect();
+    let mut missing: BTreeSet<&ProviderName> = providers
+        .filter(|name| !cluster.has_provider(name))
+        .collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -97,16 +107,30 @@ async fn check_providers(cluster: &Arc<dyn Cluster>, records: &[Record]) -> Resu
 
     let violation = |record: &Record| Violation {
         field: record.to_string(),
-        description: format!("correct `provider`, or add [provider.{}] to the node files first", record.provider),
+        description: format!(
+            "correct `provider`, or add [provider.{}] to the node files first",
+            record.provider
+        ),
     };
-    let violations = records.iter().filter(|record| missing.contains(&record.provider)).map(violation).collect();
+    let violations = records
+        .iter()
+        .filter(|record| missing.contains(&record.provider))
+        .map(violation)
+        .collect();
     let names: Vec<_> = missing.iter().map(|name| format!("`{name}`")).collect();
-    let message = format!("no node that answers has the provider {}: nothing was changed", names.join(" or "));
+    let message = format!(
+        "no node that answers has the provider {}: nothing was changed",
+        names.join(" or ")
+    );
     Err(forbidden("UNKNOWN_PROVIDER", message, violations))
 }
 
 /// Makes the preview that the caller did not confirm, and refuses the file if a person must see it first.
-async fn check_findings(cluster: &Arc<dyn Cluster>, plan: &Plan, allows_unread: bool) -> Result<(), Status> {
+async fn check_findings(
+    cluster: &Arc<dyn Cluster>,
+    plan: &Plan,
+    allows_unread: bool,
+) -> Result<(), Status> {
     cluster.redirect_to_leader()?;
     let answers = plan.ask_nodes(cluster.clone()).await;
     let mut risks = plan.findings(&answers).await;
@@ -118,7 +142,10 @@ async fn check_findings(cluster: &Arc<dyn Cluster>, plan: &Plan, allows_unread: 
         return Ok(());
     }
 
-    let violations = risks.into_iter().map(|risk| Violation { field: risk.subject, description: risk.detail });
+    let violations = risks.into_iter().map(|risk| Violation {
+        field: risk.subject,
+        description: risk.detail,
+    });
     let message = "this file needs a confirmation, and nothing was changed: preview it, then confirm that preview";
     Err(forbidden(UNCONFIRMED, message, violations.collect()))
 }

@@ -4,9 +4,10 @@ use tonic::Status;
 
 use super::errors::invalid_field;
 use crate::core::{
-    Epoch, Explanation, Holder, LogTime, NodeId, Opinion, Outcome, Region, RegionEvidence, RegionName, Revocation,
-    Rollout, RolloutStatus, RuleForecast, RuleOutcome, RuleResult, RunEvidence, SelfCheckEvidence, ServiceName,
-    ServiceState, Site, State, Switch, SwitchStatus, Verdict, Vote, is_host_and_port, millis as ms,
+    Epoch, Explanation, Holder, LogTime, NodeId, Opinion, Outcome, Region, RegionEvidence,
+    RegionName, Revocation, Rollout, RolloutStatus, RuleForecast, RuleOutcome, RuleResult,
+    RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site, State, Switch, SwitchStatus,
+    Verdict, Vote, is_host_and_port, millis as ms,
 };
 use crate::proto::v1;
 use crate::tls::is_person;
@@ -17,8 +18,12 @@ pub fn consistency(value: i32) -> v1::Consistency {
 }
 
 /// Parses a name; the error says which field is wrong and why.
-pub fn name<T: std::str::FromStr<Err: std::fmt::Display>>(field: &str, text: &str) -> Result<T, Status> {
-    text.parse().map_err(|error: T::Err| invalid_field(field, error.to_string()))
+pub fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
+    field: &str,
+    text: &str,
+) -> Result<T, Status> {
+    text.parse()
+        .map_err(|error: T::Err| invalid_field(field, error.to_string()))
 }
 
 /// As [`name`], for a field that may be empty.
@@ -26,7 +31,11 @@ pub fn optional_name<T: std::str::FromStr<Err: std::fmt::Display>>(
     field: &str,
     text: &str,
 ) -> Result<Option<T>, Status> {
-    if text.is_empty() { Ok(None) } else { name(field, text).map(Some) }
+    if text.is_empty() {
+        Ok(None)
+    } else {
+        name(field, text).map(Some)
+    }
 }
 
 fn opinion(opinion: Opinion) -> v1::Opinion {
@@ -47,7 +56,10 @@ fn verdict(verdict: Verdict) -> v1::Verdict {
 
 fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1::RegionVerdict {
     let tally = state.tally(service, &region.name);
-    let since = service.verdicts.get(&region.name).map(|standing| standing.since);
+    let since = service
+        .verdicts
+        .get(&region.name)
+        .map(|standing| standing.since);
     let votes = state.site_votes(service, &region.name).into_iter();
     v1::RegionVerdict {
         region: region.name.to_string(),
@@ -86,34 +98,61 @@ pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerd
         phase: phase.into(),
         active_region: service.target().map(RegionName::to_string),
         epoch: service.epoch.0,
-        regions: service.service.regions.iter().map(|region| region_verdict(state, service, region)).collect(),
+        regions: service
+            .service
+            .regions
+            .iter()
+            .map(|region| region_verdict(state, service, region))
+            .collect(),
         frozen: state.why_frozen(service).map(|why| why.to_string()),
         drift: service.drift.clone(),
         stalled: service.stalled.as_ref().map(ToString::to_string),
-        blocked_by: state.failover_blocked_by(service).map(|rule| rule.to_string()),
+        blocked_by: state
+            .failover_blocked_by(service)
+            .map(|rule| rule.to_string()),
         not_protected: state.not_protected(service),
         recent_automatic_switches: service.recent.in_last_hour(state.log_time),
-        rollout: service.rollout.as_ref().map(|it| rollout(state, service, it)),
+        rollout: service
+            .rollout
+            .as_ref()
+            .map(|it| rollout(state, service, it)),
     }
 }
 
 /// A rollout, and what it waits for.
 pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::Rollout {
-    let Rollout { plan, from, done, status, guards, .. } = rollout;
+    let Rollout {
+        plan,
+        from,
+        done,
+        status,
+        guards,
+        ..
+    } = rollout;
     let waits = || state.next_step(service).err().unwrap_or_default();
     let (status, detail) = match status {
         RolloutStatus::Running => (v1::RolloutStatus::Running, waits()),
         RolloutStatus::Paused => (v1::RolloutStatus::Paused, waits()),
-        RolloutStatus::Complete => (v1::RolloutStatus::Complete, format!("all traffic went to {}", plan.to)),
+        RolloutStatus::Complete => (
+            v1::RolloutStatus::Complete,
+            format!("all traffic went to {}", plan.to),
+        ),
         RolloutStatus::Ended(epoch) => {
             let ended = find_switch(service, *epoch);
             // A failover to the new region gives it everything at once.
             let status = match ended.map(|switch| (switch.to == plan.to, switch.status())) {
                 Some((true, SwitchStatus::Observed)) => v1::RolloutStatus::Complete,
-                Some((true, SwitchStatus::Authorised | SwitchStatus::Written)) => v1::RolloutStatus::Running,
+                Some((true, SwitchStatus::Authorised | SwitchStatus::Written)) => {
+                    v1::RolloutStatus::Running
+                }
                 _ => v1::RolloutStatus::Ended,
             };
-            (status, ended.map(|switch| switch.describe(&service.service.name)).unwrap_or_default())
+            (
+                status,
+                ended
+                    .map(|switch| switch.describe(&service.service.name))
+                    .unwrap_or_default(),
+            )
         }
     };
     let percent = match status {
@@ -125,9 +164,15 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
         let found = guards.get(&guard.name).map(|(result, _)| result);
         v1::GuardResult {
             guard: guard.name.to_string(),
-            outcome: rule_outcome(found.map_or(RuleOutcome::Unknown, |result| result.outcome)).into(),
-            detail: found.map_or_else(|| "no result yet".to_owned(), |result| result.detail.clone()),
-            site: found.map(|result| result.site.to_string()).unwrap_or_default(),
+            outcome: rule_outcome(found.map_or(RuleOutcome::Unknown, |result| result.outcome))
+                .into(),
+            detail: found.map_or_else(
+                || "no result yet".to_owned(),
+                |result| result.detail.clone(),
+            ),
+            site: found
+                .map(|result| result.site.to_string())
+                .unwrap_or_default(),
         }
     });
     v1::Rollout {
@@ -167,16 +212,27 @@ pub fn rule(now: LogTime, result: RuleResult<impl ToString>) -> v1::RuleResult {
 
 fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
     let RuleForecast { result, forecast } = explained;
-    v1::RuleResult { earliest_in_ms: forecast.map(|at| ms(at.since(now))), ..rule(now, result) }
+    v1::RuleResult {
+        earliest_in_ms: forecast.map(|at| ms(at.since(now))),
+        ..rule(now, result)
+    }
 }
 
 /// Why a switch is or is not due. The caller sets `read`.
-pub fn explanation(state: &State, service: &ServiceState, explanation: Explanation) -> v1::ExplainResponse {
+pub fn explanation(
+    state: &State,
+    service: &ServiceState,
+    explanation: Explanation,
+) -> v1::ExplainResponse {
     let now = state.log_time;
     v1::ExplainResponse {
         verdict: Some(service_verdict(state, service)),
         candidate: explanation.intent.map(|intent| intent.to.to_string()),
-        rules: explanation.rules.into_iter().map(|rule| explained(now, rule)).collect(),
+        rules: explanation
+            .rules
+            .into_iter()
+            .map(|rule| explained(now, rule))
+            .collect(),
         due: explanation.due,
         due_in_ms: explanation.due_at.map(|at| ms(at.since(now))),
         earliest_in_ms: explanation.forecast.map(|at| ms(at.since(now))),
@@ -193,15 +249,23 @@ pub fn text(text: &str) -> Option<String> {
 
 pub(super) fn timestamp(wall_ms: u64) -> Option<prost_types::Timestamp> {
     let nanos = i32::try_from(wall_ms % 1000 * 1_000_000).ok()?;
-    Some(prost_types::Timestamp { seconds: i64::try_from(wall_ms / 1000).ok()?, nanos })
+    Some(prost_types::Timestamp {
+        seconds: i64::try_from(wall_ms / 1000).ok()?,
+        nanos,
+    })
 }
 
 /// The holder of certificates.
 pub fn holder(holder: Option<v1::Holder>) -> Result<Holder, Status> {
     match holder.unwrap_or_default() {
         v1::Holder { person, node_id: 0 } if is_person(&person) => Ok(Holder::Person(person)),
-        v1::Holder { person, node_id } if person.is_empty() && node_id > 0 => Ok(Holder::Node(node_id)),
-        _ => Err(invalid_field("holder", "give the name of a person as in the certificate, or the id of a node")),
+        v1::Holder { person, node_id } if person.is_empty() && node_id > 0 => {
+            Ok(Holder::Node(node_id))
+        }
+        _ => Err(invalid_field(
+            "holder",
+            "give the name of a person as in the certificate, or the id of a node",
+        )),
     }
 }
 
@@ -209,10 +273,20 @@ pub fn holder(holder: Option<v1::Holder>) -> Result<Holder, Status> {
 pub fn revocation(revocation: &Revocation) -> v1::Revocation {
     let Revocation { holder, by, wall } = revocation;
     let holder = match holder {
-        Holder::Person(person) => v1::Holder { person: person.clone(), node_id: 0 },
-        Holder::Node(id) => v1::Holder { person: String::new(), node_id: *id },
+        Holder::Person(person) => v1::Holder {
+            person: person.clone(),
+            node_id: 0,
+        },
+        Holder::Node(id) => v1::Holder {
+            person: String::new(),
+            node_id: *id,
+        },
     };
-    v1::Revocation { holder: Some(holder), by: by.clone(), at: timestamp(*wall) }
+    v1::Revocation {
+        holder: Some(holder),
+        by: by.clone(),
+        at: timestamp(*wall),
+    }
 }
 
 /// A switch of a service.
@@ -240,7 +314,10 @@ pub fn switch(service: &ServiceName, switch: &Switch) -> v1::Switch {
         index: switch.authorised.index,
         summary: switch.describe(service),
         share_to: switch.share.as_ref().map(|share| share.region.to_string()),
-        share_percent: switch.share.as_ref().map_or(0, |share| share.percent.into()),
+        share_percent: switch
+            .share
+            .as_ref()
+            .map_or(0, |share| share.percent.into()),
     }
 }
 
@@ -250,14 +327,30 @@ pub fn evidence(switch: &Switch) -> v1::Evidence {
     let evidence = &switch.evidence;
     let lost_writes = evidence.lost_writes.as_ref();
     let answers = evidence.answers.iter();
-    let rules = evidence.rules.iter().map(|result| rule(authorised, result.clone()));
-    let retired_rules = switch.inherited.iter().flat_map(|inherited| &inherited.retired_rules);
+    let rules = evidence
+        .rules
+        .iter()
+        .map(|result| rule(authorised, result.clone()));
+    let retired_rules = switch
+        .inherited
+        .iter()
+        .flat_map(|inherited| &inherited.retired_rules);
     v1::Evidence {
         revision: evidence.revision,
         reason: text(switch.cause.reason()),
-        electorate: evidence.electorate.iter().map(|(node, site)| (*node, site.to_string())).collect(),
-        regions: evidence.regions.iter().map(|(name, region)| region_evidence(name, region)).collect(),
-        rules: rules.chain(retired_rules.map(|result| rule(authorised, result.clone()))).collect(),
+        electorate: evidence
+            .electorate
+            .iter()
+            .map(|(node, site)| (*node, site.to_string()))
+            .collect(),
+        regions: evidence
+            .regions
+            .iter()
+            .map(|(name, region)| region_evidence(name, region))
+            .collect(),
+        rules: rules
+            .chain(retired_rules.map(|result| rule(authorised, result.clone())))
+            .collect(),
         receipts: evidence.receipts.clone(),
         answers: answers
             .map(|line| v1::NameserverAnswer {
@@ -268,9 +361,15 @@ pub fn evidence(switch: &Switch) -> v1::Evidence {
             })
             .collect(),
         file: text(&evidence.file),
-        self_checks: evidence.self_checks.iter().map(|(node, check)| self_check(*node, check)).collect(),
-        lost_writes: lost_writes
-            .map(|lost| v1::LostWrites { bound_ms: lost.bound.map(ms), detail: lost.text.to_string() }),
+        self_checks: evidence
+            .self_checks
+            .iter()
+            .map(|(node, check)| self_check(*node, check))
+            .collect(),
+        lost_writes: lost_writes.map(|lost| v1::LostWrites {
+            bound_ms: lost.bound.map(ms),
+            detail: lost.text.to_string(),
+        }),
     }
 }
 
@@ -288,7 +387,12 @@ fn region_evidence(name: &RegionName, evidence: &RegionEvidence) -> v1::RegionEv
 fn vote(vote: &Vote) -> v1::Vote {
     let run = |run: &RunEvidence| v1::Run {
         probe: run.probe as u64,
-        outcome: if run.outcome == Outcome::Pass { v1::RuleOutcome::Pass } else { v1::RuleOutcome::Fail }.into(),
+        outcome: if run.outcome == Outcome::Pass {
+            v1::RuleOutcome::Pass
+        } else {
+            v1::RuleOutcome::Fail
+        }
+        .into(),
         count: run.count,
         term: run.term,
         index: run.index,
@@ -304,8 +408,14 @@ fn vote(vote: &Vote) -> v1::Vote {
 }
 
 fn self_check(node: NodeId, evidence: &SelfCheckEvidence) -> v1::SelfCheck {
-    let peers =
-        |reached| evidence.peers.iter().filter(move |(_, was)| **was == reached).map(|(peer, _)| *peer).collect();
+    let peers = |reached| {
+        evidence
+            .peers
+            .iter()
+            .filter(move |(_, was)| **was == reached)
+            .map(|(peer, _)| *peer)
+            .collect()
+    };
     let control = |(control, failure): &(String, Option<String>)| v1::Control {
         control: control.clone(),
         failure: failure.clone(),
@@ -322,7 +432,9 @@ fn self_check(node: NodeId, evidence: &SelfCheckEvidence) -> v1::SelfCheck {
 
 /// The switch of an epoch; the newest for epoch 0.
 pub fn find_switch(service: &ServiceState, epoch: Epoch) -> Option<&Switch> {
-    service.switches().find(|switch| epoch == Epoch(0) || switch.epoch == epoch)
+    service
+        .switches()
+        .find(|switch| epoch == Epoch(0) || switch.epoch == epoch)
 }
 
 /// A member that a caller names.
@@ -332,7 +444,10 @@ pub fn member(member: Option<v1::Member>) -> Result<(NodeId, Site, String), Stat
         return Err(invalid_field("member.id", "must be from 1"));
     }
     let site = name("member.site", &member.site)?;
-    if !is_host_and_port(&member.address) || member.address.len() > 300 || member.address.contains(char::is_control) {
+    if !is_host_and_port(&member.address)
+        || member.address.len() > 300
+        || member.address.contains(char::is_control)
+    {
         return Err(invalid_field("member.address", "must be HOST:PORT"));
     }
     Ok((member.id, site, member.address))

@@ -42,7 +42,12 @@ pub async fn drill(
     let rehearsal = async move {
         let report_progress = async |text: String| messages.send(Ok(progress(text))).await.is_ok();
         let leader = cluster.membership().leader;
-        if !report_progress(format!("rehearsing a switch of {service} to {}; nothing is written", intent.to)).await {
+        if !report_progress(format!(
+            "rehearsing a switch of {service} to {}; nothing is written",
+            intent.to
+        ))
+        .await
+        {
             return;
         }
         let inspection = InspectionRequest {
@@ -61,20 +66,33 @@ pub async fn drill(
             answers.push(answer);
         }
         answers.sort_by_key(|answer| (Some(answer.node) != leader, answer.node));
-        let from = state.services.get(&service).and_then(|service| service.target().map(ToString::to_string));
-        let checks = Rehearsal { state: &state, intent: &intent, leader, confirmed, answers: &answers }.judge();
+        let from = state
+            .services
+            .get(&service)
+            .and_then(|service| service.target().map(ToString::to_string));
+        let checks = Rehearsal {
+            state: &state,
+            intent: &intent,
+            leader,
+            confirmed,
+            answers: &answers,
+        }
+        .judge();
         let report = v1::DrillReport {
             service: service.to_string(),
             from,
             to: intent.to.to_string(),
             epoch: intent.epoch.0,
-            stops: u32::try_from(checks.iter().filter(|check| check.stops).count()).unwrap_or(u32::MAX),
+            stops: u32::try_from(checks.iter().filter(|check| check.stops).count())
+                .unwrap_or(u32::MAX),
             conclusion: conclusion(&intent, &checks),
             findings: checks.into_iter().map(finding).collect(),
             took_ms: ms(began.elapsed()),
             answered_by: info.answered_by,
         };
-        let report = v1::DrillResponse { message: Some(v1::drill_response::Message::Report(report)) };
+        let report = v1::DrillResponse {
+            message: Some(v1::drill_response::Message::Report(report)),
+        };
         let _ = messages.send(Ok(report)).await;
     };
     tokio::spawn(rehearsal);
@@ -83,11 +101,19 @@ pub async fn drill(
 
 /// The failover to rehearse.
 fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Result<Intent, Status> {
-    let current = state.services.get(service).ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
+    let current = state
+        .services
+        .get(service)
+        .ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     if let Some(region) = to.filter(|to| current.service.region(to).is_none()) {
-        return Err(refused(Refusal::NoRegion { service: service.clone(), region: region.clone() }));
+        return Err(refused(Refusal::NoRegion {
+            service: service.clone(),
+            region: region.clone(),
+        }));
     }
-    let intent = state.drill_intent(service, to).ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
+    let intent = state
+        .drill_intent(service, to)
+        .ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     if current.target() == Some(&intent.to) {
         return Err(refused(current.refuse_target(&intent.to)));
     }
@@ -95,26 +121,40 @@ fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Resu
 }
 
 /// Asks every member to inspect, and returns their answers as they arrive.
-pub fn inspect_all(cluster: Arc<dyn Cluster>, inspection: InspectionRequest) -> mpsc::Receiver<NodeAnswer> {
+pub fn inspect_all(
+    cluster: Arc<dyn Cluster>,
+    inspection: InspectionRequest,
+) -> mpsc::Receiver<NodeAnswer> {
     let (to, answers) = mpsc::channel(BUFFER);
     tokio::spawn(async move {
         // The nodes keep to `INSPECTION_TIMEOUT` themselves; the rest is for the network.
-        let _ = timeout(INSPECTION_TIMEOUT + INSPECTION_TIMEOUT / 4, cluster.inspect(inspection, to)).await;
+        let _ = timeout(
+            INSPECTION_TIMEOUT + INSPECTION_TIMEOUT / 4,
+            cluster.inspect(inspection, to),
+        )
+        .await;
     });
     answers
 }
 
 /// The progress message for one answer.
 pub fn describe_answer(answer: &NodeAnswer) -> String {
-    let NodeAnswer { node, site, took, .. } = answer;
+    let NodeAnswer {
+        node, site, took, ..
+    } = answer;
     match &answer.found {
-        Ok(_) => format!("node {node} ({site}) answered after {}", human_duration(*took)),
+        Ok(_) => format!(
+            "node {node} ({site}) answered after {}",
+            human_duration(*took)
+        ),
         Err(why) => format!("node {node} ({site}) did not answer: {why}"),
     }
 }
 
 fn progress(text: String) -> v1::DrillResponse {
-    v1::DrillResponse { message: Some(v1::drill_response::Message::Progress(text)) }
+    v1::DrillResponse {
+        message: Some(v1::drill_response::Message::Progress(text)),
+    }
 }
 
 /// The result of a check as the API has it.

@@ -30,8 +30,15 @@ pub fn status<const N: usize>(
     message: impl Into<String>,
     metadata: [(&str, String); N],
 ) -> Status {
-    let metadata: HashMap<String, String> = metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-    Status::with_error_details(code, message, ErrorDetails::with_error_info(reason, DOMAIN, metadata))
+    let metadata: HashMap<String, String> = metadata
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value))
+        .collect();
+    Status::with_error_details(
+        code,
+        message,
+        ErrorDetails::with_error_info(reason, DOMAIN, metadata),
+    )
 }
 
 /// Everything that is wrong with a request.
@@ -46,24 +53,43 @@ pub fn invalid(message: impl Into<String>, violations: Vec<Violation>) -> Status
 pub fn invalid_field(field: &str, description: impl Into<String>) -> Status {
     let description = description.into();
     let message = format!("{field}: {description}");
-    invalid(message, vec![Violation { field: field.to_owned(), description }])
+    invalid(
+        message,
+        vec![Violation {
+            field: field.to_owned(),
+            description,
+        }],
+    )
 }
 
 impl From<ClusterError> for Status {
     fn from(error: ClusterError) -> Self {
         let message = error.to_string();
         match error {
-            ClusterError::NotInitialised => status(Code::FailedPrecondition, NOT_INITIALISED, message, []),
-            ClusterError::AlreadyInitialised => status(Code::FailedPrecondition, "ALREADY_INITIALISED", message, []),
-            ClusterError::Unavailable { leader: Some((id, address)), .. } => status(
+            ClusterError::NotInitialised => {
+                status(Code::FailedPrecondition, NOT_INITIALISED, message, [])
+            }
+            ClusterError::AlreadyInitialised => {
+                status(Code::FailedPrecondition, "ALREADY_INITIALISED", message, [])
+            }
+            ClusterError::Unavailable {
+                leader: Some((id, address)),
+                ..
+            } => status(
                 Code::Unavailable,
                 "NO_LEADER_HERE",
                 message,
                 [(LEADER, id.to_string()), (LEADER_ADDRESS, address)],
             ),
-            ClusterError::Unavailable { leader: None, .. } => status(Code::Unavailable, "NO_LEADER", message, []),
-            ClusterError::OutcomeUnknown => status(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", message, []),
-            ClusterError::Forbidden { reason, .. } => status(Code::FailedPrecondition, reason, message, []),
+            ClusterError::Unavailable { leader: None, .. } => {
+                status(Code::Unavailable, "NO_LEADER", message, [])
+            }
+            ClusterError::OutcomeUnknown => {
+                status(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", message, [])
+            }
+            ClusterError::Forbidden { reason, .. } => {
+                status(Code::FailedPrecondition, reason, message, [])
+            }
             ClusterError::NoMember(_) => status(Code::NotFound, "NO_MEMBER", message, []),
             ClusterError::Invalid(violations) => invalid(message, violations),
             ClusterError::Internal(_) => status(Code::Internal, "INTERNAL", message, []),
@@ -78,14 +104,20 @@ pub fn refused(refusal: Refusal) -> Status {
     match refusal {
         Refusal::NoService(_) => status(Code::NotFound, "NO_SERVICE", message, []),
         Refusal::NoRegion { .. } => status(Code::NotFound, "NO_REGION", message, []),
-        Refusal::Epoch { current, .. } => {
-            status(Code::Aborted, "EPOCH_CHANGED", message, [(EPOCH, current.to_string())])
-        }
+        Refusal::Epoch { current, .. } => status(
+            Code::Aborted,
+            "EPOCH_CHANGED",
+            message,
+            [(EPOCH, current.to_string())],
+        ),
         Refusal::AlreadyActive(_) => forbidden("ALREADY_ACTIVE"),
         Refusal::UnderWay { .. } => forbidden("UNDER_WAY"),
-        Refusal::Rule { rule, .. } => {
-            status(Code::FailedPrecondition, "RULE", message, [(RULE, rule.as_str().to_owned())])
-        }
+        Refusal::Rule { rule, .. } => status(
+            Code::FailedPrecondition,
+            "RULE",
+            message,
+            [(RULE, rule.as_str().to_owned())],
+        ),
         Refusal::NotOpen(_) => forbidden("NOT_OPEN"),
         Refusal::SwitchOpen(_) => forbidden("SWITCH_OPEN"),
         Refusal::ActiveRegionRemoved(_) => forbidden("ACTIVE_REGION_REMOVED"),
@@ -117,9 +149,21 @@ pub fn forbidden(reason: &str, message: impl Into<String>, violations: Vec<Viola
 
 /// The violations that a status carries.
 pub fn violations(status: &Status) -> Vec<Violation> {
-    let fields = status.get_details_bad_request().map(|details| details.field_violations).unwrap_or_default();
-    let fields = fields.into_iter().map(|v| Violation { field: v.field, description: v.description });
-    let others = status.get_details_precondition_failure().map(|details| details.violations).unwrap_or_default();
-    let others = others.into_iter().map(|v| Violation { field: v.subject, description: v.description });
+    let fields = status
+        .get_details_bad_request()
+        .map(|details| details.field_violations)
+        .unwrap_or_default();
+    let fields = fields.into_iter().map(|v| Violation {
+        field: v.field,
+        description: v.description,
+    });
+    let others = status
+        .get_details_precondition_failure()
+        .map(|details| details.violations)
+        .unwrap_or_default();
+    let others = others.into_iter().map(|v| Violation {
+        field: v.subject,
+        description: v.description,
+    });
     fields.chain(others).collect()
 }

@@ -70,7 +70,11 @@ impl Histories {
     /// Exports what `cluster` records; streams end when `shutdown` is cancelled.
     #[must_use]
     pub fn new(cluster: Arc<dyn Cluster>, shutdown: CancellationToken, exports: Exports) -> Self {
-        Self { cluster, shutdown, exports }
+        Self {
+            cluster,
+            shutdown,
+            exports,
+        }
     }
 }
 
@@ -79,25 +83,43 @@ impl HistoryService for Histories {
     type ExportHistoryStream = Exporting;
 
     async fn export_history(&self, request: Request<v1::ExportHistoryRequest>) -> Reply<Exporting> {
-        let v1::ExportHistoryRequest { from_wall_ms, to_wall_ms } = request.into_inner();
-        let to = if to_wall_ms == 0 { u64::MAX } else { to_wall_ms };
+        let v1::ExportHistoryRequest {
+            from_wall_ms,
+            to_wall_ms,
+        } = request.into_inner();
+        let to = if to_wall_ms == 0 {
+            u64::MAX
+        } else {
+            to_wall_ms
+        };
         let Some(recorder) = self.cluster.history() else {
             let message = "this node records no history: its configuration says enabled = false, or the disk refused";
             return Err(status(Code::FailedPrecondition, "HISTORY_OFF", message, []));
         };
         let permit = self.exports.begin()?;
-        let segments = find(recorder, from_wall_ms, to).await.map_err(|error| unreadable(&error))?;
+        let segments = find(recorder, from_wall_ms, to)
+            .await
+            .map_err(|error| unreadable(&error))?;
         let mut node = 0;
-        self.cluster.with_state(&mut |_, read| node = read.answered_by);
+        self.cluster
+            .with_state(&mut |_, read| node = read.answered_by);
         let (messages, export) = mpsc::channel(BUFFER);
-        tokio::spawn(send(segments, node, messages, self.shutdown.clone(), permit));
+        tokio::spawn(send(
+            segments,
+            node,
+            messages,
+            self.shutdown.clone(),
+            permit,
+        ));
         Ok(Response::new(Box::pin(ReceiverStream::new(export))))
     }
 
     type BackupStream = BackingUp;
 
     async fn backup(&self, request: Request<v1::BackupRequest>) -> Reply<BackingUp> {
-        self.cluster.catch_up(convert::consistency(request.into_inner().consistency)).await?;
+        self.cluster
+            .catch_up(convert::consistency(request.into_inner().consistency))
+            .await?;
         let permit = self.exports.begin()?;
         let mut rest = compute(|| self.cluster.backup()).await;
         let (messages, backup) = mpsc::channel(BUFFER);
@@ -121,7 +143,12 @@ impl HistoryService for Histories {
 }
 
 fn unreadable(error: &io::Error) -> Status {
-    status(Code::Internal, "HISTORY_UNREADABLE", format!("the history cannot be read: {error}"), [])
+    status(
+        Code::Internal,
+        "HISTORY_UNREADABLE",
+        format!("the history cannot be read: {error}"),
+        [],
+    )
 }
 
 async fn find(recorder: Arc<Recorder>, from: u64, to: u64) -> io::Result<Vec<Segment>> {
@@ -140,7 +167,13 @@ async fn send(
     _permit: OwnedSemaphorePermit,
 ) {
     let total_bytes = segments.iter().map(|segment| segment.bytes).sum();
-    let message = |data| Ok(v1::ExportHistoryResponse { data, total_bytes, answered_by: node });
+    let message = |data| {
+        Ok(v1::ExportHistoryResponse {
+            data,
+            total_bytes,
+            answered_by: node,
+        })
+    };
     // An empty history also needs an answer.
     if segments.is_empty() {
         let _ = to.send(message(bytes::Bytes::new())).await;
@@ -184,7 +217,9 @@ async fn read(path: PathBuf, file: Option<File>, left: u64) -> io::Result<(File,
             None => File::open(path)?,
         };
         let mut data = Vec::with_capacity(CHUNK);
-        (&mut file).take(left.min(CHUNK as u64)).read_to_end(&mut data)?;
+        (&mut file)
+            .take(left.min(CHUNK as u64))
+            .read_to_end(&mut data)?;
         Ok((file, data))
     };
     spawn_blocking(read).await.map_err(io::Error::other)?

@@ -84,14 +84,21 @@ pub async fn api(
     let exports = history::Exports::default();
     let routes = Routes::default()
         .add_service(
-            VerdictServiceServer::new(verdict::Verdicts::new(cluster.clone(), shutdown.clone(), exports.clone()))
-                .max_decoding_message_size(MESSAGE_LIMIT),
+            VerdictServiceServer::new(verdict::Verdicts::new(
+                cluster.clone(),
+                shutdown.clone(),
+                exports.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_LIMIT),
         )
         .add_service(
             HistoryServiceServer::new(history::Histories::new(cluster.clone(), shutdown, exports))
                 .max_decoding_message_size(MESSAGE_LIMIT),
         )
-        .add_service(AdminServiceServer::new(admin::Admin::new(cluster)).max_decoding_message_size(MESSAGE_LIMIT))
+        .add_service(
+            AdminServiceServer::new(admin::Admin::new(cluster))
+                .max_decoding_message_size(MESSAGE_LIMIT),
+        )
         .add_service(health_server)
         .add_service(reflection().build_v1()?)
         .add_service(reflection().build_v1alpha()?);
@@ -100,7 +107,11 @@ pub async fn api(
 
 /// Sets what `grpc.health.v1` answers: a node serves when it has a state and a leader.
 pub async fn set_health(health: &HealthReporter, serving: bool) {
-    let status = if serving { ServingStatus::Serving } else { ServingStatus::NotServing };
+    let status = if serving {
+        ServingStatus::Serving
+    } else {
+        ServingStatus::NotServing
+    };
     for name in HEALTH_NAMES {
         health.set_service_status(name, status).await;
     }
@@ -135,9 +146,10 @@ pub fn ready(cluster: &dyn Cluster) -> Result<(), String> {
     cluster.with_state(&mut |_, read| age = read.age_ms.map(Duration::from_millis));
     match age {
         None => Err("this node has not heard from a leader yet".into()),
-        Some(age) if age > MAX_STATE_AGE => {
-            Err(format!("this node has not heard from a leader for {}", human_duration(age)))
-        }
+        Some(age) if age > MAX_STATE_AGE => Err(format!(
+            "this node has not heard from a leader for {}",
+            human_duration(age)
+        )),
         Some(_) => Ok(()),
     }
 }
@@ -146,7 +158,11 @@ pub fn ready(cluster: &dyn Cluster) -> Result<(), String> {
 pub fn verdicts_json(cluster: &dyn Cluster) -> serde_json::Value {
     let mut answer = v1::ListVerdictsResponse::default();
     cluster.with_state(&mut |state, read| {
-        answer.verdicts = state.services.values().map(|service| convert::service_verdict(state, service)).collect();
+        answer.verdicts = state
+            .services
+            .values()
+            .map(|service| convert::service_verdict(state, service))
+            .collect();
         answer.read = Some(read);
     });
     let mut json = serde_json::to_value(answer).unwrap_or_default();

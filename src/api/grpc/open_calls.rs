@@ -27,9 +27,15 @@ pub struct OpenCallsLayer {
 impl OpenCallsLayer {
     /// Counts a call until the permit is dropped. Fails with the limit if this caller has that many already.
     fn begin(&self, caller: &Identity) -> Result<OwnedSemaphorePermit, usize> {
-        let limit = if matches!(caller, Identity::Node { .. }) { NODE } else { PERSON };
+        let limit = if matches!(caller, Identity::Node { .. }) {
+            NODE
+        } else {
+            PERSON
+        };
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
-        let calls = free.entry(caller.clone()).or_insert_with(|| Arc::new(Semaphore::new(limit)));
+        let calls = free
+            .entry(caller.clone())
+            .or_insert_with(|| Arc::new(Semaphore::new(limit)));
         calls.clone().try_acquire_owned().map_err(|_| limit)
     }
 }
@@ -38,7 +44,10 @@ impl<S> Layer<S> for OpenCallsLayer {
     type Service = OpenCalls<S>;
 
     fn layer(&self, inner: S) -> OpenCalls<S> {
-        OpenCalls { inner, layer: self.clone() }
+        OpenCalls {
+            inner,
+            layer: self.clone(),
+        }
     }
 }
 
@@ -67,7 +76,9 @@ where
         let permit = match caller.map_or(Err(0), |caller| self.layer.begin(caller)) {
             Ok(permit) => permit,
             Err(limit) => {
-                let message = format!("you have {limit} calls open on this node: end one, or try again later");
+                let message = format!(
+                    "you have {limit} calls open on this node: end one, or try again later"
+                );
                 let busy = status(Code::ResourceExhausted, "TOO_MANY_CALLS", message, []);
                 return Box::pin(async move { Ok(busy.into_http()) });
             }
@@ -95,16 +106,21 @@ mod tests {
     #[tokio::test]
     async fn a_caller_has_a_limited_number_of_open_calls() {
         let answer = |_: http::Request<()>| async {
-            let body = Body::new(http_body_util::Full::new(bytes::Bytes::from_static(b"answer")));
+            let body = Body::new(http_body_util::Full::new(bytes::Bytes::from_static(
+                b"answer",
+            )));
             Ok::<_, std::convert::Infallible>(http::Response::new(body))
         };
         let service = OpenCallsLayer::default().layer(service_fn(answer));
         let call = async |caller: &str| {
             let mut request = http::Request::new(());
-            request.extensions_mut().insert(caller.parse::<Identity>().unwrap());
+            request
+                .extensions_mut()
+                .insert(caller.parse::<Identity>().unwrap());
             service.clone().oneshot(request).await.unwrap()
         };
-        let is_refused = |response: &http::Response<Body>| response.headers().contains_key("grpc-status");
+        let is_refused =
+            |response: &http::Response<Body>| response.headers().contains_key("grpc-status");
         let mut open = vec![];
         for _ in 0..PERSON {
             open.push(call("quorate://c/viewer/eve").await);

@@ -18,9 +18,9 @@ use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
 use crate::core::{
-    Action, AnswerChange, Command, Effect, Hash, LogTime, Position, Probe, Record, RecordValue, Refusal, Region,
-    RegionName, Response, RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State, failback_wait, hash,
-    human_duration, millis,
+    Action, AnswerChange, Command, Effect, Hash, LogTime, Position, Probe, Record, RecordValue,
+    Refusal, Region, RegionName, Response, RrSet, Service, ServiceName, ServiceState, Site,
+    SlowHeartbeat, State, failback_wait, hash, human_duration, millis,
 };
 use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use crate::leader::reconcile::{answered_region, describe_answers};
@@ -31,16 +31,22 @@ use crate::runtime::unix_time;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a service file would change.
-pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::PreviewServiceResponse, Status> {
+pub async fn preview(
+    cluster: Arc<dyn Cluster>,
+    toml: String,
+) -> Result<v1::PreviewServiceResponse, Status> {
     cluster.redirect_to_leader()?;
     let (service, warnings) = parse(&toml)?;
     let make_plan = |state: &State| {
         let plan = Plan::new(state, service, toml)?;
         let region = plan.service.service.regions.first();
-        let blindness = region.and_then(|region| state.too_few_sites_warning(&plan.service, &region.name));
+        let blindness =
+            region.and_then(|region| state.too_few_sites_warning(&plan.service, &region.name));
         Ok::<_, Refusal>((plan, blindness))
     };
-    let (plan, _) = cluster.read(v1::Consistency::Linearizable, make_plan).await?;
+    let (plan, _) = cluster
+        .read(v1::Consistency::Linearizable, make_plan)
+        .await?;
     let (plan, blindness) = plan.map_err(refused)?;
     let answers = plan.ask_nodes(cluster).await;
     let findings = plan.findings(&answers).await;
@@ -48,7 +54,11 @@ pub async fn preview(cluster: Arc<dyn Cluster>, toml: String) -> Result<v1::Prev
     let confirmation = Confirmation::of(&plan).to_string();
     // Callers may take an empty effect to mean that nobody has to be asked.
     let has_risk = findings.iter().any(|finding| finding.confirm);
-    let effect = if has_risk { confirmation.clone() } else { plan.effect.digest() };
+    let effect = if has_risk {
+        confirmation.clone()
+    } else {
+        plan.effect.digest()
+    };
 
     let mut changes = plan.effect_changes();
     changes.extend(findings);
@@ -71,9 +81,21 @@ pub async fn preview_removal(
     cluster: Arc<dyn Cluster>,
     name: ServiceName,
 ) -> Result<v1::PreviewServiceResponse, Status> {
-    let find = |state: &State| state.services.get(&name).map(|service| service.service.clone());
+    let find = |state: &State| {
+        state
+            .services
+            .get(&name)
+            .map(|service| service.service.clone())
+    };
     let (service, _) = cluster.read(v1::Consistency::Linearizable, find).await?;
-    let Some(Service { records, observe_only, .. }) = service else { return Err(refused(Refusal::NoService(name))) };
+    let Some(Service {
+        records,
+        observe_only,
+        ..
+    }) = service
+    else {
+        return Err(refused(Refusal::NoService(name)));
+    };
     let request = InspectionRequest {
         service: Some(name.clone()),
         new_records: records.clone(),
@@ -81,25 +103,50 @@ pub async fn preview_removal(
         ..InspectionRequest::default()
     };
     let answers = all(inspect_all(cluster, request)).await;
-    let follows = if observe_only { "Quorate does not observe it any more" } else { "nobody moves it any more" };
+    let follows = if observe_only {
+        "Quorate does not observe it any more"
+    } else {
+        "nobody moves it any more"
+    };
     let mut fences = BTreeSet::new();
     let mut changes = vec![];
     for (i, record) in records.iter().enumerate() {
-        let found = inspections(&answers).find_map(|(_, found)| found.new_records.get(i)?.as_ref().ok());
-        let old = found.and_then(|found| found.answer.as_ref()).map(ToString::to_string);
+        let found =
+            inspections(&answers).find_map(|(_, found)| found.new_records.get(i)?.as_ref().ok());
+        let old = found
+            .and_then(|found| found.answer.as_ref())
+            .map(ToString::to_string);
         let detail = match (found, &old) {
             (_, Some(old)) => format!("{record} stays at {old}, and {follows}"),
             (Some(_), None) => format!("{record} does not exist"),
-            (None, None) => format!("{record} stays as it is, and {follows}; no node can read it now"),
+            (None, None) => {
+                format!("{record} stays as it is, and {follows}; no node can read it now")
+            }
         };
-        let hint = if observe_only { "" } else { "delete it at the DNS provider if nobody needs it" };
-        changes.push(ServiceChange { old, ..change("dropped", Some(record), detail, hint, true) });
+        let hint = if observe_only {
+            ""
+        } else {
+            "delete it at the DNS provider if nobody needs it"
+        };
+        changes.push(ServiceChange {
+            old,
+            ..change("dropped", Some(record), detail, hint, true)
+        });
         fences.extend(found.and_then(|found| found.fence.clone()));
     }
-    let hint =
-        format!("delete it with the record, or when another cluster takes over; if you apply {name} again, leave it");
-    changes.extend(fences.iter().map(|place| change("fence", None, format!("{place} stays, too"), &hint, true)));
-    Ok(v1::PreviewServiceResponse { service: name.to_string(), changes, ..Default::default() })
+    let hint = format!(
+        "delete it with the record, or when another cluster takes over; if you apply {name} again, leave it"
+    );
+    changes.extend(
+        fences
+            .iter()
+            .map(|place| change("fence", None, format!("{place} stays, too"), &hint, true)),
+    );
+    Ok(v1::PreviewServiceResponse {
+        service: name.to_string(),
+        changes,
+        ..Default::default()
+    })
 }
 
 /// What the state says about a new service file, and what only the nodes can say.
@@ -130,38 +177,78 @@ impl Plan {
             let region = before.and_then(|before| before.service.region(region));
             region.is_some_and(|region| region.probes.contains(probe))
         };
-        let probes = service.regions.iter().flat_map(|region| region.probes.iter().map(|probe| (&region.name, probe)));
+        let probes = service
+            .regions
+            .iter()
+            .flat_map(|region| region.probes.iter().map(|probe| (&region.name, probe)));
         let probes = probes.filter(|(region, probe)| !has_probe(region, probe));
-        let probes = probes.map(|(region, probe)| (region.clone(), probe.clone())).collect();
-        let is_known = |region: &&Region| before.is_some_and(|before| before.service.regions.contains(region));
-        let new_regions = service.regions.iter().filter(|region| !is_known(region)).cloned().collect();
+        let probes = probes
+            .map(|(region, probe)| (region.clone(), probe.clone()))
+            .collect();
+        let is_known =
+            |region: &&Region| before.is_some_and(|before| before.service.regions.contains(region));
+        let new_regions = service
+            .regions
+            .iter()
+            .filter(|region| !is_known(region))
+            .cloned()
+            .collect();
         let has_record = |record: &&Record| {
             // Quorate has not written the records of a service that it only observed.
-            let before = before.filter(|before| service.observe_only || !before.service.observe_only);
-            before.is_some_and(|before| before.service.records.iter().any(|old| old.is_same(record)))
+            let before =
+                before.filter(|before| service.observe_only || !before.service.observe_only);
+            before
+                .is_some_and(|before| before.service.records.iter().any(|old| old.is_same(record)))
         };
-        let records = service.records.iter().filter(|record| !has_record(record)).cloned().collect();
+        let records = service
+            .records
+            .iter()
+            .filter(|record| !has_record(record))
+            .cloned()
+            .collect();
 
         if before.is_none_or(|before| before.service != service) {
             state.check_beside_others(&service)?;
         }
         let (name, mut after) = (service.name.clone(), state.excerpt(&service.name));
         let (confirmed, by) = (effect.digest(), String::new());
-        let action = Action::ApplyService { service: Box::new(service), source, by, confirmed };
-        let next = Position { index: state.position.index + 1, ..state.position };
+        let action = Action::ApplyService {
+            service: Box::new(service),
+            source,
+            by,
+            confirmed,
+        };
+        let next = Position {
+            index: state.position.index + 1,
+            ..state.position
+        };
         // The state has no wall time before its first window.
-        let wall = if state.wall > 0 { state.wall } else { millis(unix_time()) };
-        let result = match after.apply(next, &Command { at: LogTime::default(), wall, action }) {
+        let wall = if state.wall > 0 {
+            state.wall
+        } else {
+            millis(unix_time())
+        };
+        let result = match after.apply(
+            next,
+            &Command {
+                at: LogTime::default(),
+                wall,
+                action,
+            },
+        ) {
             Response::Refused(refusal) => return Err(refusal),
             response => apply_result(&response, before.is_some()),
         };
         let planned = state.planned_switch(&name);
-        let earlier_switch = after
-            .planned_switch(&name)
-            .filter(|(to, wait)| planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait));
+        let earlier_switch = after.planned_switch(&name).filter(|(to, wait)| {
+            planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait)
+        });
         let old_service = before.map(|before| before.service.clone());
         let old_revision = before.map(|before| before.revision);
-        let service = after.services.remove(&name).ok_or(Refusal::NoService(name))?;
+        let service = after
+            .services
+            .remove(&name)
+            .ok_or(Refusal::NoService(name))?;
         let slow_heartbeat = state.slow_heartbeat(&service);
         Ok(Self {
             result,
@@ -198,8 +285,16 @@ impl Plan {
             new_records: self.records.clone(),
             observe_only: service.observe_only,
             new_probes: self.probes.clone(),
-            new_regions: service.regions.iter().map(|region| region.name.clone()).collect(),
-            tables: if self.slow_heartbeat.is_some() { service.tables().cloned().collect() } else { vec![] },
+            new_regions: service
+                .regions
+                .iter()
+                .map(|region| region.name.clone())
+                .collect(),
+            tables: if self.slow_heartbeat.is_some() {
+                service.tables().cloned().collect()
+            } else {
+                vec![]
+            },
             ..InspectionRequest::default()
         };
         all(inspect_all(cluster, inspection)).await
@@ -211,11 +306,17 @@ impl Plan {
         changes.extend(self.new_records(answers));
         changes.extend(self.new_probes(answers));
         changes.extend(self.heartbeat_change(answers));
-        let untested = self.new_regions.iter().map(|region| untested_values(region, self.old_region(&region.name)));
+        let untested = self
+            .new_regions
+            .iter()
+            .map(|region| untested_values(region, self.old_region(&region.name)));
         changes.extend(join_all(untested).await.into_iter().flatten());
         changes.extend(answers.iter().filter_map(|answer| {
             let why = answer.found.as_ref().err()?;
-            let detail = format!("node {} ({}) did not answer: {why}", answer.node, answer.site);
+            let detail = format!(
+                "node {} ({}) did not answer: {why}",
+                answer.node, answer.site
+            );
             Some(change("node", None, detail, "", false))
         }));
         changes
@@ -223,43 +324,81 @@ impl Plan {
 
     /// Whether the finding is about a new record that no node could read.
     pub fn is_about_unread_record(&self, finding: &ServiceChange, answers: &[NodeAnswer]) -> bool {
-        let is_read = |i| inspections(answers).any(|(_, found)| matches!(found.new_records.get(i), Some(Ok(_))));
+        let is_read = |i| {
+            inspections(answers).any(|(_, found)| matches!(found.new_records.get(i), Some(Ok(_))))
+        };
         let mut records = self.records.iter().enumerate();
         records.any(|(i, record)| finding.record == Some(record.to_string()) && !is_read(i))
     }
 
     /// The effect, change by change.
     fn effect_changes(&self) -> Vec<ServiceChange> {
-        let Self { effect: Effect { answers, dropped, failback, begins_to_write }, service, .. } = self;
+        let Self {
+            effect:
+                Effect {
+                    answers,
+                    dropped,
+                    failback,
+                    begins_to_write,
+                },
+            service,
+            ..
+        } = self;
         let name = &service.service.name;
         let mut changes = vec![];
         changes.extend(match begins_to_write {
             Some(true) => {
-                let detail = format!("Quorate begins to write the records of {name}, and switches them from now on");
-                let hint = "let no other system move them any more: the two would work against each other";
+                let detail = format!(
+                    "Quorate begins to write the records of {name}, and switches them from now on"
+                );
+                let hint =
+                    "let no other system move them any more: the two would work against each other";
                 Some(change("mode", None, detail, hint, true))
             }
             Some(false) => {
-                let detail = format!("{name} loses its failover: Quorate writes nothing any more, and only observes");
-                Some(change("mode", None, detail, "another system must move the records from now on", true))
+                let detail = format!(
+                    "{name} loses its failover: Quorate writes nothing any more, and only observes"
+                );
+                Some(change(
+                    "mode",
+                    None,
+                    detail,
+                    "another system must move the records from now on",
+                    true,
+                ))
             }
             None if service.service.observe_only && self.result == v1::ApplyResult::Created => {
-                Some(change("mode", None, format!("Quorate only observes {name}: nothing is written"), "", false))
+                Some(change(
+                    "mode",
+                    None,
+                    format!("Quorate only observes {name}: nothing is written"),
+                    "",
+                    false,
+                ))
             }
             None => None,
         });
-        for AnswerChange { record, old, new } in answers.iter().filter(|change| change.old.is_some()) {
+        for AnswerChange { record, old, new } in
+            answers.iter().filter(|change| change.old.is_some())
+        {
             changes.push(answer(record, old.as_ref(), new));
         }
         for (record, rrset) in dropped {
             let detail = format!("{record} loses its failover and stays at {rrset}");
-            let hint = format!("is this file for another service? then change its `name`: `{name}` exists already");
+            let hint = format!(
+                "is this file for another service? then change its `name`: `{name}` exists already"
+            );
             let old = Some(rrset.to_string());
-            changes.push(ServiceChange { old, ..change("dropped", Some(record), detail, &hint, true) });
+            changes.push(ServiceChange {
+                old,
+                ..change("dropped", Some(record), detail, &hint, true)
+            });
         }
         if let Some(region) = failback {
             let wait = human_duration(failback_wait(service.service.policy.steady));
-            let detail = format!("traffic returns to {region} by itself, once {region} has been up for {wait}");
+            let detail = format!(
+                "traffic returns to {region} by itself, once {region} has been up for {wait}"
+            );
             changes.push(change("failback", None, detail, "", true));
         }
         changes
@@ -273,7 +412,11 @@ impl Plan {
             return None;
         }
         let name = &self.service.service.name;
-        let when = if wait.is_zero() { "at once".to_owned() } else { format!("in {}", human_duration(*wait)) };
+        let when = if wait.is_zero() {
+            "at once".to_owned()
+        } else {
+            format!("in {}", human_duration(*wait))
+        };
         let detail = format!("traffic moves: with this file, {name} switches to {to} {when}");
         Some(change("switch", None, detail, "", true))
     }
@@ -281,16 +424,24 @@ impl Plan {
     /// A limit that a healthy table would fail. A strongly consistent table needs no heartbeat.
     fn heartbeat_change(&self, answers: &[NodeAnswer]) -> Option<ServiceChange> {
         let slow = self.slow_heartbeat?;
-        let is_strong = |table| inspections(answers).any(|(_, found)| found.strong_tables.contains(table));
+        let is_strong =
+            |table| inspections(answers).any(|(_, found)| found.strong_tables.contains(table));
         let new = &self.service.service;
         if new.tables().all(is_strong) {
             return None;
         }
         // A person has confirmed this limit already, or the file is not what changed.
         let is_as_before = self.old_service.as_ref().is_some_and(|old| {
-            old.policy.max_replication_lag == new.policy.max_replication_lag && old.tables().eq(new.tables())
+            old.policy.max_replication_lag == new.policy.max_replication_lag
+                && old.tables().eq(new.tables())
         });
-        Some(change("heartbeat", None, slow.to_string(), &slow.advice(), !is_as_before))
+        Some(change(
+            "heartbeat",
+            None,
+            slow.to_string(),
+            &slow.advice(),
+            !is_as_before,
+        ))
     }
 
     /// What the new records answer now, and whether Quorate can take them over.
@@ -298,14 +449,17 @@ impl Plan {
         let mut changes = vec![];
         let mut found = vec![];
         for (i, record) in self.records.iter().enumerate() {
-            let readings =
-                || inspections(answers).filter_map(|(answer, found)| Some((answer, found.new_records.get(i)?)));
+            let readings = || {
+                inspections(answers)
+                    .filter_map(|(answer, found)| Some((answer, found.new_records.get(i)?)))
+            };
             let problem = |reading: &'_ Result<NewRecord, String>| match reading {
                 Ok(reading) => reading.refusal.clone(),
                 Err(why) => Some(why.clone()),
             };
-            let problems: Vec<_> =
-                readings().filter_map(|(answer, reading)| Some((&answer.site, problem(reading)?))).collect();
+            let problems: Vec<_> = readings()
+                .filter_map(|(answer, reading)| Some((&answer.site, problem(reading)?)))
+                .collect();
             let can_write = problems.len() < readings().count();
             let failures = by_reason(problems.iter().map(|(site, why)| (*site, why)));
             match readings().find_map(|(_, reading)| reading.as_ref().ok()) {
@@ -318,21 +472,35 @@ impl Plan {
                     let detail = format!("no node can read {record}: {failures}");
                     changes.push(unread(record, detail, hint));
                 }
-                Some(NewRecord { conflict: Some(why), .. }) => {
+                Some(NewRecord {
+                    conflict: Some(why),
+                    ..
+                }) => {
                     changes.push(change("record", Some(record), why.clone(), "", true));
                 }
-                Some(NewRecord { answer, fence, epoch, conflict: None, .. }) => {
+                Some(NewRecord {
+                    answer,
+                    fence,
+                    epoch,
+                    conflict: None,
+                    ..
+                }) => {
                     found.push((record, answer.as_ref()));
-                    if let (Some(place), Some(epoch)) = (fence, epoch.filter(|epoch| *epoch > self.service.epoch)) {
+                    if let (Some(place), Some(epoch)) =
+                        (fence, epoch.filter(|epoch| *epoch > self.service.epoch))
+                    {
                         let detail = format!(
                             "{place} says that a cluster of this name wrote {record} under epoch {epoch}, and it was not this one"
                         );
-                        let hint =
-                            "does another cluster of this name run? two would move the record against each other";
+                        let hint = "does another cluster of this name run? two would move the record against each other";
                         changes.push(change("fence", Some(record), detail, hint, true));
                     }
                     if !failures.is_empty() {
-                        let who = if can_write { "some nodes cannot" } else { "no node can" };
+                        let who = if can_write {
+                            "some nodes cannot"
+                        } else {
+                            "no node can"
+                        };
                         let detail = format!("{who} write {record}: {failures}");
                         let hint = "`quoratectl provider check --policy` prints the rights that are needed";
                         changes.push(change("record", Some(record), detail, hint, !can_write));
@@ -349,14 +517,26 @@ impl Plan {
             return changes;
         };
         if self.service.service.observe_only {
-            changes.push(change("record", None, format!("{} ({region})", describe_answers(&found)), "", false));
+            changes.push(change(
+                "record",
+                None,
+                format!("{} ({region})", describe_answers(&found)),
+                "",
+                false,
+            ));
             return changes;
         }
         let desired = self.service.answers(&region);
         for (record, old) in found {
-            let Some((_, new)) = desired.iter().find(|(desired, _)| desired == record) else { continue };
+            let Some((_, new)) = desired.iter().find(|(desired, _)| desired == record) else {
+                continue;
+            };
             let is_foreign = old.is_some_and(|old| !self.service.is_ours(record, old));
-            changes.push(if is_foreign { self.not_one_region(&[(record, old)]) } else { answer(record, old, new) });
+            changes.push(if is_foreign {
+                self.not_one_region(&[(record, old)])
+            } else {
+                answer(record, old, new)
+            });
         }
         changes
     }
@@ -364,16 +544,26 @@ impl Plan {
     /// Records that answer something else than one region. Quorate does not overwrite them unasked.
     fn not_one_region(&self, found: &[(&Record, Option<&RrSet>)]) -> ServiceChange {
         let answers = describe_answers(found);
-        let Service { name, observe_only, .. } = &self.service.service;
+        let Service {
+            name, observe_only, ..
+        } = &self.service.service;
         let hint = if !observe_only {
-            &format!("let DNS answer one region first; or apply the file, then see `quoratectl explain {name}`")
+            &format!(
+                "let DNS answer one region first; or apply the file, then see `quoratectl explain {name}`"
+            )
         } else if found.iter().all(|(_, answer)| answer.is_none()) {
             "create the record, or correct `zone` and `name`"
         } else {
             "correct the `values` of the regions"
         };
         let detail = format!("no failover while {answers}: these are not the values of one region");
-        change("record", found.first().map(|(record, _)| *record), detail, hint, true)
+        change(
+            "record",
+            found.first().map(|(record, _)| *record),
+            detail,
+            hint,
+            true,
+        )
     }
 
     /// What every site sees with the new probes. Those that pass everywhere share one line.
@@ -382,23 +572,39 @@ impl Plan {
         let mut passing = 0;
         let voters = answers.iter().filter(|answer| answer.voter).count();
         for (i, (region, probe)) in self.probes.iter().enumerate() {
-            let results = || inspections(answers).filter_map(|(answer, found)| Some((answer, found.probes.get(i)?)));
-            let failures = results().filter_map(|(answer, result)| Some((&answer.site, result.failure.as_ref()?)));
+            let results = || {
+                inspections(answers)
+                    .filter_map(|(answer, found)| Some((answer, found.probes.get(i)?)))
+            };
+            let failures = results()
+                .filter_map(|(answer, result)| Some((&answer.site, result.failure.as_ref()?)));
             let failures = by_reason(failures);
-            let passes = results().filter(|(answer, result)| answer.voter && result.failure.is_none()).count();
+            let passes = results()
+                .filter(|(answer, result)| answer.voter && result.failure.is_none())
+                .count();
             let passes_at_most = passes * 2 > voters;
             if failures.is_empty() && passes_at_most {
                 passing += 1;
                 continue;
             }
-            let Some(new) = self.service.service.region(region) else { continue };
-            let number = new.probes.iter().take_while(|other| *other != probe).count() + 1;
+            let Some(new) = self.service.service.region(region) else {
+                continue;
+            };
+            let number = new
+                .probes
+                .iter()
+                .take_while(|other| *other != probe)
+                .count()
+                + 1;
             let detail = if failures.is_empty() {
                 format!("too few nodes have tried new probe {number} of {region}")
             } else {
                 format!("new probe {number} of {region} fails: {failures}")
             };
-            let consequence = if self.old_region(region).is_some_and(|old| old.values != new.values) {
+            let consequence = if self
+                .old_region(region)
+                .is_some_and(|old| old.values != new.values)
+            {
                 "its `values` change too, so this probe can cause a failover"
             } else {
                 "a probe that has never passed causes no failover"
@@ -419,18 +625,33 @@ impl Plan {
 ///
 /// If the probes still go to an address that the `old` region had instead, it probably is one, and needs a confirmation.
 async fn untested_values(region: &Region, old: Option<&Region>) -> Option<ServiceChange> {
-    let hosts: BTreeSet<&str> =
-        region.probes.iter().filter_map(|probe| probe.check.target()).map(|target| &*target.host).collect();
+    let hosts: BTreeSet<&str> = region
+        .probes
+        .iter()
+        .filter_map(|probe| probe.check.target())
+        .map(|target| &*target.host)
+        .collect();
     let mut reached = BTreeSet::new();
-    for found in join_all(hosts.into_iter().map(|host| timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))))).await {
+    for found in join_all(
+        hosts
+            .into_iter()
+            .map(|host| timeout(LOOKUP_TIMEOUT, lookup_host((host, 0)))),
+    )
+    .await
+    {
         // A name that cannot be resolved here may lead to any address. Its probe says so, if it fails.
         reached.extend(found.ok()?.ok()?.map(|address| address.ip()));
     }
-    let untested: Vec<_> = addresses(region).difference(&reached).map(ToString::to_string).collect();
+    let untested: Vec<_> = addresses(region)
+        .difference(&reached)
+        .map(ToString::to_string)
+        .collect();
     let (name, values) = (&region.name, untested.join(", "));
-    let detail = format!("no probe of {name} reaches {values}, so nobody would notice a typing error there");
+    let detail =
+        format!("no probe of {name} reaches {values}, so nobody would notice a typing error there");
     let hint = format!("probe that address, with the `host` that {name} expects");
-    let probes_old_address = old.is_some_and(|old| !(&addresses(old) - &addresses(region)).is_disjoint(&reached));
+    let probes_old_address =
+        old.is_some_and(|old| !(&addresses(old) - &addresses(region)).is_disjoint(&reached));
     (!untested.is_empty()).then(|| change("value", None, detail, &hint, probes_old_address))
 }
 
@@ -440,16 +661,39 @@ fn addresses(region: &Region) -> BTreeSet<IpAddr> {
         RecordValue::Aaaa(address) => Some(address.into()),
         _ => None,
     };
-    region.values.values().flatten().filter_map(address).collect()
+    region
+        .values
+        .values()
+        .flatten()
+        .filter_map(address)
+        .collect()
 }
 
-fn change(subject: &str, record: Option<&Record>, detail: String, hint: &str, confirm: bool) -> ServiceChange {
+fn change(
+    subject: &str,
+    record: Option<&Record>,
+    detail: String,
+    hint: &str,
+    confirm: bool,
+) -> ServiceChange {
     let (subject, record) = (subject.to_owned(), record.map(ToString::to_string));
-    ServiceChange { subject, record, old: None, new: None, detail, hint: text(hint), confirm, unread: false }
+    ServiceChange {
+        subject,
+        record,
+        old: None,
+        new: None,
+        detail,
+        hint: text(hint),
+        confirm,
+        unread: false,
+    }
 }
 
 fn unread(record: &Record, detail: String, hint: &str) -> ServiceChange {
-    ServiceChange { unread: true, ..change("record", Some(record), detail, hint, true) }
+    ServiceChange {
+        unread: true,
+        ..change("record", Some(record), detail, hint, true)
+    }
 }
 
 /// What a record answers now and later. Traffic moves if it exists and gets other values.
@@ -462,7 +706,11 @@ fn answer(record: &Record, old: Option<&RrSet>, new: &RrSet) -> ServiceChange {
         None => format!("{record} is created: {new}"),
     };
     let (old, new) = (old.map(ToString::to_string), Some(new.to_string()));
-    ServiceChange { old, new, ..change("answer", Some(record), detail, "", moves) }
+    ServiceChange {
+        old,
+        new,
+        ..change("answer", Some(record), detail, "", moves)
+    }
 }
 
 /// `status 503, expected 200 (oslo, paris); timeout (rome)`. Empty without failures.
@@ -471,6 +719,8 @@ fn by_reason<'a>(failures: impl Iterator<Item = (&'a Site, &'a String)>) -> Stri
     for (site, why) in failures {
         sites.entry(why).or_default().push(site.as_str());
     }
-    let reasons = sites.into_iter().map(|(why, sites)| format!("{why} ({})", sites.join(", ")));
+    let reasons = sites
+        .into_iter()
+        .map(|(why, sites)| format!("{why} ({})", sites.join(", ")));
     reasons.collect::<Vec<_>>().join("; ")
 }

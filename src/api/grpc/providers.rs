@@ -14,7 +14,9 @@ use super::drill::{describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
 use crate::core::{ProviderName, Record, millis as ms};
 use crate::inspect::drill::DrillFinding;
-use crate::inspect::{InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings};
+use crate::inspect::{
+    InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings,
+};
 use crate::proto::{Messages, v1};
 use crate::providers::Finding;
 
@@ -32,9 +34,15 @@ pub async fn list(cluster: Arc<dyn Cluster>) -> Result<v1::ListProvidersResponse
         for seen in &inspected.providers {
             let status = providers
                 .entry(seen.name.clone())
-                .or_insert_with(|| v1::ProviderStatus { provider: seen.name.to_string(), ..Default::default() });
-            let services: BTreeSet<String> =
-                status.services.drain(..).chain(seen.services.iter().map(ToString::to_string)).collect();
+                .or_insert_with(|| v1::ProviderStatus {
+                    provider: seen.name.to_string(),
+                    ..Default::default()
+                });
+            let services: BTreeSet<String> = status
+                .services
+                .drain(..)
+                .chain(seen.services.iter().map(ToString::to_string))
+                .collect();
             status.services = services.into_iter().collect();
             if let Some(access) = &seen.access {
                 status.nodes.push(answer.node);
@@ -45,20 +53,32 @@ pub async fn list(cluster: Arc<dyn Cluster>) -> Result<v1::ListProvidersResponse
             }
         }
     }
-    let answered: Vec<u64> = inspections(&answers).map(|(answer, _)| answer.node).collect();
+    let answered: Vec<u64> = inspections(&answers)
+        .map(|(answer, _)| answer.node)
+        .collect();
     for status in providers.values_mut() {
         status.nodes.sort_unstable();
         // A provider that no service uses is not listed by a node without it.
-        status.missing_on = answered.iter().copied().filter(|node| !status.nodes.contains(node)).collect();
+        status.missing_on = answered
+            .iter()
+            .copied()
+            .filter(|node| !status.nodes.contains(node))
+            .collect();
         status.missing_on.sort_unstable();
     }
-    Ok(v1::ListProvidersResponse { providers: providers.into_values().collect(), silent: silent(&answers) })
+    Ok(v1::ListProvidersResponse {
+        providers: providers.into_values().collect(),
+        silent: silent(&answers),
+    })
 }
 
 /// Has every node send a test message on each of its channels to people.
 pub async fn test_channels(cluster: Arc<dyn Cluster>) -> Result<v1::TestChannelsResponse, Status> {
     cluster.redirect_to_leader()?;
-    let request = InspectionRequest { test_channels: true, ..InspectionRequest::default() };
+    let request = InspectionRequest {
+        test_channels: true,
+        ..InspectionRequest::default()
+    };
     let answers = all(inspect_all(cluster, request)).await;
     let results = inspections(&answers).flat_map(|(answer, inspected)| {
         inspected.channels.iter().map(|tested| v1::ChannelResult {
@@ -69,7 +89,10 @@ pub async fn test_channels(cluster: Arc<dyn Cluster>) -> Result<v1::TestChannels
             failure: tested.failure.clone().unwrap_or_default(),
         })
     });
-    Ok(v1::TestChannelsResponse { results: results.collect(), silent: silent(&answers) })
+    Ok(v1::TestChannelsResponse {
+        results: results.collect(),
+        silent: silent(&answers),
+    })
 }
 
 /// Asks every node to check the providers with its own credentials.
@@ -84,44 +107,82 @@ pub fn check(
         let mut arriving = inspect_all(cluster, inspection);
         let mut answers = vec![];
         while let Some(answer) = arriving.recv().await {
-            let progress = v1::check_providers_response::Message::Progress(describe_answer(&answer));
-            if messages.send(Ok(v1::CheckProvidersResponse { message: Some(progress) })).await.is_err() {
+            let progress =
+                v1::check_providers_response::Message::Progress(describe_answer(&answer));
+            if messages
+                .send(Ok(v1::CheckProvidersResponse {
+                    message: Some(progress),
+                }))
+                .await
+                .is_err()
+            {
                 return;
             }
             answers.push(answer);
         }
         answers.sort_by_key(|answer| answer.node);
         let report = v1::check_providers_response::Message::Report(report(&answers));
-        let _ = messages.send(Ok(v1::CheckProvidersResponse { message: Some(report) })).await;
+        let _ = messages
+            .send(Ok(v1::CheckProvidersResponse {
+                message: Some(report),
+            }))
+            .await;
     });
     Ok(Box::pin(ReceiverStream::new(listening)))
 }
 
 fn inspection(request: v1::CheckProvidersRequest) -> Result<InspectionRequest, Status> {
-    let v1::CheckProvidersRequest { provider, service, zone, name, r#type } = request;
+    let v1::CheckProvidersRequest {
+        provider,
+        service,
+        zone,
+        name,
+        r#type,
+    } = request;
     let provider: Option<ProviderName> = convert::optional_name("provider", &provider)?;
     let service = convert::optional_name("service", &service)?;
     let record = if zone.is_empty() && name.is_empty() && r#type.is_empty() {
         None
     } else {
-        let provider = provider.clone().ok_or_else(|| invalid_field("provider", "is needed with a record"))?;
+        let provider = provider
+            .clone()
+            .ok_or_else(|| invalid_field("provider", "is needed with a record"))?;
         let (zone, name) = (convert::name("zone", &zone)?, convert::name("name", &name)?);
-        let record = Record { provider, zone, name, rtype: convert::name("type", &r#type)?, ttl: 60 };
+        let record = Record {
+            provider,
+            zone,
+            name,
+            rtype: convert::name("type", &r#type)?,
+            ttl: 60,
+        };
         if !record.name.is_in(&record.zone) {
-            return Err(invalid_field("name", format!("`{}` is not in zone {}", record.name, record.zone)));
+            return Err(invalid_field(
+                "name",
+                format!("`{}` is not in zone {}", record.name, record.zone),
+            ));
         }
         Some(record)
     };
-    Ok(InspectionRequest { provider, service, record, ask: true, ..InspectionRequest::default() })
+    Ok(InspectionRequest {
+        provider,
+        service,
+        record,
+        ask: true,
+        ..InspectionRequest::default()
+    })
 }
 
 fn report(answers: &[NodeAnswer]) -> v1::ProvidersReport {
     let mut providers: BTreeMap<ProviderName, v1::ProviderFindings> = BTreeMap::new();
     for (answer, inspected) in inspections(answers) {
         for seen in &inspected.providers {
-            let provider = providers
-                .entry(seen.name.clone())
-                .or_insert_with(|| v1::ProviderFindings { provider: seen.name.to_string(), ..Default::default() });
+            let provider =
+                providers
+                    .entry(seen.name.clone())
+                    .or_insert_with(|| v1::ProviderFindings {
+                        provider: seen.name.to_string(),
+                        ..Default::default()
+                    });
             if let Some(access) = &seen.access {
                 provider.kind = Some(access.kind.clone());
                 provider.grade = Some(access.grade.to_string());
@@ -131,14 +192,20 @@ fn report(answers: &[NodeAnswer]) -> v1::ProvidersReport {
         }
     }
     let providers = providers.into_values().chain(tables(answers)).collect();
-    v1::ProvidersReport { providers, silent: silent(answers) }
+    v1::ProvidersReport {
+        providers,
+        silent: silent(answers),
+    }
 }
 
 /// The regions' tables, as if they were a provider. `None` if there are none.
 fn tables(answers: &[NodeAnswer]) -> Option<v1::ProviderFindings> {
-    let findings: Vec<_> =
-        inspections(answers).flat_map(|(answer, inspected)| record_findings(answer, &inspected.tables)).collect();
-    let policy = inspections(answers).next().map(|(_, inspected)| inspected.table_policy.iter().map(grant).collect());
+    let findings: Vec<_> = inspections(answers)
+        .flat_map(|(answer, inspected)| record_findings(answer, &inspected.tables))
+        .collect();
+    let policy = inspections(answers)
+        .next()
+        .map(|(_, inspected)| inspected.table_policy.iter().map(grant).collect());
     (!findings.is_empty()).then(|| v1::ProviderFindings {
         provider: TABLES.to_owned(),
         kind: Some("tables".to_owned()),
@@ -151,7 +218,11 @@ fn tables(answers: &[NodeAnswer]) -> Option<v1::ProviderFindings> {
 fn findings(answer: &NodeAnswer, seen: &ProviderFindings) -> Vec<v1::Finding> {
     if seen.records.is_empty() {
         let hint = "give --zone and --record to check it before a service uses it";
-        return vec![published(answer, "", &Finding::unknown("record", "no service has a record here", hint))];
+        return vec![published(
+            answer,
+            "",
+            &Finding::unknown("record", "no service has a record here", hint),
+        )];
     }
     record_findings(answer, &seen.records)
 }
@@ -159,7 +230,12 @@ fn findings(answer: &NodeAnswer, seen: &ProviderFindings) -> Vec<v1::Finding> {
 fn record_findings(answer: &NodeAnswer, records: &[RecordFindings]) -> Vec<v1::Finding> {
     let mut findings = vec![];
     for record in records {
-        findings.extend(record.findings.iter().map(|finding| published(answer, &record.record, finding)));
+        findings.extend(
+            record
+                .findings
+                .iter()
+                .map(|finding| published(answer, &record.record, finding)),
+        );
     }
     findings
 }
@@ -169,7 +245,10 @@ fn published(answer: &NodeAnswer, record: &str, found: &Finding) -> v1::Finding 
 }
 
 fn grant(grant: &crate::providers::Grant) -> v1::Grant {
-    v1::Grant { place: grant.place.clone(), text: grant.text.clone() }
+    v1::Grant {
+        place: grant.place.clone(),
+        text: grant.text.clone(),
+    }
 }
 
 pub(super) async fn all(arriving: mpsc::Receiver<NodeAnswer>) -> Vec<NodeAnswer> {
@@ -179,14 +258,22 @@ pub(super) async fn all(arriving: mpsc::Receiver<NodeAnswer>) -> Vec<NodeAnswer>
 }
 
 /// The nodes that answered, and what they found.
-pub(super) fn inspections(answers: &[NodeAnswer]) -> impl Iterator<Item = (&NodeAnswer, &NodeFindings)> {
-    answers.iter().filter_map(|answer| Some((answer, answer.found.as_ref().ok()?)))
+pub(super) fn inspections(
+    answers: &[NodeAnswer],
+) -> impl Iterator<Item = (&NodeAnswer, &NodeFindings)> {
+    answers
+        .iter()
+        .filter_map(|answer| Some((answer, answer.found.as_ref().ok()?)))
 }
 
 fn silent(answers: &[NodeAnswer]) -> Vec<v1::SilentNode> {
     let silent = |answer: &NodeAnswer| {
         let why = answer.found.as_ref().err()?.clone();
-        Some(v1::SilentNode { node: answer.node, site: answer.site.to_string(), why })
+        Some(v1::SilentNode {
+            node: answer.node,
+            site: answer.site.to_string(),
+            why,
+        })
     };
     answers.iter().filter_map(silent).collect()
 }

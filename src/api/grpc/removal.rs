@@ -45,7 +45,12 @@ impl RemovalPreviews {
     }
 
     /// Fails unless the caller previewed the removal of the service as it is now.
-    pub async fn require(&self, cluster: &dyn Cluster, by: &Actor, service: &ServiceName) -> Result<(), Status> {
+    pub async fn require(
+        &self,
+        cluster: &dyn Cluster,
+        by: &Actor,
+        service: &ServiceName,
+    ) -> Result<(), Status> {
         let preview = current_preview(cluster, by, service).await?;
         if self.recent().contains_key(&preview) {
             return Ok(());
@@ -64,12 +69,20 @@ impl RemovalPreviews {
     }
 }
 
-async fn current_preview(cluster: &dyn Cluster, by: &Actor, service: &ServiceName) -> Result<Preview, Status> {
+async fn current_preview(
+    cluster: &dyn Cluster,
+    by: &Actor,
+    service: &ServiceName,
+) -> Result<Preview, Status> {
     cluster.redirect_to_leader()?;
     let look = |state: &State| state.services.get(service).map(|service| service.revision);
     let (revision, _) = cluster.read(v1::Consistency::Linearizable, look).await?;
     let revision = revision.ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
-    Ok(Preview { person: by.name.clone(), service: service.clone(), revision })
+    Ok(Preview {
+        person: by.name.clone(),
+        service: service.clone(),
+        revision,
+    })
 }
 
 #[cfg(test)]
@@ -79,7 +92,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_preview_is_forgotten_after_its_lifetime() {
         let previews = RemovalPreviews::default();
-        let preview = Preview { person: "ada".into(), service: "app".parse().unwrap(), revision: 7 };
+        let preview = Preview {
+            person: "ada".into(),
+            service: "app".parse().unwrap(),
+            revision: 7,
+        };
         previews.recent().insert(preview, Instant::now());
         tokio::time::advance(Duration::from_mins(14)).await;
         assert_eq!(previews.recent().len(), 1);

@@ -7,15 +7,25 @@ use crate::proto::v1;
 /// The inactive regions of a service that have a table.
 pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replication> {
     let active = service.target();
-    let others = service.service.regions.iter().filter(|region| Some(&region.name) != active);
-    others.filter_map(|region| one(state, service, region)).collect()
+    let others = service
+        .service
+        .regions
+        .iter()
+        .filter(|region| Some(&region.name) != active);
+    others
+        .filter_map(|region| one(state, service, region))
+        .collect()
 }
 
 fn one(state: &State, service: &ServiceState, region: &Region) -> Option<v1::Replication> {
     let table = region.dynamodb.as_ref()?;
     let behind = state.lag_bound(service, &region.name);
     let mut gates = state.gates(service, region).into_iter();
-    let mut gate = || gates.next().map(|reading| convert::rule(state.log_time, reading));
+    let mut gate = || {
+        gates
+            .next()
+            .map(|reading| convert::rule(state.log_time, reading))
+    };
     let read = state.current_sample(service, &region.name).ok();
     Some(v1::Replication {
         service: service.service.name.to_string(),

@@ -51,7 +51,12 @@ impl Verdicts {
     /// Reads from `cluster`; streams end when `shutdown` is cancelled.
     #[must_use]
     pub fn new(cluster: Arc<dyn Cluster>, shutdown: CancellationToken, exports: Exports) -> Self {
-        Self { cluster, shutdown, watchers: Arc::new(Semaphore::new(MAX_WATCHERS)), exports }
+        Self {
+            cluster,
+            shutdown,
+            watchers: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            exports,
+        }
     }
 
     /// Reads the state of one service. It is an error if there is none of that name.
@@ -66,7 +71,10 @@ impl Verdicts {
             Some(service) => look(state, service),
             None => Err(Box::new(refused(Refusal::NoService(name.clone())))),
         };
-        let (seen, read) = self.cluster.read(convert::consistency(consistency), look).await?;
+        let (seen, read) = self
+            .cluster
+            .read(convert::consistency(consistency), look)
+            .await?;
         Ok((seen.map_err(|status| *status)?, read))
     }
 
@@ -78,27 +86,55 @@ impl Verdicts {
         look: impl Fn(&State, &ServiceState) -> Vec<T> + Send + Sync,
     ) -> Result<(Vec<T>, v1::ReadInfo), Status> {
         if !name.is_empty() {
-            return self.read_service(consistency, name, |state, service| Ok(look(state, service))).await;
+            return self
+                .read_service(consistency, name, |state, service| Ok(look(state, service)))
+                .await;
         }
-        let look = |state: &State| state.services.values().flat_map(|service| look(state, service)).collect();
-        Ok(self.cluster.read(convert::consistency(consistency), look).await?)
+        let look = |state: &State| {
+            state
+                .services
+                .values()
+                .flat_map(|service| look(state, service))
+                .collect()
+        };
+        Ok(self
+            .cluster
+            .read(convert::consistency(consistency), look)
+            .await?)
     }
 }
 
 #[tonic::async_trait]
 impl VerdictService for Verdicts {
-    async fn get_verdict(&self, request: Request<v1::GetVerdictRequest>) -> Reply<v1::GetVerdictResponse> {
-        let v1::GetVerdictRequest { service, consistency } = request.into_inner();
-        let look = |state: &State, service: &ServiceState| Ok(convert::service_verdict(state, service));
+    async fn get_verdict(
+        &self,
+        request: Request<v1::GetVerdictRequest>,
+    ) -> Reply<v1::GetVerdictResponse> {
+        let v1::GetVerdictRequest {
+            service,
+            consistency,
+        } = request.into_inner();
+        let look =
+            |state: &State, service: &ServiceState| Ok(convert::service_verdict(state, service));
         let (verdict, read) = self.read_service(consistency, &service, look).await?;
-        Ok(Response::new(v1::GetVerdictResponse { verdict: Some(verdict), read: Some(read) }))
+        Ok(Response::new(v1::GetVerdictResponse {
+            verdict: Some(verdict),
+            read: Some(read),
+        }))
     }
 
-    async fn list_verdicts(&self, request: Request<v1::ListVerdictsRequest>) -> Reply<v1::ListVerdictsResponse> {
+    async fn list_verdicts(
+        &self,
+        request: Request<v1::ListVerdictsRequest>,
+    ) -> Reply<v1::ListVerdictsResponse> {
         let consistency = request.into_inner().consistency;
-        let verdict = |state: &State, service: &ServiceState| vec![convert::service_verdict(state, service)];
+        let verdict =
+            |state: &State, service: &ServiceState| vec![convert::service_verdict(state, service)];
         let (verdicts, read) = self.list(consistency, "", verdict).await?;
-        Ok(Response::new(v1::ListVerdictsResponse { verdicts, read: Some(read) }))
+        Ok(Response::new(v1::ListVerdictsResponse {
+            verdicts,
+            read: Some(read),
+        }))
     }
 
     type WatchVerdictsStream = Watching;
@@ -107,33 +143,54 @@ impl VerdictService for Verdicts {
         let (_, extensions, message) = request.into_parts();
         let caller = Request::from_parts(MetadataMap::new(), extensions, ());
         let services = message.services;
-        let services: Vec<ServiceName> =
-            services.iter().map(|name| convert::name("services", name)).collect::<Result<_, _>>()?;
+        let services: Vec<ServiceName> = services
+            .iter()
+            .map(|name| convert::name("services", name))
+            .collect::<Result<_, _>>()?;
         let permit = self.watchers.clone().try_acquire_owned().map_err(|_| {
             let message = format!("{MAX_WATCHERS} clients already watch this node");
             status(Code::ResourceExhausted, "TOO_MANY_WATCHERS", message, [])
         })?;
         for name in &services {
             let exists = |_: &State, _: &ServiceState| Ok(());
-            self.read_service(v1::Consistency::Stale.into(), name.as_str(), exists).await?;
+            self.read_service(v1::Consistency::Stale.into(), name.as_str(), exists)
+                .await?;
         }
         let (to, messages) = mpsc::channel(BUFFER);
         let (end, ended) = oneshot::channel();
-        let watch = Watch { cluster: self.cluster.clone(), caller, services, known: BTreeMap::new(), to };
+        let watch = Watch {
+            cluster: self.cluster.clone(),
+            caller,
+            services,
+            known: BTreeMap::new(),
+            to,
+        };
         tokio::spawn(watch.run(end, self.shutdown.clone(), permit));
         // The reason for the end follows the last message, so that a full channel cannot swallow it.
-        let last =
-            futures::stream::once(ended).filter_map(|end| async { end.ok().map(|status: Box<Status>| Err(*status)) });
-        Ok(Response::new(Box::pin(ReceiverStream::new(messages).map(Ok).chain(last))))
+        let last = futures::stream::once(ended)
+            .filter_map(|end| async { end.ok().map(|status: Box<Status>| Err(*status)) });
+        Ok(Response::new(Box::pin(
+            ReceiverStream::new(messages).map(Ok).chain(last),
+        )))
     }
 
     async fn explain(&self, request: Request<v1::ExplainRequest>) -> Reply<v1::ExplainResponse> {
-        let v1::ExplainRequest { service, to, consistency } = request.into_inner();
+        let v1::ExplainRequest {
+            service,
+            to,
+            consistency,
+        } = request.into_inner();
         let to: Option<RegionName> = convert::optional_name("to", &to)?;
         let look = |state: &State, service: &ServiceState| {
             let name = &service.service.name;
-            if let Some(region) = to.as_ref().filter(|to| service.service.region(to).is_none()) {
-                let refusal = Refusal::NoRegion { service: name.clone(), region: region.clone() };
+            if let Some(region) = to
+                .as_ref()
+                .filter(|to| service.service.region(to).is_none())
+            {
+                let refusal = Refusal::NoRegion {
+                    service: name.clone(),
+                    region: region.clone(),
+                };
                 return Err(Box::new(refused(refusal)));
             }
             let explanation = state.explain(name, to.as_ref()).ok_or_else(|| {
@@ -143,45 +200,95 @@ impl VerdictService for Verdicts {
             Ok(convert::explanation(state, service, explanation))
         };
         let (answer, read) = self.read_service(consistency, &service, look).await?;
-        Ok(Response::new(v1::ExplainResponse { read: Some(read), ..answer }))
+        Ok(Response::new(v1::ExplainResponse {
+            read: Some(read),
+            ..answer
+        }))
     }
 
     async fn list_replication(
         &self,
         request: Request<v1::ListReplicationRequest>,
     ) -> Reply<v1::ListReplicationResponse> {
-        let v1::ListReplicationRequest { service, consistency } = request.into_inner();
-        let (replications, read) = self.list(consistency, &service, replication::inactive_tables).await?;
-        Ok(Response::new(v1::ListReplicationResponse { replications, read: Some(read) }))
+        let v1::ListReplicationRequest {
+            service,
+            consistency,
+        } = request.into_inner();
+        let (replications, read) = self
+            .list(consistency, &service, replication::inactive_tables)
+            .await?;
+        Ok(Response::new(v1::ListReplicationResponse {
+            replications,
+            read: Some(read),
+        }))
     }
 
-    async fn list_switches(&self, request: Request<v1::ListSwitchesRequest>) -> Reply<v1::ListSwitchesResponse> {
-        let v1::ListSwitchesRequest { service, limit, consistency } = request.into_inner();
-        let limit = if limit == 0 { DEFAULT_LIMIT } else { limit as usize };
+    async fn list_switches(
+        &self,
+        request: Request<v1::ListSwitchesRequest>,
+    ) -> Reply<v1::ListSwitchesResponse> {
+        let v1::ListSwitchesRequest {
+            service,
+            limit,
+            consistency,
+        } = request.into_inner();
+        let limit = if limit == 0 {
+            DEFAULT_LIMIT
+        } else {
+            limit as usize
+        };
         let switches_of = |_: &State, service: &ServiceState| -> Vec<v1::Switch> {
-            service.switches().map(|switch| convert::switch(&service.service.name, switch)).collect()
+            service
+                .switches()
+                .map(|switch| convert::switch(&service.service.name, switch))
+                .collect()
         };
         let (mut switches, read) = self.list(consistency, &service, switches_of).await?;
         switches.sort_by_key(|switch| std::cmp::Reverse(switch.index));
         switches.truncate(limit);
-        Ok(Response::new(v1::ListSwitchesResponse { switches, read: Some(read) }))
+        Ok(Response::new(v1::ListSwitchesResponse {
+            switches,
+            read: Some(read),
+        }))
     }
 
-    async fn get_evidence(&self, request: Request<v1::GetEvidenceRequest>) -> Reply<v1::GetEvidenceResponse> {
-        let v1::GetEvidenceRequest { service, epoch, consistency } = request.into_inner();
+    async fn get_evidence(
+        &self,
+        request: Request<v1::GetEvidenceRequest>,
+    ) -> Reply<v1::GetEvidenceResponse> {
+        let v1::GetEvidenceRequest {
+            service,
+            epoch,
+            consistency,
+        } = request.into_inner();
         let look = |_: &State, service: &ServiceState| {
             let name = &service.service.name;
             let switch = convert::find_switch(service, Epoch(epoch)).ok_or_else(|| {
-                let which = if epoch == 0 { "no switch yet".into() } else { format!("no switch of epoch {epoch}") };
+                let which = if epoch == 0 {
+                    "no switch yet".into()
+                } else {
+                    format!("no switch of epoch {epoch}")
+                };
                 let message = format!("service `{name}` has {which}; the oldest are deleted");
                 Box::new(status(Code::NotFound, "NO_SWITCH", message, []))
             })?;
-            let over = service.history.iter().position(|finished| finished.epoch == switch.epoch);
+            let over = service
+                .history
+                .iter()
+                .position(|finished| finished.epoch == switch.epoch);
             let sealed = over.and_then(|i| service.chain().nth(i));
-            Ok((convert::switch(name, switch), convert::evidence(switch), sealed))
+            Ok((
+                convert::switch(name, switch),
+                convert::evidence(switch),
+                sealed,
+            ))
         };
-        let ((switch, evidence, sealed), read) = self.read_service(consistency, &service, look).await?;
-        let previous_hash = sealed.as_ref().and_then(|sealed| sealed.bundle["previous"].as_str()).map(str::to_owned);
+        let ((switch, evidence, sealed), read) =
+            self.read_service(consistency, &service, look).await?;
+        let previous_hash = sealed
+            .as_ref()
+            .and_then(|sealed| sealed.bundle["previous"].as_str())
+            .map(str::to_owned);
         Ok(Response::new(v1::GetEvidenceResponse {
             switch: Some(switch),
             evidence: Some(evidence),
@@ -193,20 +300,29 @@ impl VerdictService for Verdicts {
 
     type ExportEvidenceStream = Exporting;
 
-    async fn export_evidence(&self, request: Request<v1::ExportEvidenceRequest>) -> Reply<Exporting> {
-        let v1::ExportEvidenceRequest { service, epoch, consistency } = request.into_inner();
+    async fn export_evidence(
+        &self,
+        request: Request<v1::ExportEvidenceRequest>,
+    ) -> Reply<Exporting> {
+        let v1::ExportEvidenceRequest {
+            service,
+            epoch,
+            consistency,
+        } = request.into_inner();
         let wanted: Option<ServiceName> = convert::optional_name("service", &service)?;
         let epoch = Some(Epoch(epoch)).filter(|epoch| *epoch != Epoch(0));
         if let Some(name) = &wanted {
             let exists = |_: &State, service: &ServiceState| match epoch {
                 Some(epoch) if !service.history.iter().any(|switch| switch.epoch == epoch) => {
-                    let message =
-                        format!("service `{name}` has no finished switch of epoch {epoch}; the oldest are deleted");
+                    let message = format!(
+                        "service `{name}` has no finished switch of epoch {epoch}; the oldest are deleted"
+                    );
                     Err(Box::new(status(Code::NotFound, "NO_SWITCH", message, [])))
                 }
                 _ => Ok(()),
             };
-            self.read_service(consistency, name.as_str(), exists).await?;
+            self.read_service(consistency, name.as_str(), exists)
+                .await?;
         }
         let permit = self.exports.begin()?;
         let cluster = self.cluster.membership().cluster;
@@ -215,11 +331,19 @@ impl VerdictService for Verdicts {
             let mut copy = State::default();
             copy.position = state.position;
             copy.is_provisional = state.is_provisional;
-            let selected = state.services.iter().filter(|(name, _)| wanted.as_ref().is_none_or(|one| one == *name));
-            copy.services = selected.map(|(name, service)| (name.clone(), service.clone())).collect();
+            let selected = state
+                .services
+                .iter()
+                .filter(|(name, _)| wanted.as_ref().is_none_or(|one| one == *name));
+            copy.services = selected
+                .map(|(name, service)| (name.clone(), service.clone()))
+                .collect();
             copy
         };
-        let (state, read) = self.cluster.read(convert::consistency(consistency), copy).await?;
+        let (state, read) = self
+            .cluster
+            .read(convert::consistency(consistency), copy)
+            .await?;
         let exported = ExportInfo {
             cluster,
             node: read.answered_by,
@@ -233,7 +357,8 @@ impl VerdictService for Verdicts {
             let _permit = permit;
             let mut out = BufWriter::with_capacity(CHUNK, EvidenceWriter { to, read });
             // It fails only when the client no longer reads.
-            let _ = evidence::export(&state, &exported, None, epoch, &mut out).and_then(|()| out.flush());
+            let _ = evidence::export(&state, &exported, None, epoch, &mut out)
+                .and_then(|()| out.flush());
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(parts))))
     }
@@ -248,8 +373,12 @@ struct EvidenceWriter {
 impl Write for EvidenceWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let part = &bytes[..bytes.len().min(CHUNK)];
-        let message = v1::ExportEvidenceResponse { data: part.to_vec().into(), read: Some(self.read) };
-        let sent = Handle::current().block_on(async { timeout(EXPORT_WAIT, self.to.send(Ok(message))).await });
+        let message = v1::ExportEvidenceResponse {
+            data: part.to_vec().into(),
+            read: Some(self.read),
+        };
+        let sent = Handle::current()
+            .block_on(async { timeout(EXPORT_WAIT, self.to.send(Ok(message))).await });
         match sent {
             Ok(Ok(())) => Ok(part.len()),
             Ok(Err(_)) | Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
@@ -280,7 +409,14 @@ impl Watch {
         shutdown: CancellationToken,
         _permit: OwnedSemaphorePermit,
     ) {
-        let stopping = || status(Code::Unavailable, "SHUTTING_DOWN", "the node is shutting down", []);
+        let stopping = || {
+            status(
+                Code::Unavailable,
+                "SHUTTING_DOWN",
+                "the node is shutting down",
+                [],
+            )
+        };
         let applied = self.cluster.applied();
         let why = tokio::select! {
             why = self.follow(applied) => why,
@@ -302,8 +438,16 @@ impl Watch {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return None,
                     Err(_) => {
-                        let message = format!("a change was unread for {} s: watch again", MAX_WAIT.as_secs());
-                        return Some(status(Code::ResourceExhausted, "WATCHER_TOO_SLOW", message, []));
+                        let message = format!(
+                            "a change was unread for {} s: watch again",
+                            MAX_WAIT.as_secs()
+                        );
+                        return Some(status(
+                            Code::ResourceExhausted,
+                            "WATCHER_TOO_SLOW",
+                            message,
+                            [],
+                        ));
                     }
                 }
             }
@@ -322,24 +466,50 @@ impl Watch {
         let wanted = |name: &ServiceName| self.services.is_empty() || self.services.contains(name);
         self.cluster.with_state(&mut |state, read| {
             let services = state.services.iter().filter(|(name, _)| wanted(name));
-            seen = Some((services.map(|(_, service)| convert::service_verdict(state, service)).collect(), read));
+            seen = Some((
+                services
+                    .map(|(_, service)| convert::service_verdict(state, service))
+                    .collect(),
+                read,
+            ));
         });
-        let Some((now, read)) = seen else { return vec![] };
+        let Some((now, read)) = seen else {
+            return vec![];
+        };
         let read = Some(read);
-        let present: BTreeMap<_, _> = now.into_iter().map(|verdict| (verdict.service.clone(), verdict)).collect();
+        let present: BTreeMap<_, _> = now
+            .into_iter()
+            .map(|verdict| (verdict.service.clone(), verdict))
+            .collect();
         let mut messages = vec![];
         for (name, verdict) in &present {
             let fingerprint = without_details(verdict);
             if self.known.get(name) != Some(&fingerprint) {
                 self.known.insert(name.clone(), fingerprint);
-                messages.push(v1::WatchVerdictsResponse { verdict: Some(verdict.clone()), removed: false, read });
+                messages.push(v1::WatchVerdictsResponse {
+                    verdict: Some(verdict.clone()),
+                    removed: false,
+                    read,
+                });
             }
         }
-        let gone: Vec<_> = self.known.keys().filter(|name| !present.contains_key(*name)).cloned().collect();
+        let gone: Vec<_> = self
+            .known
+            .keys()
+            .filter(|name| !present.contains_key(*name))
+            .cloned()
+            .collect();
         for name in gone {
             self.known.remove(&name);
-            let verdict = Some(v1::ServiceVerdict { service: name, ..Default::default() });
-            messages.push(v1::WatchVerdictsResponse { verdict, removed: true, read });
+            let verdict = Some(v1::ServiceVerdict {
+                service: name,
+                ..Default::default()
+            });
+            messages.push(v1::WatchVerdictsResponse {
+                verdict,
+                removed: true,
+                read,
+            });
         }
         messages
     }

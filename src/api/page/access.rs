@@ -64,18 +64,29 @@ impl Access {
 
 /// Whether the browser was pointed at an IP address or at `localhost`.
 fn names_this_machine(headers: &HeaderMap) -> bool {
-    let authority = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let authority = headers
+        .get(header::HOST)
+        .and_then(|host| Authority::try_from(host.as_bytes()).ok());
     authority.is_some_and(|authority| {
-        let host = authority.host().trim_start_matches('[').trim_end_matches(']');
+        let host = authority
+            .host()
+            .trim_start_matches('[')
+            .trim_end_matches(']');
         host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok()
     })
 }
 
 /// The SHA-256 of the password in the request. Any user name is accepted.
 fn sent_password(headers: &HeaderMap) -> Option<[u8; 32]> {
-    let (scheme, credentials) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    let credentials =
-        BASE64.decode(credentials.trim().as_bytes()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (scheme, credentials) = headers
+        .get(header::AUTHORIZATION)?
+        .to_str()
+        .ok()?
+        .split_once(' ')?;
+    let credentials = BASE64
+        .decode(credentials.trim().as_bytes())
+        .ok()
+        .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
     let colon = credentials.iter().position(|byte| *byte == b':')?;
     Some(Sha256::digest(&credentials[colon + 1..]).into())
 }
@@ -86,7 +97,9 @@ mod tests {
 
     fn answer(access: &Access, name: header::HeaderName, value: &str) -> u16 {
         let headers = HeaderMap::from_iter([(name, value.parse().unwrap())]);
-        access.check(&headers).map_or_else(|refusal| refusal.status().as_u16(), |()| 200)
+        access
+            .check(&headers)
+            .map_or_else(|refusal| refusal.status().as_u16(), |()| 200)
     }
 
     #[test]
@@ -104,21 +117,39 @@ mod tests {
         ] {
             assert_eq!(answer(&access, header::HOST, host), status, "{host}");
         }
-        assert!(access.check(&HeaderMap::new()).is_err(), "a request without a host");
+        assert!(
+            access.check(&HeaderMap::new()).is_err(),
+            "a request without a host"
+        );
     }
 
     #[test]
     fn other_machines_need_the_password() {
         let address = "192.0.2.1".parse().unwrap();
-        assert_eq!(answer(&Access::new(address, None), header::HOST, "192.0.2.1"), 403);
+        assert_eq!(
+            answer(&Access::new(address, None), header::HOST, "192.0.2.1"),
+            403
+        );
         let access = Access::new(address, Some(&Secret::new("a:secret")));
-        for (credentials, status) in
-            [("ada:a:secret", 200), (":a:secret", 200), ("ada:a:secre", 401), ("ada:", 401), ("ada", 401), ("", 401)]
-        {
+        for (credentials, status) in [
+            ("ada:a:secret", 200),
+            (":a:secret", 200),
+            ("ada:a:secre", 401),
+            ("ada:", 401),
+            ("ada", 401),
+            ("", 401),
+        ] {
             let header = format!("Basic {}", BASE64.encode(credentials.as_bytes()));
-            assert_eq!(answer(&access, header::AUTHORIZATION, &header), status, "{credentials}");
+            assert_eq!(
+                answer(&access, header::AUTHORIZATION, &header),
+                status,
+                "{credentials}"
+            );
         }
-        assert_eq!(answer(&access, header::AUTHORIZATION, "Bearer a:secret"), 401);
+        assert_eq!(
+            answer(&access, header::AUTHORIZATION, "Bearer a:secret"),
+            401
+        );
         assert_eq!(answer(&access, header::HOST, "192.0.2.1"), 401);
     }
 }

@@ -40,19 +40,33 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 
 /// The page and its events, for those who have access.
 pub fn routes(cluster: Arc<dyn Cluster>, access: watch::Receiver<Access>) -> Router {
-    let file =
-        |kind: &'static str, text: &'static str| get(move || async move { ([(header::CONTENT_TYPE, kind)], text) });
+    let file = |kind: &'static str, text: &'static str| {
+        get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
+    };
     Router::new()
-        .route("/", file("text/html; charset=utf-8", include_str!("page.html")))
-        .route("/page.css", file("text/css; charset=utf-8", include_str!("page.css")))
-        .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page.js")))
+        .route(
+            "/",
+            file("text/html; charset=utf-8", include_str!("page.html")),
+        )
+        .route(
+            "/page.css",
+            file("text/css; charset=utf-8", include_str!("page.css")),
+        )
+        .route(
+            "/page.js",
+            file("text/javascript; charset=utf-8", include_str!("page.js")),
+        )
         .route("/events", get(events))
         .with_state(Arc::new(Feed::new(cluster)))
         .layer(from_fn_with_state(access, guard))
 }
 
 /// Lets a request pass if it may see the page, and adds the headers that protect the page in the browser.
-async fn guard(State(access): State<watch::Receiver<Access>>, request: Request, next: Next) -> Response {
+async fn guard(
+    State(access): State<watch::Receiver<Access>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let checked = access.borrow().check(request.headers());
     let mut response = match checked {
         Ok(()) => next.run(request).await,
@@ -64,7 +78,9 @@ async fn guard(State(access): State<watch::Receiver<Access>>, request: Request, 
         (header::REFERRER_POLICY, "no-referrer"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ] {
-        response.headers_mut().insert(name, header::HeaderValue::from_static(value));
+        response
+            .headers_mut()
+            .insert(name, header::HeaderValue::from_static(value));
     }
     response
 }
@@ -75,13 +91,22 @@ async fn events(State(feed): State<Arc<Feed>>) -> Response {
     let updates = stream::unfold((feed.watch(), 0), |(mut latest, seen)| async move {
         latest.changed().await.ok()?;
         let update = latest.borrow_and_update().clone();
-        let text = if update.number == seen + 1 { update.changes } else { update.everything };
+        let text = if update.number == seen + 1 {
+            update.changes
+        } else {
+            update.everything
+        };
         Some((text, (latest, update.number)))
     });
     let events = stream::iter([Bytes::from_static(RETRY.as_bytes())]).chain(updates);
-    let events = events.take_until(Box::pin(sleep(STREAM_LIFETIME))).map(Ok::<_, Infallible>);
+    let events = events
+        .take_until(Box::pin(sleep(STREAM_LIFETIME)))
+        .map(Ok::<_, Infallible>);
     // The next stream needs a connection that lasts as long as this one.
-    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CONNECTION, "close")];
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CONNECTION, "close"),
+    ];
     (headers, Body::from_stream(events)).into_response()
 }
 
@@ -103,9 +128,16 @@ struct Update {
 
 impl Feed {
     fn new(cluster: Arc<dyn Cluster>) -> Self {
-        let (latest, viewer_arrived) = (Arc::new(watch::channel(Update::default()).0), Arc::new(Notify::new()));
+        let (latest, viewer_arrived) = (
+            Arc::new(watch::channel(Update::default()).0),
+            Arc::new(Notify::new()),
+        );
         let updates = tokio::spawn(update(cluster, latest.clone(), viewer_arrived.clone()));
-        Self { latest, viewer_arrived, _updates: AbortOnDropHandle::new(updates) }
+        Self {
+            latest,
+            viewer_arrived,
+            _updates: AbortOnDropHandle::new(updates),
+        }
     }
 
     /// The current update and those that follow.
@@ -119,7 +151,11 @@ impl Feed {
     }
 }
 
-async fn update(cluster: Arc<dyn Cluster>, latest: Arc<watch::Sender<Update>>, viewer_arrived: Arc<Notify>) {
+async fn update(
+    cluster: Arc<dyn Cluster>,
+    latest: Arc<watch::Sender<Update>>,
+    viewer_arrived: Arc<Notify>,
+) {
     let (mut number, mut before, mut checks) = (0, BTreeMap::new(), BTreeMap::new());
     loop {
         if latest.receiver_count() == 0 {
@@ -132,7 +168,11 @@ async fn update(cluster: Arc<dyn Cluster>, latest: Arc<watch::Sender<Update>>, v
         number += 1;
         let is_news = |(name, data): &(&String, &String)| before.get(*name) != Some(*data);
         let (changes, everything) = (encode(events.iter().filter(is_news)), encode(events.iter()));
-        latest.send_replace(Update { number, changes, everything });
+        latest.send_replace(Update {
+            number,
+            changes,
+            everything,
+        });
         before = events;
         let next = sleep(INTERVAL);
         // Fetch the checks only every second time: they are most of the data, and probes seldom run more often.

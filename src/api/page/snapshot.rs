@@ -6,7 +6,9 @@ use serde::Serialize;
 
 use super::timeline::{self, Time};
 use crate::api::grpc::{Cluster, ReadInfo, convert};
-use crate::core::{FLAPPING, NodeId, RegionName, ServiceName, ServiceState, Site, State, Verdict, millis};
+use crate::core::{
+    FLAPPING, NodeId, RegionName, ServiceName, ServiceState, Site, State, Verdict, millis,
+};
 use crate::probe::RECENT_CHECKS;
 use crate::proto::raft::{Check, EndpointChecks};
 use crate::proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, Phase};
@@ -98,16 +100,29 @@ pub(super) fn events(
     let (members, changes) = (cluster.membership(), cluster.verdict_changes());
     let mut by_endpoint = BTreeMap::new();
     for (node, endpoints) in checks {
-        by_endpoint.extend(endpoints.iter().map(|checks| ((*node, checks.endpoint), checks.checks.as_slice())));
+        by_endpoint.extend(
+            endpoints
+                .iter()
+                .map(|checks| ((*node, checks.endpoint), checks.checks.as_slice())),
+        );
     }
     let mut parts = BTreeMap::new();
     cluster.with_state(&mut |state, read| {
         parts.insert("now".to_owned(), json(&now(state, read)));
         parts.insert("cluster".to_owned(), json(&cluster_part(state, &members)));
-        parts.insert("timeline".to_owned(), json(&timeline::events(state, &changes)));
+        parts.insert(
+            "timeline".to_owned(),
+            json(&timeline::events(state, &changes)),
+        );
         for (name, service) in &state.services {
-            parts.insert(format!("service/{name}"), json(&service_part(state, service, members.leader.is_some())));
-            parts.insert(format!("checks/{name}"), json(&recent_checks(state, service, &by_endpoint)));
+            parts.insert(
+                format!("service/{name}"),
+                json(&service_part(state, service, members.leader.is_some())),
+            );
+            parts.insert(
+                format!("checks/{name}"),
+                json(&recent_checks(state, service, &by_endpoint)),
+            );
         }
     });
     parts
@@ -119,7 +134,10 @@ fn json(value: &impl Serialize) -> String {
 
 fn now(state: &State, read: ReadInfo) -> Now {
     let reported = state.voters.iter().filter_map(|(node, site)| {
-        let observations = state.observations.get(node).filter(|it| it.term == state.position.term)?;
+        let observations = state
+            .observations
+            .get(node)
+            .filter(|it| it.term == state.position.term)?;
         Some((site.clone(), observations.received_at.0))
     });
     Now {
@@ -131,29 +149,51 @@ fn now(state: &State, read: ReadInfo) -> Now {
 }
 
 fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
-    let blind = state.self_checks().into_values().filter_map(|check| Some((check.site, check.blind?)));
+    let blind = state
+        .self_checks()
+        .into_values()
+        .filter_map(|check| Some((check.site, check.blind?)));
     let blind: BTreeMap<_, _> = blind.collect();
     let mut problems = leader_problem(members);
     if let Some(freeze) = &state.freeze {
-        let text = format!("Automatic switches of all services are frozen by {}: {}.", freeze.by, freeze.reason);
-        problems.push(Problem { is_urgent: false, text });
+        let text = format!(
+            "Automatic switches of all services are frozen by {}: {}.",
+            freeze.by, freeze.reason
+        );
+        problems.push(Problem {
+            is_urgent: false,
+            text,
+        });
     }
     for (site, reason) in &blind {
         let text = format!("The site {site} is blind, so its opinions do not count: {reason}.");
-        problems.push(Problem { is_urgent: false, text });
+        problems.push(Problem {
+            is_urgent: false,
+            text,
+        });
     }
     for member in members.members.iter().filter(|_| members.leader.is_some()) {
         let (id, site, health) = (member.id, &member.site, member.health());
         if health != MemberHealth::Ok {
-            problems.push(Problem { is_urgent: false, text: format!("Node {id} in {site} is {health}: see Nodes.") });
+            problems.push(Problem {
+                is_urgent: false,
+                text: format!("Node {id} in {site} is {health}: see Nodes."),
+            });
         } else if !member.write_errors.is_empty() {
-            let text =
-                format!("Node {id} in {site} cannot write all records or tables, so it should not lead: see Nodes.");
-            problems.push(Problem { is_urgent: false, text });
+            let text = format!(
+                "Node {id} in {site} cannot write all records or tables, so it should not lead: see Nodes."
+            );
+            problems.push(Problem {
+                is_urgent: false,
+                text,
+            });
         }
     }
     let freeze = match &state.freeze {
-        None => command("Stop all automatic switches", "quoratectl freeze --reason 'WHY'"),
+        None => command(
+            "Stop all automatic switches",
+            "quoratectl freeze --reason 'WHY'",
+        ),
         Some(_) => command("Allow automatic switches again", "quoratectl unfreeze"),
     };
     ClusterPart {
@@ -171,7 +211,12 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
 
 /// A member without the figures that change with every log entry.
 fn without_progress(member: &v1::MemberStatus) -> v1::MemberStatus {
-    v1::MemberStatus { applied_index: None, matched_index: None, silent_ms: None, ..member.clone() }
+    v1::MemberStatus {
+        applied_index: None,
+        matched_index: None,
+        silent_ms: None,
+        ..member.clone()
+    }
 }
 
 /// Why nothing can switch, if no node leads.
@@ -179,9 +224,16 @@ fn leader_problem(members: &ListMembersResponse) -> Vec<Problem> {
     if members.leader.is_some() {
         return vec![];
     }
-    let voters: Vec<_> = members.members.iter().filter(|member| member.role() == MemberRole::Voter).collect();
+    let voters: Vec<_> = members
+        .members
+        .iter()
+        .filter(|member| member.role() == MemberRole::Voter)
+        .collect();
     let silent = [MemberHealth::Silent, MemberHealth::Refused];
-    let connected = voters.iter().filter(|member| !silent.contains(&member.health())).count();
+    let connected = voters
+        .iter()
+        .filter(|member| !silent.contains(&member.health()))
+        .count();
     let needed = voters.len() / 2 + 1;
     let text = if voters.is_empty() {
         "This node is in no cluster yet. Run `quoratectl member init` for a new cluster, or `quoratectl member add` at \
@@ -196,14 +248,21 @@ fn leader_problem(members: &ListMembersResponse) -> Vec<Problem> {
     } else {
         "No leader: an election is under way. Nothing switches until it ends.".to_owned()
     };
-    vec![Problem { is_urgent: true, text }]
+    vec![Problem {
+        is_urgent: true,
+        text,
+    }]
 }
 
 fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> ServicePart {
     let explanation = state.explain(&service.service.name, None);
-    let explanation = explanation.map(|explanation| convert::explanation(state, service, explanation));
+    let explanation =
+        explanation.map(|explanation| convert::explanation(state, service, explanation));
     let mut explanation = explanation.unwrap_or_default();
-    let mut verdict = explanation.verdict.take().unwrap_or_else(|| convert::service_verdict(state, service));
+    let mut verdict = explanation
+        .verdict
+        .take()
+        .unwrap_or_else(|| convert::service_verdict(state, service));
     for region in &mut verdict.regions {
         // `since` says the same, and does not change by itself.
         region.since_ms = 0;
@@ -214,7 +273,9 @@ fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> Serv
         status = Status::Undecided;
         headline = format!("Unknown without a leader. Last known: {headline}");
         let advice = "If the active region is down, change the record at your DNS provider.";
-        protection = Err(format!("Not protected: without a leader, nothing switches. {advice}"));
+        protection = Err(format!(
+            "Not protected: without a leader, nothing switches. {advice}"
+        ));
         // What the sites reported once must not look like the present.
         for region in &mut verdict.regions {
             region.verdict = v1::Verdict::Undecided.into();
@@ -223,14 +284,27 @@ fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> Serv
                 opinion.opinion = v1::Opinion::Unknown.into();
             }
         }
-        explanation.conclusion = format!("Without a leader, nothing switches. Last known: {}", explanation.conclusion);
+        explanation.conclusion = format!(
+            "Without a leader, nothing switches. Last known: {}",
+            explanation.conclusion
+        );
     }
     let is_protected = protection.is_ok();
     let (Ok(protection) | Err(protection)) = protection;
-    let since = service.verdicts.iter().map(|(region, current)| (region.clone(), current.since.0)).collect();
+    let since = service
+        .verdicts
+        .iter()
+        .map(|(region, current)| (region.clone(), current.since.0))
+        .collect();
     let mut problems = problems(service, &verdict);
     if matches!(status, Status::Down) {
-        problems.insert(0, Problem { is_urgent: true, text: headline.clone() });
+        problems.insert(
+            0,
+            Problem {
+                is_urgent: true,
+                text: headline.clone(),
+            },
+        );
     }
     explanation.verdict = Some(verdict);
     ServicePart {
@@ -256,7 +330,10 @@ fn recent_checks<'s>(
         let by_site = by_region.entry(&region.name).or_default();
         for (node, site) in &state.voters {
             for endpoint in endpoints {
-                let recent = checks.get(&(*node, endpoint.0)).copied().unwrap_or_default();
+                let recent = checks
+                    .get(&(*node, endpoint.0))
+                    .copied()
+                    .unwrap_or_default();
                 // Another node may send any number.
                 let recent = recent.iter().take(RECENT_CHECKS).map(|check| {
                     let took = i64::from(check.took_ms.max(1));
@@ -271,15 +348,24 @@ fn recent_checks<'s>(
 
 fn headline(service: &ServiceState, phase: Phase) -> (Status, String) {
     let Some(target) = service.target() else {
-        return (Status::Undecided, "Quorate has not read the record yet, so no region is active.".to_owned());
+        return (
+            Status::Undecided,
+            "Quorate has not read the record yet, so no region is active.".to_owned(),
+        );
     };
-    if let Some(open) = service.open.as_ref().filter(|_| !service.is_only_observed()) {
+    if let Some(open) = service
+        .open
+        .as_ref()
+        .filter(|_| !service.is_only_observed())
+    {
         let route = match &open.from {
             Some(from) if from != target => format!("Traffic moves from {from} to {target}"),
             _ => format!("The record of {target} is being written"),
         };
         let progress = match phase {
-            Phase::Written => "the DNS provider has the new record, and some nameservers do not answer it yet",
+            Phase::Written => {
+                "the DNS provider has the new record, and some nameservers do not answer it yet"
+            }
             _ => "the DNS provider has not accepted the new record yet",
         };
         return (Status::Switching, format!("{route}: {progress}."));
@@ -287,16 +373,23 @@ fn headline(service: &ServiceState, phase: Phase) -> (Status, String) {
     match service.verdict(target) {
         Verdict::Up => (Status::Up, format!("{target} is active and up.")),
         Verdict::Down => (Status::Down, format!("{target} is active and down.")),
-        Verdict::Undecided => {
-            (Status::Undecided, format!("{target} is active. Too few sites agree on whether it is up."))
-        }
+        Verdict::Undecided => (
+            Status::Undecided,
+            format!("{target} is active. Too few sites agree on whether it is up."),
+        ),
     }
 }
 
 /// What happens if the active region fails, or why nothing would happen.
-fn protection(state: &State, service: &ServiceState, verdict: &v1::ServiceVerdict) -> Result<String, String> {
+fn protection(
+    state: &State,
+    service: &ServiceState,
+    verdict: &v1::ServiceVerdict,
+) -> Result<String, String> {
     if service.is_only_observed() {
-        return Err("Not protected: Quorate only observes this service, and writes nothing.".to_owned());
+        return Err(
+            "Not protected: Quorate only observes this service, and writes nothing.".to_owned(),
+        );
     }
     if let Some(why) = &verdict.not_protected {
         return Err(format!("Not protected: {why}."));
@@ -305,10 +398,16 @@ fn protection(state: &State, service: &ServiceState, verdict: &v1::ServiceVerdic
         return Err("Not protected: there is no second region.".to_owned());
     };
     let rules = state.drill_rules(&failover);
-    let blocking = rules.iter().filter(|result| !result.permits()).map(|result| result.detail.to_string());
+    let blocking = rules
+        .iter()
+        .filter(|result| !result.permits())
+        .map(|result| result.detail.to_string());
     let blocking: Vec<_> = blocking.collect();
     if blocking.is_empty() {
-        Ok(format!("Protected: if it fails, traffic moves to {}.", failover.to))
+        Ok(format!(
+            "Protected: if it fails, traffic moves to {}.",
+            failover.to
+        ))
     } else {
         Err(format!("Not protected: {}.", blocking.join("; ")))
     }
@@ -324,7 +423,10 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
         add(true, format!("The rule {rule} blocks the failover."));
     }
     if let Some(drift) = &verdict.drift {
-        add(true, format!("The record was changed outside Quorate: {drift}."));
+        add(
+            true,
+            format!("The record was changed outside Quorate: {drift}."),
+        );
     }
     // A freeze of the whole cluster is reported once.
     if let Some(why) = verdict.frozen.as_ref().filter(|_| service.frozen.is_some()) {
@@ -332,19 +434,31 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
     }
     if verdict.recent_automatic_switches >= FLAPPING {
         let count = verdict.recent_automatic_switches;
-        add(false, format!("{count} automatic switches in the last hour: a region goes up and down."));
+        add(
+            false,
+            format!("{count} automatic switches in the last hour: a region goes up and down."),
+        );
     }
     problems
 }
 
 fn nameservers(service: &ServiceState) -> Option<Nameservers> {
-    let switch = service.switches().find(|switch| !switch.evidence.answers.is_empty())?;
+    let switch = service
+        .switches()
+        .find(|switch| !switch.evidence.answers.is_empty())?;
     let at = switch.observed.unwrap_or(switch.authorised);
-    Some(Nameservers { epoch: switch.epoch.0, at: at.into(), answers: convert::evidence(switch).answers })
+    Some(Nameservers {
+        epoch: switch.epoch.0,
+        at: at.into(),
+        answers: convert::evidence(switch).answers,
+    })
 }
 
 fn command(purpose: &str, command: impl Into<String>) -> Command {
-    Command { purpose: purpose.to_owned(), command: command.into() }
+    Command {
+        purpose: purpose.to_owned(),
+        command: command.into(),
+    }
 }
 
 /// What an operator may want to type for this service now.
@@ -353,18 +467,37 @@ fn commands(state: &State, service: &ServiceState) -> Vec<Command> {
     let mut commands = vec![];
     if let Ok(back) = service.abort_target() {
         let abort = format!("quoratectl switch abort {name} --reason 'WHY' --wait");
-        commands.push(command(&format!("Abort the switch, and return to {back}"), abort));
+        commands.push(command(
+            &format!("Abort the switch, and return to {back}"),
+            abort,
+        ));
     }
-    for region in service.service.regions.iter().filter(|region| Some(&region.name) != service.target()) {
+    for region in service
+        .service
+        .regions
+        .iter()
+        .filter(|region| Some(&region.name) != service.target())
+    {
         if let Some(switch) = state.switch_command(service, &region.name) {
-            commands
-                .push(command(&format!("Move traffic to {}", region.name), format!("{switch} --reason 'WHY' --wait")));
+            commands.push(command(
+                &format!("Move traffic to {}", region.name),
+                format!("{switch} --reason 'WHY' --wait"),
+            ));
         }
     }
     commands.push(match &service.frozen {
-        None => command("Stop automatic switches", format!("quoratectl freeze {name} --reason 'WHY'")),
-        Some(_) => command("Allow automatic switches again", format!("quoratectl unfreeze {name}")),
+        None => command(
+            "Stop automatic switches",
+            format!("quoratectl freeze {name} --reason 'WHY'"),
+        ),
+        Some(_) => command(
+            "Allow automatic switches again",
+            format!("quoratectl unfreeze {name}"),
+        ),
     });
-    commands.push(command("Rehearse a failover, without a change", format!("quoratectl switch drill {name}")));
+    commands.push(command(
+        "Rehearse a failover, without a change",
+        format!("quoratectl switch drill {name}"),
+    ));
     commands
 }

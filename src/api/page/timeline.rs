@@ -34,8 +34,15 @@ pub(super) struct Time {
 /// Switches, verdicts and what people did, the newest first.
 pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
     let mut events = vec![];
-    let mut changes: BTreeMap<_, _> =
-        changes.iter().map(|it| ((it.at, it.service.clone(), it.region.clone(), it.is_down), Some(it.wall))).collect();
+    let mut changes: BTreeMap<_, _> = changes
+        .iter()
+        .map(|it| {
+            (
+                (it.at, it.service.clone(), it.region.clone(), it.is_down),
+                Some(it.wall),
+            )
+        })
+        .collect();
     for (name, service) in &state.services {
         for switch in service.switches().take(TIMELINE) {
             events.push(Event {
@@ -50,15 +57,23 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
         for region in service.service.regions.iter().map(|region| &region.name) {
             let (up, down) = (service.up_since(region), service.down_since(region));
             if let Some(at) = down.or(up) {
-                changes.entry((at, name.clone(), region.clone(), down.is_some())).or_default();
+                changes
+                    .entry((at, name.clone(), region.clone(), down.is_some()))
+                    .or_default();
             }
         }
     }
     // Log time 0 marks a region that was never down. That is not an event.
-    for ((at, service, region, is_down), wall_ms) in changes.into_iter().filter(|(key, _)| key.0 > LogTime::default()) {
+    for ((at, service, region, is_down), wall_ms) in changes
+        .into_iter()
+        .filter(|(key, _)| key.0 > LogTime::default())
+    {
         let change = if is_down { "went down" } else { "came back up" };
         events.push(Event {
-            at: Time { log_ms: at.0, wall_ms },
+            at: Time {
+                log_ms: at.0,
+                wall_ms,
+            },
             text: format!("{service}: {region} {change}"),
             service: Some(service),
             by: None,
@@ -69,10 +84,27 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
         // Switches are in the list already.
         entry.outcome == AuditOutcome::Done && !["switch", "abort"].contains(&entry.action.word())
     };
-    for entry in state.audit.entries.iter().rev().filter(is_new).take(TIMELINE) {
+    for entry in state
+        .audit
+        .entries
+        .iter()
+        .rev()
+        .filter(is_new)
+        .take(TIMELINE)
+    {
         let service = entry.action.service().cloned();
-        let details = [service.as_ref().map(ToString::to_string).unwrap_or_default(), entry.action.to_string()];
-        let details = details.into_iter().filter(|detail| !detail.is_empty()).collect::<Vec<_>>().join(": ");
+        let details = [
+            service
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            entry.action.to_string(),
+        ];
+        let details = details
+            .into_iter()
+            .filter(|detail| !detail.is_empty())
+            .collect::<Vec<_>>()
+            .join(": ");
         let reason = Some(entry.action.reason()).filter(|reason| !reason.is_empty());
         events.push(Event {
             at: entry.at.into(),
@@ -93,6 +125,9 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
 
 impl From<Stamp> for Time {
     fn from(stamp: Stamp) -> Self {
-        Self { log_ms: stamp.at.0, wall_ms: Some(stamp.wall) }
+        Self {
+            log_ms: stamp.at.0,
+            wall_ms: Some(stamp.wall),
+        }
     }
 }

@@ -13,11 +13,14 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::Builder;
 use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::{
-    AttributeDefinition, AttributeValue, CreateReplicationGroupMemberAction, GlobalTableDescription, KeySchemaElement,
-    MultiRegionConsistency, ReplicaDescription, ReplicationGroupUpdate, ScalarAttributeType, TableDescription,
+    AttributeDefinition, AttributeValue, CreateReplicationGroupMemberAction,
+    GlobalTableDescription, KeySchemaElement, MultiRegionConsistency, ReplicaDescription,
+    ReplicationGroupUpdate, ScalarAttributeType, TableDescription,
 };
 
-use super::{Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, KeyValue, ReplicaLine, Tables};
+use super::{
+    Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, KeyValue, ReplicaLine, Tables,
+};
 use crate::aws::{Access, AwsError, Clock};
 use crate::core::{LogTime, Table};
 
@@ -47,7 +50,11 @@ impl DynamoDb {
     /// Does not connect.
     #[must_use]
     pub fn new(access: Access) -> Self {
-        Self { access, clients: Arc::default(), clock: Clock::default() }
+        Self {
+            access,
+            clients: Arc::default(),
+            clock: Clock::default(),
+        }
     }
 
     /// A region's client, once it has credentials.
@@ -63,7 +70,11 @@ impl DynamoDb {
             return client;
         }
         let config = self.access.config(region, TABLE_TIMEOUT).await;
-        let made = Client::from_conf(Builder::from(&config).interceptor(self.clock.clone()).build());
+        let made = Client::from_conf(
+            Builder::from(&config)
+                .interceptor(self.clock.clone())
+                .build(),
+        );
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients.entry(region.to_owned()).or_insert(made).clone()
     }
@@ -74,8 +85,15 @@ impl DynamoDb {
     }
 
     /// Checks that the table answers a consistent read of this key. Whether there is such an item does not matter.
-    pub async fn answers(&self, table: &Table, key: &BTreeMap<String, KeyValue>) -> Result<(), AwsError> {
-        let key = key.iter().map(|(name, value)| (name.clone(), attribute(value))).collect();
+    pub async fn answers(
+        &self,
+        table: &Table,
+        key: &BTreeMap<String, KeyValue>,
+    ) -> Result<(), AwsError> {
+        let key = key
+            .iter()
+            .map(|(name, value)| (name.clone(), attribute(value)))
+            .collect();
         self.get(table, key).await.map(drop)
     }
 
@@ -84,16 +102,35 @@ impl DynamoDb {
         table: &Table,
         key: HashMap<String, AttributeValue>,
     ) -> Result<Option<HashMap<String, AttributeValue>>, AwsError> {
-        let get = self.client(&table.region).await?.get_item().table_name(&table.table).set_key(Some(key));
+        let get = self
+            .client(&table.region)
+            .await?
+            .get_item()
+            .table_name(&table.table)
+            .set_key(Some(key));
         let answer = within(ITEM_TIMEOUT, get.consistent_read(true).send()).await?;
-        answer.map(|answer| answer.item).map_err(|error| AwsError::from_sdk(&error))
+        answer
+            .map(|answer| answer.item)
+            .map_err(|error| AwsError::from_sdk(&error))
     }
 
     /// `DescribeTable` does not name the replicas of a global table of version 2017.11.29 (Amazon DynamoDB Developer Guide,
     /// "DynamoDB global tables versions").
-    async fn add_legacy_replicas(&self, table: &Table, described: &mut Description) -> Result<(), AwsError> {
-        let asked = self.client(&table.region).await?.describe_global_table().global_table_name(&table.table).send();
-        let global = match within(TABLE_TIMEOUT, asked).await?.map_err(|error| AwsError::from_sdk(&error)) {
+    async fn add_legacy_replicas(
+        &self,
+        table: &Table,
+        described: &mut Description,
+    ) -> Result<(), AwsError> {
+        let asked = self
+            .client(&table.region)
+            .await?
+            .describe_global_table()
+            .global_table_name(&table.table)
+            .send();
+        let global = match within(TABLE_TIMEOUT, asked)
+            .await?
+            .map_err(|error| AwsError::from_sdk(&error))
+        {
             Ok(answer) => answer.global_table_description,
             Err(fault @ AwsError::Refused { .. }) if !fault.is_throttling() => {
                 described.may_be_legacy = fault.is("AccessDeniedException");
@@ -101,11 +138,15 @@ impl DynamoDb {
             }
             Err(fault) => return Err(fault),
         };
-        let group = global.iter().flat_map(GlobalTableDescription::replication_group);
+        let group = global
+            .iter()
+            .flat_map(GlobalTableDescription::replication_group);
         let mut replicas: BTreeMap<_, _> = group.filter_map(replica).collect();
         // Another region may have a global table of the same name. For this region, the table's own status counts.
         if replicas.remove(&table.region).is_some() {
-            let status = global.as_ref().and_then(|global| global.global_table_status());
+            let status = global
+                .as_ref()
+                .and_then(|global| global.global_table_status());
             for line in replicas.values_mut().filter(|line| line.status.is_empty()) {
                 line.status = status.map(ToString::to_string).unwrap_or_default();
             }
@@ -117,18 +158,29 @@ impl DynamoDb {
 
     /// Asks for a replica in the region `to`. AWS creates it in the background.
     pub async fn replicate(&self, table: &Table, to: &str) -> Result<(), AwsError> {
-        let create = CreateReplicationGroupMemberAction::builder().region_name(to).build();
+        let create = CreateReplicationGroupMemberAction::builder()
+            .region_name(to)
+            .build();
         let create = create.map_err(|error| AwsError::NotSent(error.to_string()))?;
         let update = ReplicationGroupUpdate::builder().create(create).build();
         let client = self.client(&table.region).await?;
-        let asked = client.update_table().table_name(&table.table).replica_updates(update).send();
-        within(TABLE_TIMEOUT, asked).await?.map(drop).map_err(|error| AwsError::from_sdk(&error))
+        let asked = client
+            .update_table()
+            .table_name(&table.table)
+            .replica_updates(update)
+            .send();
+        within(TABLE_TIMEOUT, asked)
+            .await?
+            .map(drop)
+            .map_err(|error| AwsError::from_sdk(&error))
     }
 }
 
 /// Limits a call.
 async fn within<T>(limit: Duration, asked: impl Future<Output = T>) -> Result<T, AwsError> {
-    tokio::time::timeout(limit, asked).await.map_err(|_| AwsError::Unavailable(format!("no answer within {limit:?}")))
+    tokio::time::timeout(limit, asked)
+        .await
+        .map_err(|_| AwsError::Unavailable(format!("no answer within {limit:?}")))
 }
 
 #[async_trait]
@@ -142,54 +194,107 @@ impl Tables for DynamoDb {
     }
 
     async fn describe(&self, table: &Table) -> Result<Description, AwsError> {
-        let asked = self.client(&table.region).await?.describe_table().table_name(&table.table).send();
-        let answer = within(TABLE_TIMEOUT, asked).await?.map_err(|error| AwsError::from_sdk(&error))?;
+        let asked = self
+            .client(&table.region)
+            .await?
+            .describe_table()
+            .table_name(&table.table)
+            .send();
+        let answer = within(TABLE_TIMEOUT, asked)
+            .await?
+            .map_err(|error| AwsError::from_sdk(&error))?;
         let described = answer.table.as_ref().and_then(description);
-        let mut described =
-            described.ok_or_else(|| AwsError::Unavailable("the description lacks the table's keys".to_owned()))?;
+        let mut described = described.ok_or_else(|| {
+            AwsError::Unavailable("the description lacks the table's keys".to_owned())
+        })?;
         // Every global table needs this stream.
-        if described.replicas.is_empty() && described.stream.as_deref() == Some("NEW_AND_OLD_IMAGES") {
+        if described.replicas.is_empty()
+            && described.stream.as_deref() == Some("NEW_AND_OLD_IMAGES")
+        {
             self.add_legacy_replicas(table, &mut described).await?;
         }
         Ok(described)
     }
 
-    async fn write_heartbeat(&self, table: &Table, key: &HeartbeatKey, heartbeat: Heartbeat) -> Result<(), AwsError> {
+    async fn write_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+        heartbeat: Heartbeat,
+    ) -> Result<(), AwsError> {
         let (term, at) = (number(heartbeat.term), number(heartbeat.at.0));
-        let note = AttributeValue::S("written by Quorate to measure how far replicas are behind".to_owned());
+        let note = AttributeValue::S(
+            "written by Quorate to measure how far replicas are behind".to_owned(),
+        );
         let mut item = attributes(key);
-        item.extend([(TERM.to_owned(), term.clone()), (AT.to_owned(), at.clone()), (NOTE.to_owned(), note)]);
+        item.extend([
+            (TERM.to_owned(), term.clone()),
+            (AT.to_owned(), at.clone()),
+            (NOTE.to_owned(), note),
+        ]);
         // An old leader that has not noticed its successor must not overwrite the successor's heartbeats.
-        let put = self.client(&table.region).await?.put_item().table_name(&table.table).set_item(Some(item));
+        let put = self
+            .client(&table.region)
+            .await?
+            .put_item()
+            .table_name(&table.table)
+            .set_item(Some(item));
         let put = put
             .condition_expression(
                 "attribute_not_exists(quorate_term) OR quorate_term < :term OR (quorate_term = :term AND quorate_at < :at)",
             )
             .expression_attribute_values(":term", term)
             .expression_attribute_values(":at", at);
-        within(ITEM_TIMEOUT, put.send()).await?.map(drop).map_err(|error| AwsError::from_sdk(&error))
+        within(ITEM_TIMEOUT, put.send())
+            .await?
+            .map(drop)
+            .map_err(|error| AwsError::from_sdk(&error))
     }
 
     /// The write's condition is always false, and AWS checks the permissions first.
     async fn may_write(&self, table: &Table, key: &HeartbeatKey) -> Result<(), AwsError> {
-        let put = self.client(&table.region).await?.put_item().table_name(&table.table).set_item(Some(attributes(key)));
+        let put = self
+            .client(&table.region)
+            .await?
+            .put_item()
+            .table_name(&table.table)
+            .set_item(Some(attributes(key)));
         let put = put.condition_expression(format!("attribute_exists({NEVER})"));
-        match within(ITEM_TIMEOUT, put.send()).await?.map_err(|error| AwsError::from_sdk(&error)) {
+        match within(ITEM_TIMEOUT, put.send())
+            .await?
+            .map_err(|error| AwsError::from_sdk(&error))
+        {
             Err(fault) if fault.is("ConditionalCheckFailedException") => Ok(()),
             Err(fault) => Err(fault),
-            Ok(_) => Err(AwsError::Unavailable(format!("somebody has given the heartbeat an attribute `{NEVER}`"))),
+            Ok(_) => Err(AwsError::Unavailable(format!(
+                "somebody has given the heartbeat an attribute `{NEVER}`"
+            ))),
         }
     }
 
-    async fn read_heartbeat(&self, table: &Table, key: &HeartbeatKey) -> Result<Option<Heartbeat>, AwsError> {
-        Ok(self.get(table, attributes(key)).await?.as_ref().and_then(parse_heartbeat))
+    async fn read_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+    ) -> Result<Option<Heartbeat>, AwsError> {
+        Ok(self
+            .get(table, attributes(key))
+            .await?
+            .as_ref()
+            .and_then(parse_heartbeat))
     }
 }
 
 /// The heartbeat in an item, if it is one.
 fn parse_heartbeat(item: &HashMap<String, AttributeValue>) -> Option<Heartbeat> {
-    let number = |name| item.get(name).and_then(|value| value.as_n().ok()?.parse::<u64>().ok());
-    number(TERM).zip(number(AT)).map(|(term, at)| Heartbeat { term, at: LogTime(at) })
+    let number = |name| {
+        item.get(name)
+            .and_then(|value| value.as_n().ok()?.parse::<u64>().ok())
+    };
+    number(TERM).zip(number(AT)).map(|(term, at)| Heartbeat {
+        term,
+        at: LogTime(at),
+    })
 }
 
 fn number(n: u64) -> AttributeValue {
@@ -205,7 +310,10 @@ fn attribute(value: &KeyValue) -> AttributeValue {
 }
 
 fn attributes(key: &HeartbeatKey) -> HashMap<String, AttributeValue> {
-    key.0.iter().map(|(name, value)| (name.clone(), attribute(value))).collect()
+    key.0
+        .iter()
+        .map(|(name, value)| (name.clone(), attribute(value)))
+        .collect()
 }
 
 /// Translates AWS's description. `None` if it lacks the keys, which every table has.
@@ -213,35 +321,59 @@ fn description(table: &TableDescription) -> Option<Description> {
     let schema = table.key_schema();
     let keys = KeySchema {
         hash: key(schema.first()?, table.attribute_definitions())?,
-        range: schema.get(1).and_then(|range| key(range, table.attribute_definitions())),
+        range: schema
+            .get(1)
+            .and_then(|range| key(range, table.attribute_definitions())),
     };
-    let billing = table.billing_mode_summary().and_then(|summary| summary.billing_mode());
-    let stream = table.stream_specification().filter(|stream| stream.stream_enabled());
+    let billing = table
+        .billing_mode_summary()
+        .and_then(|summary| summary.billing_mode());
+    let stream = table
+        .stream_specification()
+        .filter(|stream| stream.stream_enabled());
     Some(Description {
-        status: table.table_status().map(|status| status.as_str().to_owned()).unwrap_or_default(),
+        status: table
+            .table_status()
+            .map(|status| status.as_str().to_owned())
+            .unwrap_or_default(),
         keys,
         replicas: table.replicas().iter().filter_map(replica).collect(),
         // A table that has always been provisioned has no summary.
-        billing: billing.map_or("PROVISIONED", |mode| mode.as_str()).to_owned(),
-        stream: stream.and_then(|stream| stream.stream_view_type()).map(|view| view.as_str().to_owned()),
+        billing: billing
+            .map_or("PROVISIONED", |mode| mode.as_str())
+            .to_owned(),
+        stream: stream
+            .and_then(|stream| stream.stream_view_type())
+            .map(|view| view.as_str().to_owned()),
         global_version: table.global_table_version().map(str::to_owned),
         may_be_legacy: false,
-        is_strongly_consistent: table.multi_region_consistency() == Some(&MultiRegionConsistency::Strong),
+        is_strongly_consistent: table.multi_region_consistency()
+            == Some(&MultiRegionConsistency::Strong),
     })
 }
 
 fn replica(replica: &ReplicaDescription) -> Option<(String, ReplicaLine)> {
     let line = ReplicaLine {
-        status: replica.replica_status().map(|status| status.as_str().to_owned()).unwrap_or_default(),
+        status: replica
+            .replica_status()
+            .map(|status| status.as_str().to_owned())
+            .unwrap_or_default(),
         description: replica.replica_status_description().map(str::to_owned),
         progress: replica.replica_status_percent_progress().map(str::to_owned),
     };
     Some((replica.region_name()?.to_owned(), line))
 }
 
-fn key(element: &KeySchemaElement, definitions: &[AttributeDefinition]) -> Option<(String, KeyType)> {
+fn key(
+    element: &KeySchemaElement,
+    definitions: &[AttributeDefinition],
+) -> Option<(String, KeyType)> {
     let name = element.attribute_name();
-    let kind = match definitions.iter().find(|definition| definition.attribute_name() == name)?.attribute_type() {
+    let kind = match definitions
+        .iter()
+        .find(|definition| definition.attribute_name() == name)?
+        .attribute_type()
+    {
         ScalarAttributeType::S => KeyType::Text,
         ScalarAttributeType::N => KeyType::Number,
         ScalarAttributeType::B => KeyType::Binary,

@@ -50,7 +50,11 @@ impl HeartbeatKey {
         let text = format!("quorate#heartbeat#{cluster}#{through}");
         let (hash, kind) = &keys.hash;
         let mut key = vec![(hash.clone(), kind.value(&text))];
-        key.extend(keys.range.iter().map(|(range, kind)| (range.clone(), kind.value("quorate#heartbeat"))));
+        key.extend(
+            keys.range
+                .iter()
+                .map(|(range, kind)| (range.clone(), kind.value("quorate#heartbeat"))),
+        );
         Self(key)
     }
 }
@@ -64,7 +68,10 @@ impl KeyType {
             Self::Binary => KeyValue::Binary(text.as_bytes().to_vec()),
             Self::Number => {
                 let digest = Sha256::digest(text.as_bytes());
-                let number = digest.iter().take(8).fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
+                let number = digest
+                    .iter()
+                    .take(8)
+                    .fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
                 KeyValue::Number(format!("-{}", number.max(1)))
             }
         }
@@ -80,16 +87,32 @@ mod tests {
         let cluster = "prod".parse().unwrap();
         let key = |hash, range: Option<KeyType>| {
             let range = range.map(|kind| ("sk".to_owned(), kind));
-            HeartbeatKey::new(&KeySchema { hash: ("pk".into(), hash), range }, &cluster, "eu-west-3").0
+            HeartbeatKey::new(
+                &KeySchema {
+                    hash: ("pk".into(), hash),
+                    range,
+                },
+                &cluster,
+                "eu-west-3",
+            )
+            .0
         };
         let text = "quorate#heartbeat#prod#eu-west-3";
-        assert_eq!(key(KeyType::Text, None), [("pk".into(), KeyValue::Text(text.into()))]);
+        assert_eq!(
+            key(KeyType::Text, None),
+            [("pk".into(), KeyValue::Text(text.into()))]
+        );
         let both = key(KeyType::Binary, Some(KeyType::Text));
         assert_eq!(both[0].1, KeyValue::Binary(text.into()));
-        assert_eq!(both[1], ("sk".into(), KeyValue::Text("quorate#heartbeat".into())));
+        assert_eq!(
+            both[1],
+            ("sk".into(), KeyValue::Text("quorate#heartbeat".into()))
+        );
         // Pinned: nodes of different releases must find the same item.
         let number = key(KeyType::Number, Some(KeyType::Number));
-        let KeyValue::Number(digits) = &number[0].1 else { panic!("{number:?}") };
+        let KeyValue::Number(digits) = &number[0].1 else {
+            panic!("{number:?}")
+        };
         assert!(digits.starts_with('-') && digits.len() < 22, "{digits}");
         assert_ne!(number[0].1, number[1].1);
     }

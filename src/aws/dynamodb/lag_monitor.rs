@@ -62,7 +62,9 @@ impl HeartbeatAuthor {
         }
         // A heartbeat from the future is one of another cluster with the same name.
         let earliest = (self.earliest)(heartbeat).filter(|at| *at <= (self.clock)());
-        earliest.ok_or("only heartbeats of an earlier leader have arrived, and this node did not run then")
+        earliest.ok_or(
+            "only heartbeats of an earlier leader have arrived, and this node did not run then",
+        )
     }
 }
 
@@ -86,8 +88,17 @@ pub struct LagMonitor {
 impl LagMonitor {
     /// Measures nothing yet. `every` is the interval of heartbeats, and of looking for them.
     pub fn new(tables: Arc<dyn Tables>, author: HeartbeatAuthor, every: Duration) -> Self {
-        let meter = Arc::new(Meter { tables, author, every, news: Notify::new() });
-        Self { meter, writers: BTreeMap::new(), readers: BTreeMap::new() }
+        let meter = Arc::new(Meter {
+            tables,
+            author,
+            every,
+            news: Notify::new(),
+        });
+        Self {
+            meter,
+            writers: BTreeMap::new(),
+            readers: BTreeMap::new(),
+        }
     }
 
     /// Measures these links and no others. For a new link, `known_outage` says since when its source has taken no heartbeats.
@@ -101,9 +112,12 @@ impl LagMonitor {
         self.readers.retain(|link, _| links.contains(link));
         for link in links {
             self.writers.entry(link.source()).or_insert_with(|| {
-                let first =
-                    known_outage(link).map_or(HeartbeatState::Accepted, |since| HeartbeatState::Unavailable { since });
-                Background::spawn(first, |latest| write_heartbeats(self.meter.clone(), link.source(), latest))
+                let first = known_outage(link).map_or(HeartbeatState::Accepted, |since| {
+                    HeartbeatState::Unavailable { since }
+                });
+                Background::spawn(first, |latest| {
+                    write_heartbeats(self.meter.clone(), link.source(), latest)
+                })
             });
             self.readers.entry(link.clone()).or_insert_with(|| {
                 let observe = |latest| observe_replica(self.meter.clone(), link.clone(), latest);
@@ -129,7 +143,10 @@ impl LagMonitor {
 impl ReplicationLink {
     /// Where heartbeats are written.
     pub fn source(&self) -> Table {
-        Table { table: self.table.clone(), region: self.through.clone() }
+        Table {
+            table: self.table.clone(),
+            region: self.through.clone(),
+        }
     }
 
     /// Whether the source is a replica of the table that the destination describes.
@@ -138,7 +155,10 @@ impl ReplicationLink {
     }
 
     fn destination(&self) -> Table {
-        Table { table: self.table.clone(), region: self.read.clone() }
+        Table {
+            table: self.table.clone(),
+            region: self.read.clone(),
+        }
     }
 }
 
@@ -149,9 +169,15 @@ struct Background<T> {
 }
 
 impl<T: Clone + Send + Sync + 'static> Background<T> {
-    fn spawn<F: Future<Output = ()> + Send + 'static>(first: T, task: impl FnOnce(watch::Sender<T>) -> F) -> Self {
+    fn spawn<F: Future<Output = ()> + Send + 'static>(
+        first: T,
+        task: impl FnOnce(watch::Sender<T>) -> F,
+    ) -> Self {
         let (sender, latest) = watch::channel(first);
-        Self { latest, _task: AbortOnDropHandle::new(tokio::spawn(task(sender))) }
+        Self {
+            latest,
+            _task: AbortOnDropHandle::new(tokio::spawn(task(sender))),
+        }
     }
 
     fn latest(&self) -> T {
@@ -171,12 +197,18 @@ struct ReplicaState {
 }
 
 impl ReplicaState {
-    fn record_heartbeat(&mut self, author: &HeartbeatAuthor, answer: Result<Option<Heartbeat>, AwsError>) {
+    fn record_heartbeat(
+        &mut self,
+        author: &HeartbeatAuthor,
+        answer: Result<Option<Heartbeat>, AwsError>,
+    ) {
         match answer {
             Ok(heartbeat) => {
                 self.answered = Some(Instant::now());
                 // If somebody deletes or overwrites the item, the lag becomes unknown, and not zero.
-                let newest = heartbeat.map_or(Err("no heartbeat has arrived"), |heartbeat| author.date(heartbeat));
+                let newest = heartbeat.map_or(Err("no heartbeat has arrived"), |heartbeat| {
+                    author.date(heartbeat)
+                });
                 self.newest = Some(newest.map_err(str::to_owned));
             }
             // The newest heartbeat stays, and gets older.
@@ -190,28 +222,47 @@ impl ReplicaState {
             return Some(Lag::Strong);
         }
         let failing = match heartbeats {
-            HeartbeatState::Refused(why) => return Some(Lag::Unknown(format!("no heartbeat can be written: {why}"))),
+            HeartbeatState::Refused(why) => {
+                return Some(Lag::Unknown(format!("no heartbeat can be written: {why}")));
+            }
             HeartbeatState::Unavailable { since } => Some(*since),
             HeartbeatState::Accepted | HeartbeatState::Throttled => None,
         };
         Some(match self.newest.as_ref()? {
-            Err(why) if failing.is_some() => Lag::Unknown(format!("{region}: {why}, and no more can be written")),
+            Err(why) if failing.is_some() => {
+                Lag::Unknown(format!("{region}: {why}, and no more can be written"))
+            }
             Err(why) => Lag::Unknown(format!("{region}: {why}")),
             Ok(_) if self.answered.is_none_or(|at| at.elapsed() > SAMPLE_TTL) => {
-                Lag::Unknown(format!("{region} has not answered for more than {} s", SAMPLE_TTL.as_secs()))
+                Lag::Unknown(format!(
+                    "{region} has not answered for more than {} s",
+                    SAMPLE_TTL.as_secs()
+                ))
             }
             Ok(seen) => {
                 // A heartbeat can arrive although its write was not answered. The region took writes until the next one then.
                 let next = seen.after(every.max(ITEM_TIMEOUT));
-                Lag::Seen { seen: *seen, failing: failing.map(|since| if since > *seen { since } else { next }) }
+                Lag::Seen {
+                    seen: *seen,
+                    failing: failing.map(|since| if since > *seen { since } else { next }),
+                }
             }
         })
     }
 }
 
 /// Reads the heartbeats that arrive, and the status of the replica.
-async fn observe_replica(meter: Arc<Meter>, link: ReplicationLink, latest: watch::Sender<ReplicaState>) {
-    let Meter { tables, author, every, news } = &*meter;
+async fn observe_replica(
+    meter: Arc<Meter>,
+    link: ReplicationLink,
+    latest: watch::Sender<ReplicaState>,
+) {
+    let Meter {
+        tables,
+        author,
+        every,
+        news,
+    } = &*meter;
     let destination = link.destination();
     let update = |change: &mut dyn FnMut(&mut ReplicaState)| {
         let is_first = latest.borrow().newest.is_none() || latest.borrow().replica.is_none();
@@ -242,9 +293,16 @@ async fn observe_replica(meter: Arc<Meter>, link: ReplicationLink, latest: watch
         loop {
             let answer = tables.describe(&destination).await;
             // A table of its own is strongly consistent with others, but not with the source.
-            let is_strong = answer.as_ref().ok().map(|table| table.is_strongly_consistent && link.is_part_of(table));
+            let is_strong = answer
+                .as_ref()
+                .ok()
+                .map(|table| table.is_strongly_consistent && link.is_part_of(table));
             let replica = replica(&link, answer);
-            let pause = if matches!(replica, Replica::Usable(_)) { STATUS_INTERVAL } else { UNUSABLE_STATUS_INTERVAL };
+            let pause = if matches!(replica, Replica::Usable(_)) {
+                STATUS_INTERVAL
+            } else {
+                UNUSABLE_STATUS_INTERVAL
+            };
             update(&mut |state| {
                 state.replica = Some(replica.clone());
                 state.is_strongly_consistent = is_strong.unwrap_or(state.is_strongly_consistent);
@@ -276,7 +334,11 @@ async fn description<'k>(
 
 /// Whether the replica can be used, from its region's own answer.
 fn replica(link: &ReplicationLink, answer: Result<Description, AwsError>) -> Replica {
-    let ReplicationLink { table, through, read } = link;
+    let ReplicationLink {
+        table,
+        through,
+        read,
+    } = link;
     let description = match answer {
         Ok(description) => description,
         Err(error) if error.is("ResourceNotFoundException") => {
@@ -292,9 +354,14 @@ fn replica(link: &ReplicationLink, answer: Result<Description, AwsError>) -> Rep
         ));
     }
     if !link.is_part_of(&description) {
-        return Replica::Unusable(format!("a table of its own, and no replica of the one in {through}"));
+        return Replica::Unusable(format!(
+            "a table of its own, and no replica of the one in {through}"
+        ));
     }
-    let status = description.replicas.get(read).map_or(&description.status, |line| &line.status);
+    let status = description
+        .replicas
+        .get(read)
+        .map_or(&description.status, |line| &line.status);
     let explained = explain_status(status);
     if explained.usable {
         Replica::Usable(status.clone())

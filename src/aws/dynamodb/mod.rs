@@ -81,11 +81,20 @@ pub trait Tables: Send + Sync + 'static {
     async fn describe(&self, table: &Table) -> Result<Description, AwsError>;
 
     /// Writes a heartbeat, unless the table has a later one.
-    async fn write_heartbeat(&self, table: &Table, key: &HeartbeatKey, heartbeat: Heartbeat) -> Result<(), AwsError>;
+    async fn write_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+        heartbeat: Heartbeat,
+    ) -> Result<(), AwsError>;
 
     /// Checks whether this node may write a heartbeat, without writing it.
     async fn may_write(&self, table: &Table, key: &HeartbeatKey) -> Result<(), AwsError>;
 
     /// Reads the newest heartbeat in the table.
-    async fn read_heartbeat(&self, table: &Table, key: &HeartbeatKey) -> Result<Option<Heartbeat>, AwsError>;
+    async fn read_heartbeat(
+        &self,
+        table: &Table,
+        key: &HeartbeatKey,
+    ) -> Result<Option<Heartbeat>, AwsError>;
 }

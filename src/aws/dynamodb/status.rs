@@ -16,7 +16,11 @@ pub struct StatusExplanation {
 pub fn explain_status(status: &str) -> StatusExplanation {
     let (usable, means, advice) = match status {
         "ACTIVE" => (true, "it can be read and written", ""),
-        "UPDATING" => (true, "its settings are being changed; it can be read and written meanwhile", ""),
+        "UPDATING" => (
+            true,
+            "its settings are being changed; it can be read and written meanwhile",
+            "",
+        ),
         "CREATING" => (
             false,
             "it is being created and filled, which takes minutes to hours, depending on the size of the table",
@@ -63,7 +67,11 @@ pub fn explain_status(status: &str) -> StatusExplanation {
             "look at the table in AWS's console; it counts as not usable until it says ACTIVE",
         ),
     };
-    StatusExplanation { usable, means, advice }
+    StatusExplanation {
+        usable,
+        means,
+        advice,
+    }
 }
 
 #[cfg(test)]
@@ -88,8 +96,16 @@ mod tests {
         assert!(!unknown.usable && !explain_status("").usable && !explain_status("active").usable);
         for status in known {
             let explained = explain_status(status);
-            assert_eq!(explained.usable, matches!(status, "ACTIVE" | "UPDATING"), "{status}");
-            assert_eq!(explained.advice.is_empty(), explained.usable, "{status}: what is not usable says what to do");
+            assert_eq!(
+                explained.usable,
+                matches!(status, "ACTIVE" | "UPDATING"),
+                "{status}"
+            );
+            assert_eq!(
+                explained.advice.is_empty(),
+                explained.usable,
+                "{status}: what is not usable says what to do"
+            );
             assert_ne!(explained, unknown, "{status} is known");
         }
     }

@@ -26,11 +26,20 @@ impl Tables for NoTables {
         Err(no_tables())
     }
 
-    async fn write_heartbeat(&self, _: &Table, _: &HeartbeatKey, _: Heartbeat) -> Result<(), AwsError> {
+    async fn write_heartbeat(
+        &self,
+        _: &Table,
+        _: &HeartbeatKey,
+        _: Heartbeat,
+    ) -> Result<(), AwsError> {
         Err(no_tables())
     }
 
-    async fn read_heartbeat(&self, _: &Table, _: &HeartbeatKey) -> Result<Option<Heartbeat>, AwsError> {
+    async fn read_heartbeat(
+        &self,
+        _: &Table,
+        _: &HeartbeatKey,
+    ) -> Result<Option<Heartbeat>, AwsError> {
         Err(no_tables())
     }
 }

@@ -57,22 +57,45 @@ struct At {
 /// As in a node's configuration.
 fn endpoint(text: &str) -> Result<String, String> {
     let url = url::parse(text)?;
-    if url.path == "/" { Ok(text.trim_end_matches('/').to_owned()) } else { Err("an endpoint has no path".to_owned()) }
+    if url.path == "/" {
+        Ok(text.trim_end_matches('/').to_owned())
+    } else {
+        Err("an endpoint has no path".to_owned())
+    }
 }
 
 impl At {
     fn open(self) -> (DynamoDb, Table) {
-        let Self { table, region, profile, endpoint_url } = self;
-        let settings = Settings { endpoint_url, profile, region: Some(region.clone()), ..Settings::default() };
-        (DynamoDb::new(Access::new(settings)), Table { table, region })
+        let Self {
+            table,
+            region,
+            profile,
+            endpoint_url,
+        } = self;
+        let settings = Settings {
+            endpoint_url,
+            profile,
+            region: Some(region.clone()),
+            ..Settings::default()
+        };
+        (
+            DynamoDb::new(Access::new(settings)),
+            Table { table, region },
+        )
     }
 }
 
-pub async fn run(command: Command, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    connection: connect::Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     match command {
         Command::Replicas(arguments) => replicas::run(arguments, screen).await,
         Command::Replicate(arguments) => replicate::run(arguments, screen).await,
-        Command::Lag { service } => lag::run(service.unwrap_or_default(), &connection.session()?, screen).await,
+        Command::Lag { service } => {
+            lag::run(service.unwrap_or_default(), &connection.session()?, screen).await
+        }
     }
 }
 

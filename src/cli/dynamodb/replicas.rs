@@ -48,7 +48,10 @@ struct Line {
 
 pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
     let (dynamodb, at) = arguments.at.open();
-    let seen = dynamodb.describe(&at).await.map_err(|fault| failure(&dynamodb, &at, &fault))?;
+    let seen = dynamodb
+        .describe(&at)
+        .await
+        .map_err(|fault| failure(&dynamodb, &at, &fault))?;
     let lines = lines(&dynamodb, &at, &seen).await;
     let answered = Answered {
         table: at.table,
@@ -65,18 +68,37 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
 async fn lines(dynamodb: &DynamoDb, at: &Table, seen: &Description) -> Vec<Line> {
     let others = seen.replicas.keys().filter(|region| **region != at.region);
     let of_other = |region: &String| {
-        let other = Table { table: at.table.clone(), region: region.clone() };
+        let other = Table {
+            table: at.table.clone(),
+            region: region.clone(),
+        };
         let line = &seen.replicas[region];
         async move {
-            let itself = dynamodb.describe(&other).await.map(|seen| seen.status).map_err(|fault| fault.to_string());
+            let itself = dynamodb
+                .describe(&other)
+                .await
+                .map(|seen| seen.status)
+                .map_err(|fault| fault.to_string());
             let percent = line.progress.clone();
-            self::line(&other.region, &line.status, itself, percent, line.description.clone())
+            self::line(
+                &other.region,
+                &line.status,
+                itself,
+                percent,
+                line.description.clone(),
+            )
         }
     };
     let own = seen.replicas.get(&at.region);
     let status = own.map_or(&seen.status, |line| &line.status);
     let description = own.and_then(|line| line.description.clone());
-    let own = line(&at.region, status, Ok(seen.status.clone()), None, description);
+    let own = line(
+        &at.region,
+        status,
+        Ok(seen.status.clone()),
+        None,
+        description,
+    );
     [vec![own], join_all(others.map(of_other)).await].concat()
 }
 
@@ -93,7 +115,10 @@ fn line(
         status: status.to_owned(),
         percent,
         aws_message,
-        usable: explained.usable && own_status.as_deref().is_ok_and(|status| explain_status(status).usable),
+        usable: explained.usable
+            && own_status
+                .as_deref()
+                .is_ok_and(|status| explain_status(status).usable),
         own_status: own_status.clone().ok(),
         own_error: own_status.err(),
         meaning: explained.means.to_owned(),
@@ -103,16 +128,29 @@ fn line(
 
 fn describe(answer: &Answered) -> String {
     let row = |line: &Line| {
-        let percent = line.percent.as_ref().map(|percent| format!(" {percent} %")).unwrap_or_default();
+        let percent = line
+            .percent
+            .as_ref()
+            .map(|percent| format!(" {percent} %"))
+            .unwrap_or_default();
         let own_status = match (&line.own_status, &line.own_error) {
             (Some(status), _) => status.clone(),
             (None, error) => format!("no answer: {}", error.as_deref().unwrap_or_default()),
         };
         let usable = if line.usable { "yes" } else { "no" };
-        [line.region.clone(), format!("{}{percent}", line.status), own_status, usable.to_owned(), line.meaning.clone()]
+        [
+            line.region.clone(),
+            format!("{}{percent}", line.status),
+            own_status,
+            usable.to_owned(),
+            line.meaning.clone(),
+        ]
     };
     let seen_by = format!("SEEN BY {}", answer.asked_region.to_uppercase());
-    let mut text = table(["REGION", &seen_by, "SEEN BY ITSELF", "USABLE", "MEANING"], answer.replicas.iter().map(row));
+    let mut text = table(
+        ["REGION", &seen_by, "SEEN BY ITSELF", "USABLE", "MEANING"],
+        answer.replicas.iter().map(row),
+    );
     for line in &answer.replicas {
         if let Some(message) = &line.aws_message {
             let _ = writeln!(text, "{}: AWS says: {}", line.region, printable(message));
@@ -122,8 +160,10 @@ fn describe(answer: &Answered) -> String {
         }
     }
     if answer.replicas.len() == 1 {
-        let way =
-            format!("quoratectl dynamodb replicate {} --region {} --to REGION", answer.table, answer.asked_region);
+        let way = format!(
+            "quoratectl dynamodb replicate {} --region {} --to REGION",
+            answer.table, answer.asked_region
+        );
         let _ = writeln!(text, "no replicas: `{way}` creates one");
     }
     text

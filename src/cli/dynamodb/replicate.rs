@@ -51,7 +51,12 @@ struct Step {
 }
 
 pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Arguments { at, to, auto_scaled, every } = arguments;
+    let Arguments {
+        at,
+        to,
+        auto_scaled,
+        every,
+    } = arguments;
     let (dynamodb, at) = at.open();
     let asked = Cell::new(false);
     let work = async {
@@ -66,10 +71,16 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
 
 fn stopped(asked: bool) -> Failure {
     if asked {
-        Failure::new(Exit::OutcomeUnknown, "you stopped waiting; AWS continues to create the replica")
-            .hint("run the same command again to continue waiting")
+        Failure::new(
+            Exit::OutcomeUnknown,
+            "you stopped waiting; AWS continues to create the replica",
+        )
+        .hint("run the same command again to continue waiting")
     } else {
-        Failure::new(Exit::Unexpected, "you stopped before AWS was asked for a replica: nothing was changed")
+        Failure::new(
+            Exit::Unexpected,
+            "you stopped before AWS was asked for a replica: nothing was changed",
+        )
     }
 }
 
@@ -82,24 +93,39 @@ async fn begin(
     asked: &Cell<bool>,
     screen: &mut Screen<'_>,
 ) -> Result<(), Failure> {
-    let seen = dynamodb.describe(at).await.map_err(|fault| failure(dynamodb, at, &fault))?;
+    let seen = dynamodb
+        .describe(at)
+        .await
+        .map_err(|fault| failure(dynamodb, at, &fault))?;
     if at.region == to {
-        return Err(Failure::new(Exit::Usage, format!("the table itself is in {to}: give another region with --to")));
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("the table itself is in {to}: give another region with --to"),
+        ));
     }
     if let Some(line) = seen.replicas.get(to) {
         asked.set(true);
         return match unusable(to, line) {
             Some(why) => Err(why),
-            None => Ok(screen.progress(&format!("{} has a replica in {to}: {}", at.table, line.status))?),
+            None => Ok(screen.progress(&format!(
+                "{} has a replica in {to}: {}",
+                at.table, line.status
+            ))?),
         };
     }
     prerequisites(at, &seen, auto_scaled)?;
-    let there = Table { table: at.table.clone(), region: to.to_owned() };
+    let there = Table {
+        table: at.table.clone(),
+        region: to.to_owned(),
+    };
     match dynamodb.describe(&there).await {
         Err(fault) if fault.is("ResourceNotFoundException") => {}
         Err(fault) => return Err(failure(dynamodb, &there, &fault)),
         Ok(_) => {
-            let said = format!("{to} already has a table `{}`, which is not a replica of this one", at.table);
+            let said = format!(
+                "{to} already has a table `{}`, which is not a replica of this one",
+                at.table
+            );
             return Err(Failure::new(Exit::Refused, said).hint("delete that table first"));
         }
     }
@@ -107,7 +133,11 @@ async fn begin(
     asked.set(true);
     dynamodb.replicate(at, to).await.map_err(|fault| {
         let failure = failure(dynamodb, at, &fault);
-        if fault.is("AccessDeniedException") { failure.hint(needed_permissions(at, to)) } else { failure }
+        if fault.is("AccessDeniedException") {
+            failure.hint(needed_permissions(at, to))
+        } else {
+            failure
+        }
     })?;
     screen.progress(&format!("{}: a replica in {to} is asked for", at.table))?;
     Ok(())
@@ -128,8 +158,15 @@ fn unusable(region: &str, line: &ReplicaLine) -> Option<Failure> {
     if explained.usable || line.status == "CREATING" {
         return None;
     }
-    let said = line.description.as_ref().map(|said| format!(" (AWS says: {said})")).unwrap_or_default();
-    let text = format!("the replica in {region} is {}: {}{said}", line.status, explained.means);
+    let said = line
+        .description
+        .as_ref()
+        .map(|said| format!(" (AWS says: {said})"))
+        .unwrap_or_default();
+    let text = format!(
+        "the replica in {region} is {}: {}{said}",
+        line.status, explained.means
+    );
     Some(Failure::new(Exit::Refused, text).hint(explained.advice))
 }
 
@@ -138,31 +175,60 @@ fn prerequisites(at: &Table, seen: &Description, auto_scaled: bool) -> Result<()
     let Table { table, region } = at;
     let refused = |why: String, hint: String| Err(Failure::new(Exit::Refused, why).hint(hint));
     let update = format!("aws dynamodb update-table --region {region} --table-name {table}");
-    if let Some(version) = seen.global_version.as_ref().filter(|version| *version != VERSION) {
-        let hint = format!("upgrade it to version {VERSION} in AWS's console first; that cannot be undone");
-        return refused(format!("{table} is a global table of version {version}, which Quorate does not extend"), hint);
+    if let Some(version) = seen
+        .global_version
+        .as_ref()
+        .filter(|version| *version != VERSION)
+    {
+        let hint = format!(
+            "upgrade it to version {VERSION} in AWS's console first; that cannot be undone"
+        );
+        return refused(
+            format!(
+                "{table} is a global table of version {version}, which Quorate does not extend"
+            ),
+            hint,
+        );
     }
     let explained = explain_status(&seen.status);
     if !explained.usable {
-        let why = format!("{table} in {region} is {}: {}", seen.status, explained.means);
+        let why = format!(
+            "{table} in {region} is {}: {}",
+            seen.status, explained.means
+        );
         return refused(why, explained.advice.to_owned());
     }
     match seen.stream.as_deref() {
         Some("NEW_AND_OLD_IMAGES") => {}
         Some(other) => {
             let hint = "disable that stream (its readers lose it), then enable one with NEW_AND_OLD_IMAGES".to_owned();
-            return refused(format!("the stream of {table} shows {other}, replication needs NEW_AND_OLD_IMAGES"), hint);
+            return refused(
+                format!(
+                    "the stream of {table} shows {other}, replication needs NEW_AND_OLD_IMAGES"
+                ),
+                hint,
+            );
         }
         None => {
-            let hint = format!("{update} --stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES");
-            return refused(format!("{table} has no stream, and replication needs one"), hint);
+            let hint = format!(
+                "{update} --stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES"
+            );
+            return refused(
+                format!("{table} has no stream, and replication needs one"),
+                hint,
+            );
         }
     }
     if seen.billing != "PAY_PER_REQUEST" && !auto_scaled {
         let hint = format!(
             "{update} --billing-mode PAY_PER_REQUEST, or give --auto-scaled if its write capacity scales by itself"
         );
-        return refused(format!("{table} has provisioned capacity: replicated writes need room in every region"), hint);
+        return refused(
+            format!(
+                "{table} has provisioned capacity: replicated writes need room in every region"
+            ),
+            hint,
+        );
     }
     Ok(())
 }
@@ -214,12 +280,17 @@ async fn watch(
             Err(fault @ AwsError::Unavailable(_)) if silent < MAX_FAILURES => {
                 silent += 1;
                 if silent == 1 {
-                    screen.progress(&format!("{} does not answer ({fault}); asking again", at.region))?;
+                    screen.progress(&format!(
+                        "{} does not answer ({fault}); asking again",
+                        at.region
+                    ))?;
                 }
             }
             Err(fault) => {
                 let mut why = failure(dynamodb, at, &fault);
-                why.message.push_str("; AWS continues to create the replica, and the same command continues to wait");
+                why.message.push_str(
+                    "; AWS continues to create the replica, and the same command continues to wait",
+                );
                 return Err(why);
             }
         }
@@ -229,26 +300,50 @@ async fn watch(
 
 /// Draws a bar on a terminal, else prints a line for each change.
 fn show(step: &Step, bar: bool, screen: &mut Screen<'_>) -> io::Result<()> {
-    let percent = step.percent.as_deref().and_then(|text| text.trim_end_matches('%').trim().parse::<f64>().ok());
+    let percent = step
+        .percent
+        .as_deref()
+        .and_then(|text| text.trim_end_matches('%').trim().parse::<f64>().ok());
     if bar {
-        write!(screen.err, "\r\x1b[K{}", drawn(&step.region, &step.status, percent))?;
+        write!(
+            screen.err,
+            "\r\x1b[K{}",
+            drawn(&step.region, &step.status, percent)
+        )?;
         return screen.err.flush();
     }
     match screen.format {
         Output::Json => screen.event(step, |_| String::new()),
         Output::Table => {
-            let percent = percent.map(|percent| format!(" {percent} %")).unwrap_or_default();
-            screen.progress(&format!("{}: {}{percent}, {}", step.region, step.status, step.meaning))
+            let percent = percent
+                .map(|percent| format!(" {percent} %"))
+                .unwrap_or_default();
+            screen.progress(&format!(
+                "{}: {}{percent}, {}",
+                step.region, step.status, step.meaning
+            ))
         }
     }
 }
 
 /// `[========                        ]  25 % us-east-1 CREATING`; without the figure while AWS gives none.
 fn drawn(region: &str, status: &str, percent: Option<f64>) -> String {
-    let part = if explain_status(status).usable { 1.0 } else { percent.unwrap_or_default().clamp(0.0, 100.0) / 100.0 };
-    let full = (1..=BAR_WIDTH).filter(|cell| f64::from(*cell) <= part * f64::from(BAR_WIDTH)).count();
-    let share = percent.map(|percent| format!("{percent:>3} % ")).unwrap_or_default();
-    printable(&format!("[{:<width$}] {share}{region} {status}", "=".repeat(full), width = BAR_WIDTH as usize))
+    let part = if explain_status(status).usable {
+        1.0
+    } else {
+        percent.unwrap_or_default().clamp(0.0, 100.0) / 100.0
+    };
+    let full = (1..=BAR_WIDTH)
+        .filter(|cell| f64::from(*cell) <= part * f64::from(BAR_WIDTH))
+        .count();
+    let share = percent
+        .map(|percent| format!("{percent:>3} % "))
+        .unwrap_or_default();
+    printable(&format!(
+        "[{:<width$}] {share}{region} {status}",
+        "=".repeat(full),
+        width = BAR_WIDTH as usize
+    ))
 }
 
 #[cfg(test)]
@@ -257,12 +352,23 @@ mod tests {
 
     #[test]
     fn the_bar_grows_with_what_aws_says() {
-        assert_eq!(drawn("us-east-1", "CREATING", None), format!("[{}] us-east-1 CREATING", " ".repeat(40)));
-        let quarter = format!("[{}{}]  25 % us-east-1 CREATING", "=".repeat(10), " ".repeat(30));
+        assert_eq!(
+            drawn("us-east-1", "CREATING", None),
+            format!("[{}] us-east-1 CREATING", " ".repeat(40))
+        );
+        let quarter = format!(
+            "[{}{}]  25 % us-east-1 CREATING",
+            "=".repeat(10),
+            " ".repeat(30)
+        );
         assert_eq!(drawn("us-east-1", "CREATING", Some(25.0)), quarter);
-        assert_eq!(drawn("us-east-1", "ACTIVE", None), format!("[{}] us-east-1 ACTIVE", "=".repeat(40)));
+        assert_eq!(
+            drawn("us-east-1", "ACTIVE", None),
+            format!("[{}] us-east-1 ACTIVE", "=".repeat(40))
+        );
         assert!(
-            drawn("x", "CREATING", Some(f64::NAN)).starts_with("[  ") && drawn("x", "\u{1b}", Some(1e9)).len() < 99
+            drawn("x", "CREATING", Some(f64::NAN)).starts_with("[  ")
+                && drawn("x", "\u{1b}", Some(1e9)).len() < 99
         );
     }
 }

@@ -28,8 +28,16 @@ pub struct Arguments {
     since: Option<u64>,
 }
 
-pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Arguments { service, limit, since } = arguments;
+pub(super) async fn run(
+    arguments: Arguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let Arguments {
+        service,
+        limit,
+        since,
+    } = arguments;
     let request = v1::ListAuditLogRequest {
         service: service.unwrap_or_default(),
         limit,
@@ -37,7 +45,9 @@ pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Sc
         since_wall_ms: since.unwrap_or_default(),
         consistency: session.consistency(),
     };
-    let answer = session.call(Kind::Read, request, Admin::list_audit_log).await?;
+    let answer = session
+        .call(Kind::Read, request, Admin::list_audit_log)
+        .await?;
     screen.answer(&answer, describe)
 }
 
@@ -51,12 +61,21 @@ fn describe(answer: &ListAuditLogResponse) -> String {
             entry.service.clone().unwrap_or_default(),
             entry.detail.clone().unwrap_or_default(),
             entry.reason.clone().unwrap_or_default(),
-            entry.why.as_ref().map_or_else(|| outcome.to_string(), |why| format!("{outcome}: {why}")),
+            entry
+                .why
+                .as_ref()
+                .map_or_else(|| outcome.to_string(), |why| format!("{outcome}: {why}")),
             entry.index.to_string(),
         ]
     };
-    let header = ["AT", "BY", "ACTION", "SERVICE", "DETAIL", "REASON", "OUTCOME", "INDEX"];
+    let header = [
+        "AT", "BY", "ACTION", "SERVICE", "DETAIL", "REASON", "OUTCOME", "INDEX",
+    ];
     let entries = table(header, answer.entries.iter().map(row));
-    let entries = if entries.is_empty() { "no changes are recorded\n".to_owned() } else { entries };
+    let entries = if entries.is_empty() {
+        "no changes are recorded\n".to_owned()
+    } else {
+        entries
+    };
     format!("{entries}{}", age(answer.read))
 }

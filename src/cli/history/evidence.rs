@@ -20,8 +20,10 @@ const FILE_LIMIT: u64 = 64 << 20;
 
 /// What to export.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl history evidence --out all.json\n  \
-    quoratectl history evidence app --epoch 7 --out app.json")]
+#[command(
+    after_help = "Examples:\n  quoratectl history evidence --out all.json\n  \
+    quoratectl history evidence app --epoch 7 --out app.json"
+)]
 pub struct Export {
     /// The service [default: all]
     service: Option<String>,
@@ -57,8 +59,16 @@ struct Written {
     summary: Summary,
 }
 
-pub async fn export(export: Export, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Export { service, epoch, out } = export;
+pub async fn export(
+    export: Export,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let Export {
+        service,
+        epoch,
+        out,
+    } = export;
     let file = out.as_deref().map(files::create).transpose()?;
     let request = v1::ExportEvidenceRequest {
         service: service.unwrap_or_default(),
@@ -67,7 +77,11 @@ pub async fn export(export: Export, session: &Session, screen: &mut Screen<'_>) 
     };
     let mut stream = session.stream(request, Verdicts::export_evidence).await?;
     let mut text = vec![];
-    while let Some(part) = stream.message().await.map_err(|status| Failure::from_status(&status))? {
+    while let Some(part) = stream
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
         text.extend_from_slice(&part.data);
         if text.len() as u64 > FILE_LIMIT {
             let why = format!("the evidence is longer than {} MiB", FILE_LIMIT >> 20);
@@ -81,41 +95,70 @@ pub async fn export(export: Export, session: &Session, screen: &mut Screen<'_>) 
         screen.out.flush()?;
         return Ok(Exit::Done);
     };
-    file.write_all(&text).map_err(|error| files::cannot("write", &out, error))?;
+    file.write_all(&text)
+        .map_err(|error| files::cannot("write", &out, error))?;
     files::finish(file, &out)?;
-    screen.answer(&Written { file: out.display().to_string(), summary }, |written| {
-        describe(&written.file, &written.summary)
-    })
+    screen.answer(
+        &Written {
+            file: out.display().to_string(),
+            summary,
+        },
+        |written| describe(&written.file, &written.summary),
+    )
 }
 
 pub fn verify(verify: &Verify, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Verify { file, expect_head, previous } = verify;
+    let Verify {
+        file,
+        expect_head,
+        previous,
+    } = verify;
     let summary = summary_of(file)?;
     let mut faults = vec![];
     for wanted in expect_head {
-        let (service, hash) =
-            wanted.split_once('=').map_or((None, wanted.as_str()), |(service, hash)| (Some(service), hash));
+        let (service, hash) = wanted
+            .split_once('=')
+            .map_or((None, wanted.as_str()), |(service, hash)| {
+                (Some(service), hash)
+            });
         faults.extend(evidence::check_head(&summary, service, hash).err());
     }
     if let Some(previous) = previous {
-        faults.extend(evidence::check_continuation(&summary, &summary_of(previous)?).err().into_iter().flatten());
+        faults.extend(
+            evidence::check_continuation(&summary, &summary_of(previous)?)
+                .err()
+                .into_iter()
+                .flatten(),
+        );
     }
     if !faults.is_empty() {
         return Err(wrong(&file.display().to_string(), &faults));
     }
-    screen.answer(&Written { file: file.display().to_string(), summary }, |written| {
-        describe(&written.file, &written.summary)
-    })
+    screen.answer(
+        &Written {
+            file: file.display().to_string(),
+            summary,
+        },
+        |written| describe(&written.file, &written.summary),
+    )
 }
 
 fn summary_of(file: &Path) -> Result<Summary, Failure> {
-    evidence::verify(&files::read(file, FILE_LIMIT)?).map_err(|faults| wrong(&file.display().to_string(), &faults))
+    evidence::verify(&files::read(file, FILE_LIMIT)?)
+        .map_err(|faults| wrong(&file.display().to_string(), &faults))
 }
 
 pub fn wrong(what: &str, faults: &[Fault]) -> Failure {
-    let count = if faults.len() == 1 { "1 fault".to_owned() } else { format!("{} faults", faults.len()) };
+    let count = if faults.len() == 1 {
+        "1 fault".to_owned()
+    } else {
+        format!("{} faults", faults.len())
+    };
     let mut failure = Failure::new(Exit::Invalid, format!("{what} does not verify: {count}"));
-    let violation = |fault: &Fault| Violation { field: fault.at.clone(), description: fault.what.clone() };
+    let violation = |fault: &Fault| Violation {
+        field: fault.at.clone(),
+        description: fault.what.clone(),
+    };
     failure.more.violations = faults.iter().map(violation).collect();
     failure.reason("EVIDENCE")
 }
@@ -137,7 +180,10 @@ pub fn describe(file: &str, summary: &Summary) -> String {
             name.clone(),
             service.epochs.len().to_string(),
             epochs,
-            service.open.map(|epoch| epoch.to_string()).unwrap_or_default(),
+            service
+                .open
+                .map(|epoch| epoch.to_string())
+                .unwrap_or_default(),
             service.head.clone().unwrap_or_default(),
         ]
     });

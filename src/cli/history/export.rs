@@ -21,8 +21,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What to export.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl history export --since 24h --out day.qh\n  \
-    quoratectl history export --since 2026-11-23T00:00 --until 2026-11-23T06:00 --out night.qh")]
+#[command(
+    after_help = "Examples:\n  quoratectl history export --since 24h --out day.qh\n  \
+    quoratectl history export --since 2026-11-23T00:00 --until 2026-11-23T06:00 --out night.qh"
+)]
 pub struct Arguments {
     #[command(flatten)]
     bounds: Bounds,
@@ -44,12 +46,21 @@ struct Exported {
     answered_by: u64,
 }
 
-pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub(super) async fn run(
+    arguments: Arguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let Arguments { bounds, out } = arguments;
     let mut file = BufWriter::new(files::create(&out)?);
-    let mut exported = Exported { file: out.display().to_string(), ..Exported::default() };
+    let mut exported = Exported {
+        file: out.display().to_string(),
+        ..Exported::default()
+    };
     fetch(session, screen, bounds, &mut exported, &mut file).await?;
-    let file = file.into_inner().map_err(|error| files::cannot("write", &out, error))?;
+    let file = file
+        .into_inner()
+        .map_err(|error| files::cannot("write", &out, error))?;
     files::finish(file, &out)?;
     screen.answer(&exported, |exported| {
         let mut text = format!(
@@ -67,7 +78,11 @@ pub(super) async fn run(arguments: Arguments, session: &Session, screen: &mut Sc
 }
 
 /// A node's recording in memory.
-pub(super) async fn in_memory(session: &Session, screen: &mut Screen<'_>, bounds: Bounds) -> Result<Vec<u8>, Failure> {
+pub(super) async fn in_memory(
+    session: &Session,
+    screen: &mut Screen<'_>,
+    bounds: Bounds,
+) -> Result<Vec<u8>, Failure> {
     let (mut bytes, mut exported) = (Vec::<u8>::new(), Exported::default());
     fetch(session, screen, bounds, &mut exported, &mut bytes).await?;
     for damage in exported.damage {
@@ -84,8 +99,10 @@ async fn fetch(
     exported: &mut Exported,
     out: &mut (dyn Write + Send),
 ) -> Result<(), Failure> {
-    let request =
-        v1::ExportHistoryRequest { from_wall_ms: bounds.since.unwrap_or(0), to_wall_ms: bounds.until.unwrap_or(0) };
+    let request = v1::ExportHistoryRequest {
+        from_wall_ms: bounds.since.unwrap_or(0),
+        to_wall_ms: bounds.until.unwrap_or(0),
+    };
     let mut stream = session.stream(request, Histories::export_history).await?;
     let (mut decoder, mut trimmer) = (Decoder::new(), Trimmer::new(bounds.since, bounds.until));
     let (mut read, mut next) = (0, Instant::now() + PROGRESS_INTERVAL);
@@ -94,21 +111,29 @@ async fn fetch(
             match item {
                 Item::Damage(damage) => exported.damage.push(damage.to_string()),
                 Item::Newer(format) => {
-                    return Err(Failure::new(Exit::Invalid, format!("cannot read the recording: {format}")));
+                    return Err(Failure::new(
+                        Exit::Invalid,
+                        format!("cannot read the recording: {format}"),
+                    ));
                 }
                 Item::Record(record) => {
                     for record in trimmer.push(*record) {
                         count(exported, &record);
                         let bytes = encode(&record);
                         exported.bytes += bytes.len() as u64;
-                        out.write_all(&bytes).map_err(|error| usage(format!("cannot write: {error}")))?;
+                        out.write_all(&bytes)
+                            .map_err(|error| usage(format!("cannot write: {error}")))?;
                     }
                 }
             }
         }
         Ok(())
     };
-    while let Some(part) = stream.message().await.map_err(|status| Failure::from_status(&status))? {
+    while let Some(part) = stream
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
         exported.answered_by = part.answered_by;
         read += part.data.len() as u64;
         decoder.push(&part.data);

@@ -45,7 +45,11 @@ pub struct Bounds {
     pub until: Option<u64>,
 }
 
-pub async fn run(command: Command, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    connection: connect::Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     match command {
         Command::Audit(arguments) => audit::run(arguments, &connection.session()?, screen).await,
         Command::Evidence(export) => evidence::export(export, &connection.session()?, screen).await,
@@ -57,14 +61,19 @@ pub async fn run(command: Command, connection: connect::Options, screen: &mut Sc
 
 /// A time as an operator writes it, in ms since 1970: RFC 3339, the same without a zone (UTC), or an age.
 pub fn moment(text: &str) -> Result<u64, String> {
-    const MINUTES: &[BorrowedFormatItem<'_>] = format_description!("[year]-[month]-[day]T[hour]:[minute]");
-    const SECONDS: &[BorrowedFormatItem<'_>] = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
+    const MINUTES: &[BorrowedFormatItem<'_>] =
+        format_description!("[year]-[month]-[day]T[hour]:[minute]");
+    const SECONDS: &[BorrowedFormatItem<'_>] =
+        format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
     const DAY: &[BorrowedFormatItem<'_>] = format_description!("[year]-[month]-[day]");
     let utc = |format| PrimitiveDateTime::parse(text, format).map(PrimitiveDateTime::assume_utc);
     let day = || Date::parse(text, DAY).map(|day| day.with_time(Time::MIDNIGHT).assume_utc());
-    let time = OffsetDateTime::parse(text, &Rfc3339).or_else(|_| utc(MINUTES)).or_else(|_| utc(SECONDS));
+    let time = OffsetDateTime::parse(text, &Rfc3339)
+        .or_else(|_| utc(MINUTES))
+        .or_else(|_| utc(SECONDS));
     if let Ok(time) = time.or_else(|_| day()) {
-        return u64::try_from(time.unix_timestamp_nanos() / 1_000_000).map_err(|_| "that was before 1970".to_owned());
+        return u64::try_from(time.unix_timestamp_nanos() / 1_000_000)
+            .map_err(|_| "that was before 1970".to_owned());
     }
     let ago = humantime::parse_duration(text)
         .map_err(|_| "write 2026-11-23T00:00, with Z or an offset, or 24h".to_owned())?;
@@ -77,7 +86,12 @@ mod tests {
 
     #[test]
     fn times_as_people_write_them() {
-        for text in ["2026-11-23T12:00", "2026-11-23T12:00:00", "2026-11-23T12:00:00Z", "2026-11-23T13:00:00+01:00"] {
+        for text in [
+            "2026-11-23T12:00",
+            "2026-11-23T12:00:00",
+            "2026-11-23T12:00:00Z",
+            "2026-11-23T13:00:00+01:00",
+        ] {
             assert_eq!(moment(text), Ok(1_795_435_200_000), "{text}");
         }
         assert_eq!(moment("2026-11-23"), Ok(1_795_392_000_000));

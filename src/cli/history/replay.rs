@@ -17,7 +17,8 @@ use crate::cli::files::{cannot, read_text};
 use crate::cli::output::{Output, Screen, ms, printable, table};
 use crate::core::{RegionName, ServiceName};
 use crate::history::replay::{
-    self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report, Source, SwitchLine,
+    self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report,
+    Source, SwitchLine,
 };
 
 /// What to try, and on what.
@@ -50,9 +51,17 @@ pub struct Arguments {
     plot: Option<PathBuf>,
 }
 
-pub async fn run(arguments: Arguments, connection: connect::Options, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    arguments: Arguments,
+    connection: connect::Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let read_policy = |path: &PathBuf| Ok((path.display().to_string(), read_text(path)?));
-    let files = arguments.policies.iter().map(read_policy).collect::<Result<Vec<_>, Failure>>()?;
+    let files = arguments
+        .policies
+        .iter()
+        .map(read_policy)
+        .collect::<Result<Vec<_>, Failure>>()?;
     for (file, text) in &files {
         screen.warn_of_outdated_keys(file, text);
     }
@@ -67,7 +76,9 @@ pub async fn run(arguments: Arguments, connection: connect::Options, screen: &mu
     };
     let source = match arguments.file {
         Some(file) => Source::File(file),
-        None => Source::Bytes(export::in_memory(&connection.session()?, screen, arguments.bounds).await?),
+        None => Source::Bytes(
+            export::in_memory(&connection.session()?, screen, arguments.bounds).await?,
+        ),
     };
     let report = replay::run(&source, &options).map_err(failure)?;
     if let Some(plot) = &arguments.plot {
@@ -90,7 +101,10 @@ fn failure(error: ReplayError) -> Failure {
     let text = error.to_string();
     let mut lines = text.trim_end().lines();
     let mut failure = Failure::new(exit, lines.next().unwrap_or_default());
-    let violation = |line: &str| Violation { field: "policy".into(), description: line.to_owned() };
+    let violation = |line: &str| Violation {
+        field: "policy".into(),
+        description: line.to_owned(),
+    };
     failure.more.violations = lines.map(violation).collect();
     failure
 }
@@ -129,7 +143,8 @@ impl Moment {
 }
 
 fn outages(path: &Path) -> Result<Vec<Outage>, Failure> {
-    outages_of(&read_text(path)?).map_err(|why| Failure::new(Exit::Invalid, format!("{}: {why}", path.display())))
+    outages_of(&read_text(path)?)
+        .map_err(|why| Failure::new(Exit::Invalid, format!("{}: {why}", path.display())))
 }
 
 /// The outages in a text, TOML or JSON.
@@ -140,19 +155,33 @@ pub fn outages_of(text: &str) -> Result<Vec<Outage>, String> {
         toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?
     };
     let outage = |(i, entry): (usize, OutageEntry)| {
-        let wall = |key: &str, moment: &Moment| moment.wall().map_err(|why| format!("outage {i}, {key}: {why}"));
-        let (from, to) = (wall("from", &entry.from)?, entry.to.as_ref().map(|to| wall("to", to)).transpose()?);
+        let wall = |key: &str, moment: &Moment| {
+            moment
+                .wall()
+                .map_err(|why| format!("outage {i}, {key}: {why}"))
+        };
+        let (from, to) = (
+            wall("from", &entry.from)?,
+            entry.to.as_ref().map(|to| wall("to", to)).transpose()?,
+        );
         if to.is_some_and(|to| to < from) {
             return Err(format!("outage {i} ends before it begins"));
         }
-        Ok(Outage { service: entry.service, region: entry.region, from, to })
+        Ok(Outage {
+            service: entry.service,
+            region: entry.region,
+            from,
+            to,
+        })
     };
     file.outage.into_iter().enumerate().map(outage).collect()
 }
 
 fn clock(wall: u64) -> String {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(wall) * 1_000_000);
-    at.ok().and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_else(|| format!("{wall} ms"))
+    at.ok()
+        .and_then(|at| at.format(&Rfc3339).ok())
+        .unwrap_or_else(|| format!("{wall} ms"))
 }
 
 fn describe(report: &Report) -> String {
@@ -168,9 +197,15 @@ fn describe(report: &Report) -> String {
         if r.terms == 1 { "term" } else { "terms" },
     );
     for gap in &r.gaps {
-        let until = gap.until_wall_ms.map_or_else(|| "the end".to_owned(), clock);
-        let _ =
-            writeln!(text, "missing: entries after {} ({}) until {until}", gap.after_index, clock(gap.after_wall_ms));
+        let until = gap
+            .until_wall_ms
+            .map_or_else(|| "the end".to_owned(), clock);
+        let _ = writeln!(
+            text,
+            "missing: entries after {} ({}) until {until}",
+            gap.after_index,
+            clock(gap.after_wall_ms)
+        );
     }
     for damage in &r.damage {
         let _ = writeln!(text, "damaged: {}", printable(damage));
@@ -185,24 +220,59 @@ fn describe(report: &Report) -> String {
         );
     }
     if !report.policy.is_empty() {
-        let rows =
-            report.policy.iter().map(|l| [l.service.clone(), l.key.into(), l.recorded.clone(), l.candidate.clone()]);
-        let _ = write!(text, "\n{}", table(["SERVICE", "POLICY", "RECORDED", "CANDIDATE"], rows));
+        let rows = report.policy.iter().map(|l| {
+            [
+                l.service.clone(),
+                l.key.into(),
+                l.recorded.clone(),
+                l.candidate.clone(),
+            ]
+        });
+        let _ = write!(
+            text,
+            "\n{}",
+            table(["SERVICE", "POLICY", "RECORDED", "CANDIDATE"], rows)
+        );
     }
     let _ = write!(text, "\n{}", summary(report));
     let mut all = vec![];
-    for (column, switches) in
-        [("actual", &report.actual), ("recorded", &report.recorded.switches), ("candidate", &report.candidate.switches)]
-    {
+    for (column, switches) in [
+        ("actual", &report.actual),
+        ("recorded", &report.recorded.switches),
+        ("candidate", &report.candidate.switches),
+    ] {
         all.extend(switches.iter().map(|switch| (column, switch)));
     }
     all.sort_by_key(|(_, switch)| (switch.service.clone(), switch.log_ms));
-    let header = ["SERVICE", "AT", "COLUMN", "EPOCH", "CAUSE", "FROM", "TO", "INDEX", "DETECTED IN", "FALSE"];
-    let _ = write!(text, "\n{}", table(header, all.into_iter().map(|(column, switch)| row(column, switch))));
-    let notes = [("recorded", &report.recorded), ("candidate", &report.candidate)];
+    let header = [
+        "SERVICE",
+        "AT",
+        "COLUMN",
+        "EPOCH",
+        "CAUSE",
+        "FROM",
+        "TO",
+        "INDEX",
+        "DETECTED IN",
+        "FALSE",
+    ];
+    let _ = write!(
+        text,
+        "\n{}",
+        table(
+            header,
+            all.into_iter().map(|(column, switch)| row(column, switch))
+        )
+    );
+    let notes = [
+        ("recorded", &report.recorded),
+        ("candidate", &report.candidate),
+    ];
     for (column, outcome) in notes {
         for missed in &outcome.missed {
-            let to = missed.to_wall_ms.map_or_else(|| "the end".to_owned(), clock);
+            let to = missed
+                .to_wall_ms
+                .map_or_else(|| "the end".to_owned(), clock);
             let _ = writeln!(
                 text,
                 "{column}: {} stayed in {} from {} to {to}: a missed outage",
@@ -219,18 +289,38 @@ fn describe(report: &Report) -> String {
 }
 
 fn summary(report: &Report) -> String {
-    let actual = report.actual.iter().filter(|switch| matches!(switch.cause, "failover" | "failback")).count();
+    let actual = report
+        .actual
+        .iter()
+        .filter(|switch| matches!(switch.cause, "failover" | "failback"))
+        .count();
     let span = |span: Option<u64>| span.map(ms).unwrap_or_default();
     let (old, new): (&PolicyOutcome, &PolicyOutcome) = (&report.recorded, &report.candidate);
     let row = |what: &str, actual: String, value: fn(&PolicyOutcome) -> String| {
         [what.to_owned(), actual, value(old), value(new)]
     };
     let rows = [
-        row("automatic switches", actual.to_string(), |outcome| outcome.automatic.to_string()),
-        row("false ones", String::new(), |outcome| outcome.false_switches.to_string()),
-        row("missed outages", String::new(), |outcome| outcome.missed.len().to_string()),
-        ["detection, median".to_owned(), String::new(), span(old.detection_p50_ms), span(new.detection_p50_ms)],
-        ["detection, slowest".to_owned(), String::new(), span(old.detection_max_ms), span(new.detection_max_ms)],
+        row("automatic switches", actual.to_string(), |outcome| {
+            outcome.automatic.to_string()
+        }),
+        row("false ones", String::new(), |outcome| {
+            outcome.false_switches.to_string()
+        }),
+        row("missed outages", String::new(), |outcome| {
+            outcome.missed.len().to_string()
+        }),
+        [
+            "detection, median".to_owned(),
+            String::new(),
+            span(old.detection_p50_ms),
+            span(new.detection_p50_ms),
+        ],
+        [
+            "detection, slowest".to_owned(),
+            String::new(),
+            span(old.detection_max_ms),
+            span(new.detection_max_ms),
+        ],
     ];
     table(["", "ACTUAL", "RECORDED POLICY", "CANDIDATE POLICY"], rows)
 }

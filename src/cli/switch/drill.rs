@@ -10,9 +10,11 @@ use crate::proto::v1::{self, DrillReport, Finding, RuleOutcome};
 
 /// What to rehearse.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  quoratectl switch drill app\n  quoratectl switch drill app --to us-east-1\n\n\
+#[command(
+    after_help = "Examples:\n  quoratectl switch drill app\n  quoratectl switch drill app --to us-east-1\n\n\
     Every node probes the region and asks the providers with its own credentials. Exit code 0: nothing would stop a real \
-    switch now. 3: something would. Unknown results are listed but do not fail the drill.")]
+    switch now. 3: something would. Unknown results are listed but do not fail the drill."
+)]
 pub struct Arguments {
     /// The service
     service: String,
@@ -21,9 +23,16 @@ pub struct Arguments {
     to: Option<String>,
 }
 
-pub async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    arguments: Arguments,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     let Arguments { service, to } = arguments;
-    let request = v1::DrillRequest { service, to: to.unwrap_or_default() };
+    let request = v1::DrillRequest {
+        service,
+        to: to.unwrap_or_default(),
+    };
     let messages: Streaming<v1::DrillResponse> = session.stream(request, Admin::drill).await?;
     let report = final_report(messages, screen, |response| match response.message? {
         v1::drill_response::Message::Progress(text) => Some(Step::Progress(text)),
@@ -31,7 +40,11 @@ pub async fn run(arguments: Arguments, session: &Session, screen: &mut Screen<'_
     })
     .await?;
     screen.answer(&report, describe)?;
-    Ok(if report.stops == 0 { Exit::Done } else { Exit::Refused })
+    Ok(if report.stops == 0 {
+        Exit::Done
+    } else {
+        Exit::Refused
+    })
 }
 
 /// A message of a stream that ends with a report.
@@ -48,19 +61,30 @@ pub async fn final_report<M, T>(
     screen: &mut Screen<'_>,
     step: impl Fn(M) -> Option<Step<T>>,
 ) -> Result<T, Failure> {
-    while let Some(message) = messages.message().await.map_err(|status| Failure::from_status(&status))? {
+    while let Some(message) = messages
+        .message()
+        .await
+        .map_err(|status| Failure::from_status(&status))?
+    {
         match step(message) {
             Some(Step::Progress(text)) => screen.progress(&text)?,
             Some(Step::Report(report)) => return Ok(report),
             None => {}
         }
     }
-    Err(Failure::new(Exit::Unexpected, "the node ended the stream before its report")
-        .hint("ask again, or another node"))
+    Err(Failure::new(
+        Exit::Unexpected,
+        "the node ended the stream before its report",
+    )
+    .hint("ask again, or another node"))
 }
 
 fn describe(report: &DrillReport) -> String {
-    let from = report.from.as_deref().map(|from| format!(" from {}", printable(from))).unwrap_or_default();
+    let from = report
+        .from
+        .as_deref()
+        .map(|from| format!(" from {}", printable(from)))
+        .unwrap_or_default();
     let rehearsed = format!(
         "rehearsed: {}{from} to {}, as epoch {}, in {}; nothing was written\n",
         printable(&report.service),
@@ -68,21 +92,37 @@ fn describe(report: &DrillReport) -> String {
         report.epoch,
         ms(report.took_ms)
     );
-    format!("{}\n{rehearsed}\n{}{}", printable(&report.conclusion), findings(&report.findings), hints(&report.findings))
+    format!(
+        "{}\n{rehearsed}\n{}{}",
+        printable(&report.conclusion),
+        findings(&report.findings),
+        hints(&report.findings)
+    )
 }
 
 /// Every finding as a table.
 pub fn findings(findings: &[Finding]) -> String {
     let row = |finding: &Finding| {
-        let node = finding.node.map(|node| format!("{node} {}", finding.site.as_deref().unwrap_or_default()));
+        let node = finding
+            .node
+            .map(|node| format!("{node} {}", finding.site.as_deref().unwrap_or_default()));
         let outcome = match finding.outcome() {
             RuleOutcome::Fail if !finding.stops => "fail (stops nothing)".to_owned(),
             outcome => outcome.to_string(),
         };
         let record = finding.record.clone().unwrap_or_default();
-        [finding.subject.clone(), outcome, node.unwrap_or_default(), record, finding.detail.clone()]
+        [
+            finding.subject.clone(),
+            outcome,
+            node.unwrap_or_default(),
+            record,
+            finding.detail.clone(),
+        ]
     };
-    table(["CHECK", "OUTCOME", "NODE", "RECORD", "DETAIL"], findings.iter().map(row))
+    table(
+        ["CHECK", "OUTCOME", "NODE", "RECORD", "DETAIL"],
+        findings.iter().map(row),
+    )
 }
 
 /// The hints of all findings, each once.
@@ -95,5 +135,9 @@ pub fn hints(findings: &[Finding]) -> String {
             lines.push(line);
         }
     }
-    if lines.is_empty() { String::new() } else { format!("\nwhat to do\n{}", lines.concat()) }
+    if lines.is_empty() {
+        String::new()
+    } else {
+        format!("\nwhat to do\n{}", lines.concat())
+    }
 }

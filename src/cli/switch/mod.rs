@@ -24,10 +24,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The commands.
 #[derive(Debug, Subcommand)]
-#[command(after_help = "Examples:\n  quoratectl switch list app\n  quoratectl switch start app --to us-east-1 --wait")]
+#[command(
+    after_help = "Examples:\n  quoratectl switch list app\n  quoratectl switch start app --to us-east-1 --wait"
+)]
 pub enum Command {
     /// The switches, the newest first
-    #[command(after_help = "Examples:\n  quoratectl switch list\n  quoratectl switch list app --limit 5")]
+    #[command(
+        after_help = "Examples:\n  quoratectl switch list\n  quoratectl switch list app --limit 5"
+    )]
     List {
         /// The service [default: all]
         service: Option<String>,
@@ -36,7 +40,9 @@ pub enum Command {
         limit: u32,
     },
     /// What a switch was decided on, and how it went
-    #[command(after_help = "Examples:\n  quoratectl switch show app\n  quoratectl switch show app 7")]
+    #[command(
+        after_help = "Examples:\n  quoratectl switch show app\n  quoratectl switch show app 7"
+    )]
     Show {
         /// The service
         service: String,
@@ -49,9 +55,11 @@ pub enum Command {
         quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag")]
     Start(Start),
     /// Ends the open switch and returns to the region that was active before
-    #[command(after_help = "Examples:\n  quoratectl switch abort app --reason 'false alarm' --wait\n\n\
+    #[command(
+        after_help = "Examples:\n  quoratectl switch abort app --reason 'false alarm' --wait\n\n\
         No rule blocks an abort. If that region is down, the service is frozen too, so that the cluster does not leave it \
-        again: `quoratectl unfreeze` ends that.")]
+        again: `quoratectl unfreeze` ends that."
+    )]
     Abort(Abort),
     /// Rehearses a switch without writing, and says what would stop a real one
     Drill(drill::Arguments),
@@ -88,7 +96,12 @@ struct Common {
     #[arg(long, value_name = "N")]
     expected_epoch: Option<u64>,
     /// Why; kept with the evidence
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
     reason: String,
     /// Wait until every nameserver answers the region's value [default without a time: 10m]
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "10m",
@@ -108,16 +121,28 @@ struct Started {
     frozen: Option<String>,
 }
 
-pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+pub async fn run(
+    command: Command,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
     match command {
         Command::List { service, limit } => {
             let answer = list(session, service.unwrap_or_default(), limit).await?;
-            let needs_words =
-                |switch: &&Switch| switch.status() == SwitchStatus::Simulated || switch.cause == "take-back";
+            let needs_words = |switch: &&Switch| {
+                switch.status() == SwitchStatus::Simulated || switch.cause == "take-back"
+            };
             screen.answer(&answer, |answer| {
                 let words = answer.switches.iter().filter(needs_words);
-                let words = words.map(|switch| format!("epoch {}: {}\n", switch.epoch, printable(&switch.summary)));
-                format!("{}{}{}", switches(&answer.switches), words.collect::<String>(), age(answer.read))
+                let words = words.map(|switch| {
+                    format!("epoch {}: {}\n", switch.epoch, printable(&switch.summary))
+                });
+                format!(
+                    "{}{}{}",
+                    switches(&answer.switches),
+                    words.collect::<String>(),
+                    age(answer.read)
+                )
             })
         }
         Command::Show { service, epoch } => show::run(service, epoch, session, screen).await,
@@ -127,34 +152,94 @@ pub async fn run(command: Command, session: &Session, screen: &mut Screen<'_>) -
     }
 }
 
-async fn list(session: &Session, service: String, limit: u32) -> Result<v1::ListSwitchesResponse, Failure> {
-    let request = v1::ListSwitchesRequest { service, limit, consistency: session.consistency() };
-    session.call(Kind::Read, request, Verdicts::list_switches).await
+async fn list(
+    session: &Session,
+    service: String,
+    limit: u32,
+) -> Result<v1::ListSwitchesResponse, Failure> {
+    let request = v1::ListSwitchesRequest {
+        service,
+        limit,
+        consistency: session.consistency(),
+    };
+    session
+        .call(Kind::Read, request, Verdicts::list_switches)
+        .await
 }
 
 /// Why the service's switch does not go on, if something prevents it.
 async fn problem(session: &Session, service: &str) -> Option<String> {
-    let request = v1::GetVerdictRequest { service: service.to_owned(), consistency: session.consistency() };
-    session.call(Kind::Read, request, Verdicts::get_verdict).await.ok()?.verdict?.stalled
+    let request = v1::GetVerdictRequest {
+        service: service.to_owned(),
+        consistency: session.consistency(),
+    };
+    session
+        .call(Kind::Read, request, Verdicts::get_verdict)
+        .await
+        .ok()?
+        .verdict?
+        .stalled
 }
 
 async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Start { service, to, overrides, common: Common { expected_epoch, reason, wait } } = start;
+    let Start {
+        service,
+        to,
+        overrides,
+        common: Common {
+            expected_epoch,
+            reason,
+            wait,
+        },
+    } = start;
     for warning in overrides.iter().filter_map(|name| rules::warning(name)) {
         screen.warn(warning);
     }
-    let request =
-        v1::StartSwitchRequest { service: service.clone(), to: to.clone(), overrides, expected_epoch, reason };
-    let v1::StartSwitchResponse { epoch, frozen } = session.call(Kind::Write, request, Admin::start_switch).await?;
-    let started = Started { service, epoch, to, status: SwitchStatus::Authorised, frozen };
+    let request = v1::StartSwitchRequest {
+        service: service.clone(),
+        to: to.clone(),
+        overrides,
+        expected_epoch,
+        reason,
+    };
+    let v1::StartSwitchResponse { epoch, frozen } = session
+        .call(Kind::Write, request, Admin::start_switch)
+        .await?;
+    let started = Started {
+        service,
+        epoch,
+        to,
+        status: SwitchStatus::Authorised,
+        frozen,
+    };
     follow(started, "switch to", wait, session, screen).await
 }
 
 async fn abort(abort: Abort, session: &Session, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
-    let Abort { service, common: Common { expected_epoch, reason, wait } } = abort;
-    let request = v1::AbortSwitchRequest { service: service.clone(), expected_epoch, reason, only_rollout: false };
-    let v1::AbortSwitchResponse { epoch, to, frozen } = session.call(Kind::Write, request, Admin::abort_switch).await?;
-    let started = Started { service, epoch, to, status: SwitchStatus::Authorised, frozen };
+    let Abort {
+        service,
+        common: Common {
+            expected_epoch,
+            reason,
+            wait,
+        },
+    } = abort;
+    let request = v1::AbortSwitchRequest {
+        service: service.clone(),
+        expected_epoch,
+        reason,
+        only_rollout: false,
+    };
+    let v1::AbortSwitchResponse { epoch, to, frozen } = session
+        .call(Kind::Write, request, Admin::abort_switch)
+        .await?;
+    let started = Started {
+        service,
+        epoch,
+        to,
+        status: SwitchStatus::Authorised,
+        frozen,
+    };
     follow(started, "abort, return to", wait, session, screen).await
 }
 
@@ -167,14 +252,30 @@ async fn follow(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     if let Some(limit) = wait {
-        let Started { service, epoch, to, .. } = &started;
-        screen.progress(&format!("{service}: {what} {to} authorised under epoch {epoch}"))?;
+        let Started {
+            service, epoch, to, ..
+        } = &started;
+        screen.progress(&format!(
+            "{service}: {what} {to} authorised under epoch {epoch}"
+        ))?;
         wait_for(&mut started, limit, session, screen).await?;
     }
-    screen.answer(&started, |Started { service, epoch, to, status, frozen }| {
-        let frozen = frozen.as_ref().map(|why| freeze::describe(service, why));
-        format!("{service}: {what} {to}, epoch {epoch}: {status}\n{}", frozen.unwrap_or_default())
-    })
+    screen.answer(
+        &started,
+        |Started {
+             service,
+             epoch,
+             to,
+             status,
+             frozen,
+         }| {
+            let frozen = frozen.as_ref().map(|why| freeze::describe(service, why));
+            format!(
+                "{service}: {what} {to}, epoch {epoch}: {status}\n{}",
+                frozen.unwrap_or_default()
+            )
+        },
+    )
 }
 
 async fn wait_for(
@@ -190,7 +291,10 @@ async fn wait_for(
         match list(session, started.service.clone(), 0).await {
             Ok(answer) => {
                 unreachable = None;
-                let switch = answer.switches.iter().find(|switch| switch.epoch == started.epoch);
+                let switch = answer
+                    .switches
+                    .iter()
+                    .find(|switch| switch.epoch == started.epoch);
                 let status = switch.map_or(started.status, Switch::status);
                 if status != started.status {
                     screen.progress(&format!(
@@ -209,7 +313,10 @@ async fn wait_for(
                     | SwitchStatus::Unspecified => {}
                 }
                 let problem = problem(session, &started.service).await;
-                if let Some(why) = problem.as_ref().filter(|why| stalled.as_ref() != Some(*why)) {
+                if let Some(why) = problem
+                    .as_ref()
+                    .filter(|why| stalled.as_ref() != Some(*why))
+                {
                     screen.progress(&format!(
                         "{}: stalled, the cluster keeps trying: {}",
                         started.service,
@@ -220,7 +327,10 @@ async fn wait_for(
             }
             Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::OutcomeUnknown) => {
                 if unreachable.is_none() {
-                    screen.progress(&format!("{}: {}, asking again", started.service, failure.message))?;
+                    screen.progress(&format!(
+                        "{}: {}, asking again",
+                        started.service, failure.message
+                    ))?;
                 }
                 unreachable = Some(failure.message);
             }
@@ -234,16 +344,31 @@ async fn wait_for(
 }
 
 fn superseded(started: &Started) -> Failure {
-    Failure::new(Exit::Refused, format!("epoch {} was superseded by a later switch", started.epoch))
-        .hint(format!("`quoratectl switch list {}` shows which", started.service))
+    Failure::new(
+        Exit::Refused,
+        format!("epoch {} was superseded by a later switch", started.epoch),
+    )
+    .hint(format!(
+        "`quoratectl switch list {}` shows which",
+        started.service
+    ))
 }
 
 fn not_observed(started: &Started, limit: Duration, problem: Option<String>) -> Failure {
-    let Started { service, epoch, status, .. } = started;
+    let Started {
+        service,
+        epoch,
+        status,
+        ..
+    } = started;
     let reason = problem.unwrap_or_else(|| format!("it is {status}"));
-    let message = format!("epoch {epoch} is not observed after {}: {reason}", human_duration(limit));
-    Failure::new(Exit::OutcomeUnknown, message)
-        .hint(format!("the cluster continues the switch; follow it with `quoratectl switch list {service}`"))
+    let message = format!(
+        "epoch {epoch} is not observed after {}: {reason}",
+        human_duration(limit)
+    );
+    Failure::new(Exit::OutcomeUnknown, message).hint(format!(
+        "the cluster continues the switch; follow it with `quoratectl switch list {service}`"
+    ))
 }
 
 /// Switches as a table.
@@ -252,25 +377,42 @@ pub fn switches(switches: &[Switch]) -> String {
         return "no switches yet\n".into();
     }
     let row = |switch: &Switch| {
-        let after =
-            |log_ms: Option<u64>| log_ms.map(|at| ms(at.saturating_sub(switch.authorised_log_ms))).unwrap_or_default();
+        let after = |log_ms: Option<u64>| {
+            log_ms
+                .map(|at| ms(at.saturating_sub(switch.authorised_log_ms)))
+                .unwrap_or_default()
+        };
         [
             switch.service.clone(),
             switch.epoch.to_string(),
             switch.from.clone().unwrap_or_default(),
-            switch
-                .share_to
-                .as_ref()
-                .map_or_else(|| switch.to.clone(), |region| format!("{}% {region}", switch.share_percent)),
+            switch.share_to.as_ref().map_or_else(
+                || switch.to.clone(),
+                |region| format!("{}% {region}", switch.share_percent),
+            ),
             switch.cause.clone(),
             switch.by.clone().unwrap_or_default(),
             switch.status().to_string(),
-            switch.authorised_at.as_ref().and_then(rfc3339).unwrap_or_default(),
+            switch
+                .authorised_at
+                .as_ref()
+                .and_then(rfc3339)
+                .unwrap_or_default(),
             after(switch.written_log_ms),
             after(switch.observed_log_ms),
         ]
     };
-    let header =
-        ["SERVICE", "EPOCH", "FROM", "TO", "CAUSE", "BY", "STATUS", "AUTHORISED", "WRITTEN AFTER", "OBSERVED AFTER"];
+    let header = [
+        "SERVICE",
+        "EPOCH",
+        "FROM",
+        "TO",
+        "CAUSE",
+        "BY",
+        "STATUS",
+        "AUTHORISED",
+        "WRITTEN AFTER",
+        "OBSERVED AFTER",
+    ];
     table(header, switches.iter().map(row))
 }

@@ -8,7 +8,9 @@ use crate::cli::explain::rules;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::{Screen, ms, printable, table};
 use crate::cli::verdict::age;
-use crate::proto::v1::{self, GetEvidenceResponse, LostWrites, NameserverAnswer, RegionEvidence, SelfCheck};
+use crate::proto::v1::{
+    self, GetEvidenceResponse, LostWrites, NameserverAnswer, RegionEvidence, SelfCheck,
+};
 
 pub(super) async fn run(
     service: String,
@@ -16,16 +18,24 @@ pub(super) async fn run(
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let request =
-        v1::GetEvidenceRequest { service, epoch: epoch.unwrap_or_default(), consistency: session.consistency() };
-    let answer = session.call(Kind::Read, request, Verdicts::get_evidence).await?;
+    let request = v1::GetEvidenceRequest {
+        service,
+        epoch: epoch.unwrap_or_default(),
+        consistency: session.consistency(),
+    };
+    let answer = session
+        .call(Kind::Read, request, Verdicts::get_evidence)
+        .await?;
     screen.answer(&answer, describe)
 }
 
 /// The answer for people.
 pub fn describe(answer: &GetEvidenceResponse) -> String {
     let evidence = answer.evidence.clone().unwrap_or_default();
-    let summary = answer.switch.iter().map(|switch| format!("{}\n", printable(&switch.summary)));
+    let summary = answer
+        .switch
+        .iter()
+        .map(|switch| format!("{}\n", printable(&switch.summary)));
     let mut parts: Vec<_> = summary.collect();
     parts.push(switches(answer.switch.as_slice()));
     parts.extend(evidence.lost_writes.iter().map(lost_writes));
@@ -36,17 +46,31 @@ pub fn describe(answer: &GetEvidenceResponse) -> String {
         receipts(&evidence.receipts),
         answers(&evidence.answers),
     ]);
-    parts.extend(evidence.file.iter().map(|file| format!("service file: SHA-256 {}\n", printable(file))));
+    parts.extend(
+        evidence
+            .file
+            .iter()
+            .map(|file| format!("service file: SHA-256 {}\n", printable(file))),
+    );
     if let Some(hash) = &answer.hash {
-        let previous = answer.previous_hash.as_deref().map_or("none, it is the first".to_owned(), printable);
-        parts.push(format!("evidence: SHA-256 {}, previous {previous}\n", printable(hash)));
+        let previous = answer
+            .previous_hash
+            .as_deref()
+            .map_or("none, it is the first".to_owned(), printable);
+        parts.push(format!(
+            "evidence: SHA-256 {}, previous {previous}\n",
+            printable(hash)
+        ));
     }
     parts.retain(|part| !part.is_empty());
     format!("{}{}", parts.join("\n"), age(answer.read))
 }
 
 fn lost_writes(lost: &LostWrites) -> String {
-    let bound = lost.bound_ms.map_or_else(|| "not known".to_owned(), |bound| format!("at most those of {}", ms(bound)));
+    let bound = lost.bound_ms.map_or_else(
+        || "not known".to_owned(),
+        |bound| format!("at most those of {}", ms(bound)),
+    );
     format!("lost writes: {bound} ({})\n", printable(&lost.detail))
 }
 
@@ -56,7 +80,10 @@ fn votes(regions: &[RegionEvidence]) -> String {
         for vote in &region.votes {
             let runs = vote.runs.iter().map(|run| {
                 let (probe, outcome) = (run.probe.saturating_add(1), run.outcome());
-                format!("probe {probe}: {} × {outcome} (term {}, index {})", run.count, run.term, run.index)
+                format!(
+                    "probe {probe}: {} × {outcome} (term {}, index {})",
+                    run.count, run.term, run.index
+                )
             });
             rows.push([
                 region.region.clone(),
@@ -72,37 +99,73 @@ fn votes(regions: &[RegionEvidence]) -> String {
 }
 
 fn self_checks(checks: &[SelfCheck]) -> String {
-    let ids = |ids: &[u64]| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let ids = |ids: &[u64]| {
+        ids.iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let row = |check: &SelfCheck| {
-        let failures = check
-            .controls
-            .iter()
-            .filter_map(|control| Some(format!("{} ({})", control.control, control.failure.as_ref()?)));
+        let failures = check.controls.iter().filter_map(|control| {
+            Some(format!(
+                "{} ({})",
+                control.control,
+                control.failure.as_ref()?
+            ))
+        });
         let failures: Vec<_> = failures.collect();
         [
             check.site.clone(),
             check.node.to_string(),
-            check.blind.as_ref().map_or_else(|| "passed".to_owned(), |why| format!("blind: {why}")),
-            format!("{} of {}", check.controls.len() - failures.len(), check.controls.len()),
+            check
+                .blind
+                .as_ref()
+                .map_or_else(|| "passed".to_owned(), |why| format!("blind: {why}")),
+            format!(
+                "{} of {}",
+                check.controls.len() - failures.len(),
+                check.controls.len()
+            ),
             failures.join(", "),
             ids(&check.peers_reached),
             ids(&check.peers_missed),
         ]
     };
-    let header = ["SITE", "NODE", "SELF-CHECK", "CONTROLS PASSED", "FAILED", "PEERS REACHED", "MISSED"];
+    let header = [
+        "SITE",
+        "NODE",
+        "SELF-CHECK",
+        "CONTROLS PASSED",
+        "FAILED",
+        "PEERS REACHED",
+        "MISSED",
+    ];
     table(header, checks.iter().map(row))
 }
 
 fn receipts(receipts: &BTreeMap<String, String>) -> String {
-    table(["RECORD", "PROVIDER SAID"], receipts.iter().map(|(record, receipt)| [record.clone(), receipt.clone()]))
+    table(
+        ["RECORD", "PROVIDER SAID"],
+        receipts
+            .iter()
+            .map(|(record, receipt)| [record.clone(), receipt.clone()]),
+    )
 }
 
 fn answers(answers: &[NameserverAnswer]) -> String {
     let row = |answer: &NameserverAnswer| {
         let agrees = if answer.agrees { "yes" } else { "no" };
-        [answer.record.clone(), answer.server.clone(), agrees.into(), answer.answer.clone()]
+        [
+            answer.record.clone(),
+            answer.server.clone(),
+            agrees.into(),
+            answer.answer.clone(),
+        ]
     };
-    table(["RECORD", "NAMESERVER", "AGREES", "ANSWER"], answers.iter().map(row))
+    table(
+        ["RECORD", "NAMESERVER", "AGREES", "ANSWER"],
+        answers.iter().map(row),
+    )
 }
 
 #[cfg(test)]
@@ -111,10 +174,21 @@ mod tests {
 
     #[test]
     fn an_unknown_bound_of_lost_writes_is_not_shown_as_a_number() {
-        let text = |bound_ms, detail: &str| lost_writes(&LostWrites { bound_ms, detail: detail.to_owned() });
+        let text = |bound_ms, detail: &str| {
+            lost_writes(&LostWrites {
+                bound_ms,
+                detail: detail.to_owned(),
+            })
+        };
         let unknown = text(None, "us-east-1: no heartbeat has arrived");
-        assert_eq!(unknown, "lost writes: not known (us-east-1: no heartbeat has arrived)\n");
+        assert_eq!(
+            unknown,
+            "lost writes: not known (us-east-1: no heartbeat has arrived)\n"
+        );
         let known = text(Some(1800), "1.8 s older than the outage");
-        assert_eq!(known, "lost writes: at most those of 1.8 s (1.8 s older than the outage)\n");
+        assert_eq!(
+            known,
+            "lost writes: at most those of 1.8 s (1.8 s older than the outage)\n"
+        );
     }
 }

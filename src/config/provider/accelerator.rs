@@ -7,7 +7,10 @@ use crate::providers::config::ProviderSettings;
 use crate::providers::global_accelerator::AcceleratorConfig;
 use crate::secret::Environment;
 
-pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
+pub(super) fn read(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<ProviderSettings> {
     let account = table.get("account_id").map(|value| value.read(account_id));
     let aws = aws(table, environment);
     Some(ProviderSettings::GlobalAccelerator(AcceleratorConfig {

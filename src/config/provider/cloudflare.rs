@@ -14,27 +14,52 @@ pub(super) fn dns(table: &Table<'_, '_>, environment: Environment<'_>) -> Option
     read(table, environment).map(ProviderSettings::Cloudflare)
 }
 
-pub(super) fn pools(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
+pub(super) fn pools(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<ProviderSettings> {
     let access = read(table, environment);
-    let pool_ids = table.get("pool_ids").map_or(Some(BTreeMap::new()), |value| ids(value, "pool"))?;
-    Some(ProviderSettings::CloudflarePools(CloudflarePoolsConfig { access: access?, pool_ids }))
+    let pool_ids = table
+        .get("pool_ids")
+        .map_or(Some(BTreeMap::new()), |value| ids(value, "pool"))?;
+    Some(ProviderSettings::CloudflarePools(CloudflarePoolsConfig {
+        access: access?,
+        pool_ids,
+    }))
 }
 
 /// The common keys.
 fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<CloudflareConfig> {
     let token = secret(table, "token", environment);
     let base_url = base_url(table, CloudflareConfig::BASE_URL);
-    let zone_ids = table.get("zone_ids").map_or(Some(BTreeMap::new()), |value| ids(value, "zone"));
-    Some(CloudflareConfig { base_url: base_url?, token: token?, zone_ids: zone_ids?, timeout: CALL_TIMEOUT })
+    let zone_ids = table
+        .get("zone_ids")
+        .map_or(Some(BTreeMap::new()), |value| ids(value, "zone"));
+    Some(CloudflareConfig {
+        base_url: base_url?,
+        token: token?,
+        zone_ids: zone_ids?,
+        timeout: CALL_TIMEOUT,
+    })
 }
 
 /// Names and ids: `"example.com" = "023e105f4ecef8ad9ca31a8372d0c353"`
-fn ids<N: Ord + FromStr<Err: ToString>>(value: Value<'_, '_>, kind: &str) -> Option<BTreeMap<N, String>> {
+fn ids<N: Ord + FromStr<Err: ToString>>(
+    value: Value<'_, '_>,
+    kind: &str,
+) -> Option<BTreeMap<N, String>> {
     let one = |(key, value): (String, Value<'_, '_>)| {
-        let name = key.parse::<N>().map_err(|error| value.refuse(error.to_string(), None)).ok();
+        let name = key
+            .parse::<N>()
+            .map_err(|error| value.refuse(error.to_string(), None))
+            .ok();
         let id = value.read(|text| {
             let fits = text.len() == 32 && text.bytes().all(|c| c.is_ascii_hexdigit());
-            if fits { Ok(text.to_owned()) } else { Err(format!("a {kind}'s id is 32 digits of 0-9 and a-f")) }
+            if fits {
+                Ok(text.to_owned())
+            } else {
+                Err(format!("a {kind}'s id is 32 digits of 0-9 and a-f"))
+            }
         });
         Some((name?, id?))
     };

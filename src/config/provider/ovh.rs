@@ -7,7 +7,10 @@ use crate::providers::config::ProviderSettings;
 use crate::providers::ovh::{Endpoint, OvhConfig, OvhOAuth2Config};
 use crate::secret::Environment;
 
-pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
+pub(super) fn read(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<ProviderSettings> {
     let endpoint = endpoint(table);
     if is_written(table, "client_id") {
         return oauth2(table, environment, endpoint);
@@ -25,10 +28,16 @@ pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Optio
 }
 
 /// A service account in place of the three keys.
-fn oauth2(table: &Table<'_, '_>, environment: Environment<'_>, endpoint: Option<Endpoint>) -> Option<ProviderSettings> {
+fn oauth2(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+    endpoint: Option<Endpoint>,
+) -> Option<ProviderSettings> {
     let client_id = secret(table, "client_id", environment);
     let client_secret = secret(table, "client_secret", environment);
-    let token_url = table.get("token_url").map_or(Some(None), |value| value.parse().map(Some));
+    let token_url = table
+        .get("token_url")
+        .map_or(Some(None), |value| value.parse().map(Some));
     Some(ProviderSettings::OvhOAuth2(OvhOAuth2Config {
         endpoint: endpoint?,
         token_url: token_url?,
@@ -48,7 +57,11 @@ fn endpoint(table: &Table<'_, '_>) -> Option<Endpoint> {
         }
         (None, None) => {
             let hint = "the endpoints are \"ovh-eu\", \"ovh-ca\" and \"ovh-us\"";
-            table.need_one_of(&["endpoint", "base_url"], "`endpoint` is missing", Some(hint));
+            table.need_one_of(
+                &["endpoint", "base_url"],
+                "`endpoint` is missing",
+                Some(hint),
+            );
             None
         }
     }

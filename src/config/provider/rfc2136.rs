@@ -10,9 +10,15 @@ use crate::providers::config::ProviderSettings;
 use crate::providers::rfc2136::Rfc2136Config;
 use crate::secret::{Environment, Secret};
 
-pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
+pub(super) fn read(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<ProviderSettings> {
     let server = table.need("server").and_then(|value| value.parse());
-    let key = table.need("key").and_then(|value| value.table(|table| tsig_key(table, environment))).flatten();
+    let key = table
+        .need("key")
+        .and_then(|value| value.table(|table| tsig_key(table, environment)))
+        .flatten();
     let (server, (key_name, algorithm, secret)) = (server?, key?);
     Some(ProviderSettings::Rfc2136(Rfc2136Config {
         server,
@@ -24,13 +30,24 @@ pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Optio
 }
 
 /// A TSIG key: its name, its algorithm and its secret.
-fn tsig_key(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<(DomainName, Algorithm, Secret)> {
+fn tsig_key(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<(DomainName, Algorithm, Secret)> {
     let name = table.need("name").and_then(|value| value.parse());
-    let algorithm = table.get("algorithm").map_or(Some(Algorithm::HmacSha256), |value| value.parse());
+    let algorithm = table
+        .get("algorithm")
+        .map_or(Some(Algorithm::HmacSha256), |value| value.parse());
     let secret = secret(table, "secret", environment);
-    if secret.as_ref().is_some_and(|secret| !BASE64.decode(secret.expose().as_bytes()).is_ok_and(|key| !key.is_empty()))
-    {
-        table.refuse("the secret of this key is not base64", Some("copy what stands behind `secret` in the key file"));
+    if secret.as_ref().is_some_and(|secret| {
+        !BASE64
+            .decode(secret.expose().as_bytes())
+            .is_ok_and(|key| !key.is_empty())
+    }) {
+        table.refuse(
+            "the secret of this key is not base64",
+            Some("copy what stands behind `secret` in the key file"),
+        );
         return None;
     }
     Some((name?, algorithm?, secret?))

@@ -10,15 +10,27 @@ use crate::providers::config::ProviderSettings;
 use crate::providers::route53::Route53Config;
 use crate::secret::Environment;
 
-pub(super) fn read(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderSettings> {
+pub(super) fn read(
+    table: &Table<'_, '_>,
+    environment: Environment<'_>,
+) -> Option<ProviderSettings> {
     let zones = table.table("hosted_zones", |zones| {
         let zone = |(name, id): (String, Value<'_, '_>)| {
-            let name = name.parse::<DomainName>().map_err(|error| id.refuse(error.to_string(), None)).ok();
+            let name = name
+                .parse::<DomainName>()
+                .map_err(|error| id.refuse(error.to_string(), None))
+                .ok();
             Some((name?, id.read(zone_id)?))
         };
-        zones.entries().into_iter().map(zone).collect::<Option<BTreeMap<_, _>>>()
+        zones
+            .entries()
+            .into_iter()
+            .map(zone)
+            .collect::<Option<BTreeMap<_, _>>>()
     });
-    let set_identifier = table.get("set_identifier").map(|value| value.read(identifier));
+    let set_identifier = table
+        .get("set_identifier")
+        .map(|value| value.read(identifier));
     let aws = aws(table, environment);
     Some(ProviderSettings::Route53(Route53Config {
         aws: aws?,

@@ -19,7 +19,11 @@ pub(in crate::config) fn is_written(table: &Table<'_, '_>, name: &str) -> bool {
 }
 
 /// Loads a secret from the place that the table gives.
-pub(in crate::config) fn secret(table: &Table<'_, '_>, name: &str, environment: Environment<'_>) -> Option<Secret> {
+pub(in crate::config) fn secret(
+    table: &Table<'_, '_>,
+    name: &str,
+    environment: Environment<'_>,
+) -> Option<Secret> {
     load(table, name, environment, SecretSource::load)
 }
 
@@ -41,22 +45,43 @@ fn load<T>(
     let [file, variable] = &places(name);
     let hint = format!("write {file} = \"/path\" of a file that others cannot read, or {variable}");
     if let Some(value) = table.get(name) {
-        value.refuse(format!("`{name}` itself does not belong into a configuration"), Some(&hint));
+        value.refuse(
+            format!("`{name}` itself does not belong into a configuration"),
+            Some(&hint),
+        );
         return None;
     }
     let places = [
-        table.get(file).map(|value| (absolute(&value).map(SecretSource::File), value)),
-        table.get(variable).map(|value| (value.text().map(SecretSource::Variable), value)),
-        outdated::credential(table, name).map(|value| (outdated::credential_source(&value, name, environment), value)),
+        table
+            .get(file)
+            .map(|value| (absolute(&value).map(SecretSource::File), value)),
+        table
+            .get(variable)
+            .map(|value| (value.text().map(SecretSource::Variable), value)),
+        outdated::credential(table, name).map(|value| {
+            (
+                outdated::credential_source(&value, name, environment),
+                value,
+            )
+        }),
     ];
     let mut written: Vec<_> = places.into_iter().flatten().collect();
     if written.len() > 1 {
-        table.refuse(format!("`{name}` has two places: give {file} or {variable}"), None);
+        table.refuse(
+            format!("`{name}` has two places: give {file} or {variable}"),
+            None,
+        );
         return None;
     }
     let Some((source, value)) = written.pop() else {
-        table.need_one_of(&[name, file, variable], format!("`{name}` is missing"), Some(&hint));
+        table.need_one_of(
+            &[name, file, variable],
+            format!("`{name}` is missing"),
+            Some(&hint),
+        );
         return None;
     };
-    read(&source?, environment).map_err(|error| value.refuse(error.to_string(), None)).ok()
+    read(&source?, environment)
+        .map_err(|error| value.refuse(error.to_string(), None))
+        .ok()
 }

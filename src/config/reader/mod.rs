@@ -49,10 +49,20 @@ impl<'t> Document<'t> {
     /// Parses the text. Problems in the table `private` get no excerpt.
     pub fn parse(text: &'t str, private: Option<&'static str>) -> Result<Self, Problems> {
         let empty = Spanned::new(0..0, DeTable::new());
-        let mut document = Self { text, private, root: empty, findings: RefCell::default() };
+        let mut document = Self {
+            text,
+            private,
+            root: empty,
+            findings: RefCell::default(),
+        };
         if text.len() > MAX_BYTES {
             let message = format!("the text is longer than {MAX_BYTES} bytes");
-            return Err(Problems::one(document.diagnostic(0..0, Path::default(), message, None)));
+            return Err(Problems::one(document.diagnostic(
+                0..0,
+                Path::default(),
+                message,
+                None,
+            )));
         }
         let (root, errors) = DeTable::parse_recoverable(text);
         for error in errors {
@@ -61,7 +71,11 @@ impl<'t> Document<'t> {
         }
         document.root = root;
         let clean = document.findings.borrow().problems.is_empty();
-        if clean { Ok(document) } else { document.finish(None) }
+        if clean {
+            Ok(document)
+        } else {
+            document.finish(None)
+        }
     }
 
     /// Reads the top table with `read`, and refuses the keys that it did not ask for.
@@ -72,9 +86,21 @@ impl<'t> Document<'t> {
     /// Adds the problems of a validation, except those that only follow from an unreadable field.
     pub fn validated<T>(&self, result: Result<T, Vec<Problem>>) -> Option<T> {
         let unread = self.findings.borrow().unread.clone();
-        let is_affected = |path: &Path| unread.iter().any(|unread| path.is_within(unread) || unread.is_within(path));
-        for Problem { path, message, hint, because } in result.as_ref().err().into_iter().flatten().cloned() {
-            if !unread.iter().any(|unread| path.is_within(unread)) && !because.iter().any(is_affected) {
+        let is_affected = |path: &Path| {
+            unread
+                .iter()
+                .any(|unread| path.is_within(unread) || unread.is_within(path))
+        };
+        for Problem {
+            path,
+            message,
+            hint,
+            because,
+        } in result.as_ref().err().into_iter().flatten().cloned()
+        {
+            if !unread.iter().any(|unread| path.is_within(unread))
+                && !because.iter().any(is_affected)
+            {
                 let span = self.locate(&path);
                 self.problem(path, span, message, hint);
             }
@@ -91,7 +117,13 @@ impl<'t> Document<'t> {
             (_, Some(problems)) => Err(problems),
             (None, None) => {
                 let message = "this is not complete".to_owned();
-                Err(Problems::one(Diagnostic::at(text, 0..0, Path::default(), message, None)))
+                Err(Problems::one(Diagnostic::at(
+                    text,
+                    0..0,
+                    Path::default(),
+                    message,
+                    None,
+                )))
             }
         }
     }
@@ -119,7 +151,9 @@ impl<'t> Document<'t> {
                 Segment::Key(key) => table.and_then(|table| table.get(key.as_str())),
                 // A single table may be written instead of a list of one.
                 Segment::Index(0) if table.is_some() && value.is_some() => value,
-                Segment::Index(index) => value.and_then(|v| v.get_ref().as_array()).and_then(|a| a.get(*index)),
+                Segment::Index(index) => value
+                    .and_then(|v| v.get_ref().as_array())
+                    .and_then(|a| a.get(*index)),
             };
             let Some(next) = next else { break };
             span = next.span();
@@ -153,13 +187,26 @@ impl<'t> Document<'t> {
         }
     }
 
-    fn diagnostic(&self, span: Range<usize>, path: Path, message: String, hint: Option<String>) -> Diagnostic {
+    fn diagnostic(
+        &self,
+        span: Range<usize>,
+        path: Path,
+        message: String,
+        hint: Option<String>,
+    ) -> Diagnostic {
         // Without a path the text is not TOML, and the line may be in any table.
         let hidden = self.private.is_some_and(|private| match path.0.first() {
             None => true,
             Some(first) => *first == Segment::Key(private.to_owned()),
         });
         let diagnostic = Diagnostic::at(self.text, span, path, message, hint);
-        if hidden { Diagnostic { excerpt: String::new(), ..diagnostic } } else { diagnostic }
+        if hidden {
+            Diagnostic {
+                excerpt: String::new(),
+                ..diagnostic
+            }
+        } else {
+            diagnostic
+        }
     }
 }

@@ -78,7 +78,11 @@ impl<'d, 't> Table<'d, 't> {
     /// Requires one of these keys.
     pub fn need_one_of(&self, keys: &[&str], message: impl Into<String>, hint: Option<&str>) {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        let needed = Needed { keys, message: message.into(), hint: hint.map(str::to_owned) };
+        let needed = Needed {
+            keys,
+            message: message.into(),
+            hint: hint.map(str::to_owned),
+        };
         self.needed.borrow_mut().push(needed);
     }
 
@@ -124,13 +128,18 @@ impl<'d, 't> Table<'d, 't> {
 
     /// A list of tables, `[[key]]`; one table is a list of one. A value of another type is refused and read as an empty table.
     pub fn tables<T: Default>(&self, key: &str, read: impl Fn(&Table<'d, 't>) -> T) -> Vec<T> {
-        let Some(value) = self.get(key) else { return Vec::new() };
+        let Some(value) = self.get(key) else {
+            return Vec::new();
+        };
         if value.raw().is_table() {
             let only = value.as_item_of_one();
             return only.table(read).into_iter().collect();
         }
         let items = value.items("a table, or a list of tables");
-        items.into_iter().map(|item| item.table(&read).unwrap_or_default()).collect()
+        items
+            .into_iter()
+            .map(|item| item.table(&read).unwrap_or_default())
+            .collect()
     }
 
     /// All keys, for a table whose keys are data.
@@ -139,7 +148,10 @@ impl<'d, 't> Table<'d, 't> {
         let entry = |(key, value): (&Spanned<_>, &'d Spanned<DeValue<'t>>)| {
             let key: &std::borrow::Cow<'_, str> = key.get_ref();
             let path = self.path.key(key);
-            (key.clone().into_owned(), Value::new(self.document, value, path))
+            (
+                key.clone().into_owned(),
+                Value::new(self.document, value, path),
+            )
         };
         self.entries.iter().map(entry).collect()
     }
@@ -147,15 +159,34 @@ impl<'d, 't> Table<'d, 't> {
     /// Refuses this table as a whole.
     pub fn refuse(&self, message: impl Into<String>, hint: Option<&str>) {
         let span = self.document.locate(&self.path);
-        self.document.problem(self.path.clone(), span, message.into(), hint.map(str::to_owned));
+        self.document.problem(
+            self.path.clone(),
+            span,
+            message.into(),
+            hint.map(str::to_owned),
+        );
     }
 
     /// Runs after [`Self::refuse_unknown`], so that a misspelt key is not also reported as missing.
     fn refuse_missing(&self) {
-        for Needed { keys, message, hint } in self.needed.take() {
+        for Needed {
+            keys,
+            message,
+            hint,
+        } in self.needed.take()
+        {
             let path = self.path.key(&keys[0]);
-            let is_misspelt = |key: &String| self.document.findings.borrow().unread.contains(&self.path.key(key));
-            if !keys.iter().any(|key| self.entries.contains_key(key.as_str()) || is_misspelt(key)) {
+            let is_misspelt = |key: &String| {
+                self.document
+                    .findings
+                    .borrow()
+                    .unread
+                    .contains(&self.path.key(key))
+            };
+            if !keys
+                .iter()
+                .any(|key| self.entries.contains_key(key.as_str()) || is_misspelt(key))
+            {
                 let span = self.document.locate(&path);
                 self.document.problem(path, span, message, hint);
             }
@@ -168,8 +199,17 @@ impl<'d, 't> Table<'d, 't> {
         }
         let known = self.known.borrow();
         let outdated = self.outdated.borrow();
-        let is_allowed = |key: &str| known.iter().chain(outdated.iter()).any(|allowed| allowed == key);
-        for (key, _) in self.entries.iter().filter(|(key, _)| !is_allowed(key.get_ref())) {
+        let is_allowed = |key: &str| {
+            known
+                .iter()
+                .chain(outdated.iter())
+                .any(|allowed| allowed == key)
+        };
+        for (key, _) in self
+            .entries
+            .iter()
+            .filter(|(key, _)| !is_allowed(key.get_ref()))
+        {
             // A hint takes long, and a file may have thousands of unknown keys.
             if self.document.only_counts() {
                 continue;
@@ -177,7 +217,9 @@ impl<'d, 't> Table<'d, 't> {
             let text = key.get_ref().as_ref();
             let meant = known
                 .iter()
-                .filter(|candidate| text.len() <= 64 && !self.entries.contains_key(candidate.as_str()))
+                .filter(|candidate| {
+                    text.len() <= 64 && !self.entries.contains_key(candidate.as_str())
+                })
                 .map(|candidate| (strsim::damerau_levenshtein(text, candidate), candidate))
                 .filter(|(distance, candidate)| *distance <= 1 + candidate.len() / 4)
                 .min();
@@ -191,7 +233,12 @@ impl<'d, 't> Table<'d, 't> {
             };
             let path = self.path.key(text);
             self.document.unread(path.clone());
-            self.document.problem(path, key.span(), format!("unknown key `{}`", clip(text, 80)), Some(hint));
+            self.document.problem(
+                path,
+                key.span(),
+                format!("unknown key `{}`", clip(text, 80)),
+                Some(hint),
+            );
         }
     }
 }

@@ -16,13 +16,24 @@ pub struct Value<'d, 't> {
 }
 
 impl<'d, 't> Value<'d, 't> {
-    pub(super) fn new(document: &'d Document<'t>, written: &'d Spanned<DeValue<'t>>, path: Path) -> Self {
-        Self { document, written, path }
+    pub(super) fn new(
+        document: &'d Document<'t>,
+        written: &'d Spanned<DeValue<'t>>,
+        path: Path,
+    ) -> Self {
+        Self {
+            document,
+            written,
+            path,
+        }
     }
 
     /// The value as the only item of a list.
     pub(super) fn as_item_of_one(&self) -> Self {
-        Self { path: self.path.index(0), ..self.clone() }
+        Self {
+            path: self.path.index(0),
+            ..self.clone()
+        }
     }
 
     pub fn path(&self) -> &Path {
@@ -32,17 +43,27 @@ impl<'d, 't> Value<'d, 't> {
     /// Refuses the value. No further problem is reported for it.
     pub fn refuse(&self, message: impl Into<String>, hint: Option<&str>) {
         self.document.unread(self.path.clone());
-        self.document.problem(self.path.clone(), self.written.span(), message.into(), hint.map(str::to_owned));
+        self.document.problem(
+            self.path.clone(),
+            self.written.span(),
+            message.into(),
+            hint.map(str::to_owned),
+        );
     }
 
     /// Notes that the value's key is one of an earlier release.
     pub fn warn_outdated(&self, message: String) {
-        let warning = self.document.diagnostic(self.written.span(), self.path.clone(), message, None);
+        let warning =
+            self.document
+                .diagnostic(self.written.span(), self.path.clone(), message, None);
         self.document.findings.borrow_mut().outdated.push(warning);
     }
 
     fn wrong_type(&self, wanted: &str, hint: Option<&str>) {
-        self.refuse(format!("{} is not {wanted}", kind(self.written.get_ref())), hint);
+        self.refuse(
+            format!("{} is not {wanted}", kind(self.written.get_ref())),
+            hint,
+        );
     }
 
     /// The TOML value itself.
@@ -60,7 +81,10 @@ impl<'d, 't> Value<'d, 't> {
 
     pub fn integer(&self) -> Option<i64> {
         let Some(integer) = self.raw().as_integer() else {
-            self.wrong_type("a whole number", self.raw().is_str().then_some("leave the quotes out"));
+            self.wrong_type(
+                "a whole number",
+                self.raw().is_str().then_some("leave the quotes out"),
+            );
             return None;
         };
         let number = i64::from_str_radix(integer.as_str(), integer.radix()).ok();
@@ -76,7 +100,10 @@ impl<'d, 't> Value<'d, 't> {
             DeValue::Float(float) => float.as_str(),
             DeValue::Integer(integer) if integer.radix() == 10 => integer.as_str(),
             _ => {
-                self.wrong_type("a number", self.raw().is_str().then_some("leave the quotes out"));
+                self.wrong_type(
+                    "a number",
+                    self.raw().is_str().then_some("leave the quotes out"),
+                );
                 return None;
             }
         };
@@ -93,7 +120,8 @@ impl<'d, 't> Value<'d, 't> {
 
     /// A duration such as `"1m 30s"`.
     pub fn duration(&self) -> Option<Duration> {
-        const HINT: Option<&str> = Some("write a number and a unit in quotes, such as \"500ms\", \"2s\" or \"10m\"");
+        const HINT: Option<&str> =
+            Some("write a number and a unit in quotes, such as \"500ms\", \"2s\" or \"10m\"");
         let Some(text) = self.raw().as_str() else {
             self.wrong_type("a duration", HINT);
             return None;
@@ -119,21 +147,35 @@ impl<'d, 't> Value<'d, 't> {
     /// The text as `read` parses it, or its error.
     pub fn read<T>(&self, read: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
         let text = self.text()?;
-        read(&text).map_err(|message| self.refuse(message, None)).ok()
+        read(&text)
+            .map_err(|message| self.refuse(message, None))
+            .ok()
     }
 
     /// A list of texts, see [`Table::texts`].
     pub fn texts(&self) -> Vec<String> {
-        self.items("a list of texts").iter().map(|item| item.text().unwrap_or_default()).collect()
+        self.items("a list of texts")
+            .iter()
+            .map(|item| item.text().unwrap_or_default())
+            .collect()
     }
 
     /// The items of a list. A value of another type is refused and read as an empty list.
     pub fn items(&self, wanted: &str) -> Vec<Value<'d, 't>> {
         let Some(array) = self.raw().as_array() else {
-            self.wrong_type(wanted, wanted.starts_with("a list").then_some("put it in brackets: [ … ]"));
+            self.wrong_type(
+                wanted,
+                wanted
+                    .starts_with("a list")
+                    .then_some("put it in brackets: [ … ]"),
+            );
             return Vec::new();
         };
-        let item = |(i, value)| Value { document: self.document, written: value, path: self.path.index(i) };
+        let item = |(i, value)| Value {
+            document: self.document,
+            written: value,
+            path: self.path.index(i),
+        };
         array.iter().enumerate().map(item).collect()
     }
 

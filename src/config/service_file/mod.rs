@@ -11,8 +11,8 @@ use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::outdated;
 use crate::config::reader::{Document, Table, Value};
 use crate::core::draft::{
-    Draft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem, QueryDraft, QuorumDraft,
-    RecordDraft, RegionDraft, StatusDraft, TableDraft,
+    Draft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem,
+    QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, TableDraft,
 };
 use crate::core::{Policy, RecordConflict, Region, Scalar, Service};
 
@@ -21,8 +21,15 @@ pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {
     let document = Document::parse(text, None)?;
     let draft = document.read(draft);
     let validated = document.validated(draft.validate());
-    let placed = validated
-        .map(|(service, warnings)| (service, warnings.into_iter().map(|warning| document.place(warning)).collect()));
+    let placed = validated.map(|(service, warnings)| {
+        (
+            service,
+            warnings
+                .into_iter()
+                .map(|warning| document.place(warning))
+                .collect(),
+        )
+    });
     document.finish(placed)
 }
 
@@ -30,14 +37,25 @@ pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {
 ///
 /// They are not among the warnings of [`parse`], because a script may require that a file has none of those.
 pub fn outdated_keys(text: &str) -> Vec<Diagnostic> {
-    let Ok(document) = Document::parse(text, None) else { return Vec::new() };
+    let Ok(document) = Document::parse(text, None) else {
+        return Vec::new();
+    };
     document.read(draft);
     document.outdated_keys()
 }
 
 /// Checks that `service`, written in `text`, shares no record with `other`, written in the file `theirs`.
-pub fn check_apart(text: &str, service: &Service, other: &Service, theirs: &str) -> Result<(), Problems> {
-    let problem = |RecordConflict { index, record, other: other_record }| Problem {
+pub fn check_apart(
+    text: &str,
+    service: &Service,
+    other: &Service,
+    theirs: &str,
+) -> Result<(), Problems> {
+    let problem = |RecordConflict {
+                       index,
+                       record,
+                       other: other_record,
+                   }| Problem {
         path: Path::default().key("record").index(index),
         message: format!(
             "service `{}` ({theirs}) already has {other_record}, and {record} would share its fence",
@@ -100,14 +118,20 @@ fn record(table: &Table<'_, '_>) -> RecordDraft {
 
 fn region(table: &Table<'_, '_>) -> RegionDraft {
     let values = |values: &Table<'_, '_>| -> BTreeMap<String, Vec<String>> {
-        values.entries().into_iter().map(|(rtype, texts)| (rtype, texts.texts())).collect()
+        values
+            .entries()
+            .into_iter()
+            .map(|(rtype, texts)| (rtype, texts.texts()))
+            .collect()
     };
     RegionDraft {
         name: table.text("name"),
         values: table.table("values", values).unwrap_or_default(),
         probes: table.tables("probe", probe),
-        dynamodb: table
-            .table("dynamodb", |table| TableDraft { table: table.text("table"), region: table.text("region") }),
+        dynamodb: table.table("dynamodb", |table| TableDraft {
+            table: table.text("table"),
+            region: table.text("region"),
+        }),
     }
 }
 
@@ -126,8 +150,12 @@ pub(crate) fn probe(table: &Table<'_, '_>) -> ProbeDraft {
         min_cert_validity: table.duration("min_cert_validity"),
         method: table.text("method"),
         status: table.get("status").map(|value| statuses(&value)),
-        json: table.table("json", |json| pairs(json, scalar)).unwrap_or_default(),
-        headers: table.table("headers", |headers| pairs(headers, header)).unwrap_or_default(),
+        json: table
+            .table("json", |json| pairs(json, scalar))
+            .unwrap_or_default(),
+        headers: table
+            .table("headers", |headers| pairs(headers, header))
+            .unwrap_or_default(),
         body: table.text("body"),
         redirects: table.integer("redirects"),
         send: table.text("send"),
@@ -139,15 +167,27 @@ pub(crate) fn probe(table: &Table<'_, '_>) -> ProbeDraft {
         }),
         service: table.text("service"),
         dynamodb: table.table("dynamodb", |item| ItemDraft {
-            at: TableDraft { table: item.text("table"), region: item.text("region") },
-            key: item.table("key", |key| pairs(key, scalar)).unwrap_or_default(),
+            at: TableDraft {
+                table: item.text("table"),
+                region: item.text("region"),
+            },
+            key: item
+                .table("key", |key| pairs(key, scalar))
+                .unwrap_or_default(),
         }),
     }
 }
 
 /// A table whose keys are data. Unreadable values are refused and left out.
-fn pairs<T>(table: &Table<'_, '_>, read: impl for<'d, 't> Fn(&Value<'d, 't>) -> Option<T>) -> BTreeMap<String, T> {
-    table.entries().into_iter().filter_map(|(key, value)| Some((key, read(&value)?))).collect()
+fn pairs<T>(
+    table: &Table<'_, '_>,
+    read: impl for<'d, 't> Fn(&Value<'d, 't>) -> Option<T>,
+) -> BTreeMap<String, T> {
+    table
+        .entries()
+        .into_iter()
+        .filter_map(|(key, value)| Some((key, read(&value)?)))
+        .collect()
 }
 
 fn statuses(value: &Value<'_, '_>) -> Vec<StatusDraft> {
@@ -155,7 +195,11 @@ fn statuses(value: &Value<'_, '_>) -> Vec<StatusDraft> {
         DeValue::String(text) => StatusDraft::Range(text.clone().into_owned()),
         _ => StatusDraft::Code(item.integer().unwrap_or(0)),
     };
-    value.items("a list of status codes").into_iter().map(status).collect()
+    value
+        .items("a list of status codes")
+        .into_iter()
+        .map(status)
+        .collect()
 }
 
 fn scalar(value: &Value<'_, '_>) -> Option<Scalar> {
@@ -164,7 +208,10 @@ fn scalar(value: &Value<'_, '_>) -> Option<Scalar> {
         DeValue::Integer(_) => value.integer().map(Scalar::Integer),
         DeValue::String(text) => Some(Scalar::Text(text.clone().into_owned())),
         _ => {
-            value.refuse("only a text, a whole number, true or false can be compared", None);
+            value.refuse(
+                "only a text, a whole number, true or false can be compared",
+                None,
+            );
             None
         }
     }
@@ -179,7 +226,10 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
         DeValue::Integer(_) => value.integer().map(QuorumDraft::Sites),
         DeValue::String(word) => Some(QuorumDraft::Word(word.clone().into_owned())),
         _ => {
-            value.refuse("this is not a quorum", Some("use \"majority\", \"all\" or a number of sites"));
+            value.refuse(
+                "this is not a quorum",
+                Some("use \"majority\", \"all\" or a number of sites"),
+            );
             None
         }
     };
@@ -198,6 +248,9 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
         drift: table.text("drift"),
         reconcile: table.duration("reconcile"),
         windows: table.texts("windows"),
-        practice: table.table("practice", |table| PracticeDraft { window: table.text("window"), by: table.text("by") }),
+        practice: table.table("practice", |table| PracticeDraft {
+            window: table.text("window"),
+            by: table.text("by"),
+        }),
     }
 }

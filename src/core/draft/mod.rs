@@ -15,8 +15,9 @@ mod table;
 pub mod url;
 
 pub use self::fields::{
-    Draft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES, MAX_WINDOWS, PolicyDraft,
-    PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, TableDraft,
+    Draft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES, MAX_WINDOWS,
+    PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft, RecordDraft, RegionDraft,
+    StatusDraft, TableDraft,
 };
 pub use self::problem::{Path, Problem, Segment, Warning};
 
@@ -35,11 +36,23 @@ impl Draft {
         let policy = policy::validate(&self.policy, &regions, &mut findings);
         let guards = guard::validate(&self.guards, &mut findings);
         let modes = [("switch", false), ("observe", true)];
-        let observe_only = policy::word(&root.key("mode"), self.mode.as_deref(), &modes, &mut findings);
+        let observe_only = policy::word(
+            &root.key("mode"),
+            self.mode.as_deref(),
+            &modes,
+            &mut findings,
+        );
         findings.into_result(move || {
             let regions = regions.into_iter().collect::<Option<Vec<_>>>()?;
             let (name, records, policy, guards) = (name?, records.into_valid()?, policy?, guards?);
-            Some(Service { name, records, regions, policy, guards, observe_only })
+            Some(Service {
+                name,
+                records,
+                regions,
+                policy,
+                guards,
+                observe_only,
+            })
         })
     }
 }

@@ -17,7 +17,11 @@ const MIN_CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
 const DAY: Duration = Duration::from_hours(24);
 
 /// Applies the defaults. `None` if there is a problem.
-pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings: &mut Findings) -> Option<Policy> {
+pub(super) fn validate(
+    draft: &PolicyDraft,
+    regions: &[Option<Region>],
+    findings: &mut Findings,
+) -> Option<Policy> {
     let at = Path::default().key("policy");
     let before = findings.count();
     let minutes = Duration::from_mins;
@@ -27,18 +31,38 @@ pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings
         confirm: confirm(&at.key("confirm"), draft.confirm, fall, regions, findings),
         rise: findings.number(&at.key("rise"), draft.rise, 3, 1, 100),
         quorum: quorum(&at.key("quorum"), draft.quorum.as_ref(), findings),
-        steady: findings.span(&at.key("steady"), draft.steady, STEADY, Duration::ZERO, minutes(10)),
+        steady: findings.span(
+            &at.key("steady"),
+            draft.steady,
+            STEADY,
+            Duration::ZERO,
+            minutes(10),
+        ),
         failback: word(
             &at.key("failback"),
             draft.failback.as_deref(),
-            &[("manual", Failback::Manual), ("automatic", Failback::Automatic)],
+            &[
+                ("manual", Failback::Manual),
+                ("automatic", Failback::Automatic),
+            ],
             findings,
         ),
         opinion_ttl: opinion_ttl(&at.key("opinion_ttl"), draft.opinion_ttl, regions, findings),
         max_replication_lag: draft.max_replication_lag.map(|lag| {
             let at = at.key("max_replication_lag");
-            require_table(&at, "no region has a dynamodb table whose lag could be measured", regions, findings);
-            findings.span(&at, Some(lag), lag, Duration::from_millis(1), Duration::from_hours(1))
+            require_table(
+                &at,
+                "no region has a dynamodb table whose lag could be measured",
+                regions,
+                findings,
+            );
+            findings.span(
+                &at,
+                Some(lag),
+                lag,
+                Duration::from_millis(1),
+                Duration::from_hours(1),
+            )
         }),
         gate_unknown: word(
             &at.key("gate_unknown"),
@@ -48,13 +72,21 @@ pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings
         ),
         max_gate_hold: draft.max_gate_hold.map(|hold| {
             let at = at.key("max_gate_hold");
-            require_table(&at, "no region has a dynamodb table, so there is no gate", regions, findings);
+            require_table(
+                &at,
+                "no region has a dynamodb table, so there is no gate",
+                regions,
+                findings,
+            );
             findings.span(&at, Some(hold), hold, Duration::from_secs(1), DAY)
         }),
         drift: word(
             &at.key("drift"),
             draft.drift.as_deref(),
-            &[("alarm", DriftPolicy::Alarm), ("correct", DriftPolicy::Correct)],
+            &[
+                ("alarm", DriftPolicy::Alarm),
+                ("correct", DriftPolicy::Correct),
+            ],
             findings,
         ),
         reconcile: findings.span(
@@ -65,7 +97,10 @@ pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings
             minutes(10),
         ),
         windows: windows(&at.key("windows"), &draft.windows, findings),
-        practice: draft.practice.as_ref().and_then(|draft| practice(&at.key("practice"), draft, findings)),
+        practice: draft
+            .practice
+            .as_ref()
+            .and_then(|draft| practice(&at.key("practice"), draft, findings)),
     };
     warn(&at, &policy, findings);
     (findings.count() == before).then_some(policy)
@@ -73,24 +108,38 @@ pub(super) fn validate(draft: &PolicyDraft, regions: &[Option<Region>], findings
 
 fn warn(at: &Path, policy: &Policy, findings: &mut Findings) {
     if policy.fall == 1 {
-        findings.warn(&at.key("fall"), "one lost probe makes a site's opinion down");
+        findings.warn(
+            &at.key("fall"),
+            "one lost probe makes a site's opinion down",
+        );
     }
     if policy.steady < Duration::from_secs(5) {
-        let message = format!("a region that flaps takes over again after {}", file_duration(policy.steady));
+        let message = format!(
+            "a region that flaps takes over again after {}",
+            file_duration(policy.steady)
+        );
         findings.warn(&at.key("steady"), message);
     }
     if policy.quorum == Quorum::AtLeast(1) {
-        findings.warn(&at.key("quorum"), "less than a majority is never enough: the quorum is a majority");
+        findings.warn(
+            &at.key("quorum"),
+            "less than a majority is never enough: the quorum is a majority",
+        );
     }
     if policy.quorum == Quorum::All {
-        findings.warn(&at.key("quorum"), "while one site is blind or silent, no region is down and nothing fails over");
+        findings.warn(
+            &at.key("quorum"),
+            "while one site is blind or silent, no region is down and nothing fails over",
+        );
     }
 }
 
 fn quorum(at: &Path, draft: Option<&QuorumDraft>, findings: &mut Findings) -> Quorum {
     let refuse = |findings: &mut Findings, written: &str| {
         let problem = findings.problem(at, format!("`{written}` is not a quorum"));
-        problem.hint = Some(format!("use \"majority\", \"all\" or a number of sites from 1 to {MAX_SITES}"));
+        problem.hint = Some(format!(
+            "use \"majority\", \"all\" or a number of sites from 1 to {MAX_SITES}"
+        ));
         Quorum::Majority
     };
     match draft {
@@ -106,14 +155,24 @@ fn quorum(at: &Path, draft: Option<&QuorumDraft>, findings: &mut Findings) -> Qu
 }
 
 /// The word's meaning; the first of `words` when nothing is written.
-pub(super) fn word<T: Copy>(at: &Path, written: Option<&str>, words: &[(&str, T); 2], findings: &mut Findings) -> T {
+pub(super) fn word<T: Copy>(
+    at: &Path,
+    written: Option<&str>,
+    words: &[(&str, T); 2],
+    findings: &mut Findings,
+) -> T {
     let [(first, default), (second, _)] = words;
-    let Some(written) = written else { return *default };
+    let Some(written) = written else {
+        return *default;
+    };
     if let Some((_, meaning)) = words.iter().find(|(word, _)| *word == written) {
         return *meaning;
     }
     let written = clip(written, 40);
-    findings.problem(at, format!("`{written}` is neither \"{first}\" nor \"{second}\""));
+    findings.problem(
+        at,
+        format!("`{written}` is neither \"{first}\" nor \"{second}\""),
+    );
     *default
 }
 
@@ -128,15 +187,24 @@ fn confirm(
     let confirm = written?;
     let steps = fall.saturating_sub(1);
     let probes = regions.iter().flatten().flat_map(|region| &region.probes);
-    let longest = probes.map(|probe| probe.interval).max().unwrap_or(DAY).saturating_mul(steps);
+    let longest = probes
+        .map(|probe| probe.interval)
+        .max()
+        .unwrap_or(DAY)
+        .saturating_mul(steps);
     let shortest = MIN_CONFIRM_INTERVAL.saturating_mul(steps);
     if steps == 0 {
-        findings.problem(at, "with fall = 1 there is nothing to confirm").hint = Some("remove it".to_owned());
+        findings
+            .problem(at, "with fall = 1 there is nothing to confirm")
+            .hint = Some("remove it".to_owned());
     } else if confirm < shortest {
         let message = format!("{fall} failures take {} at least", file_duration(shortest));
         findings.problem(at, message).hint = Some("for a shorter time, lower fall".to_owned());
     } else if confirm > longest {
-        let message = format!("{fall} failures take {} at most with these probes", file_duration(longest));
+        let message = format!(
+            "{fall} failures take {} at most with these probes",
+            file_duration(longest)
+        );
         findings.problem(at, message).hint = Some("for a longer time, raise fall".to_owned());
     }
     Some(confirm)
@@ -162,16 +230,26 @@ fn opinion_ttl(
         );
         findings.problem(at, message).because = vec![Path::default().key("region")];
     } else if ttl > DAY {
-        findings.problem(at, format!("{} is more than {}", file_duration(ttl), file_duration(DAY)));
+        findings.problem(
+            at,
+            format!("{} is more than {}", file_duration(ttl), file_duration(DAY)),
+        );
     }
     Some(ttl)
 }
 
 fn practice(at: &Path, draft: &PracticeDraft, findings: &mut Findings) -> Option<Practice> {
-    let window = findings.written(&at.key("window"), draft.window.as_deref()).map(str::to_owned);
+    let window = findings
+        .written(&at.key("window"), draft.window.as_deref())
+        .map(str::to_owned);
     let window = window.and_then(|text| read_window(&at.key("window"), &text, findings));
-    let by = findings.written(&at.key("by"), draft.by.as_deref()).map(str::to_owned);
-    Some(Practice { window: window?, by: by? })
+    let by = findings
+        .written(&at.key("by"), draft.by.as_deref())
+        .map(str::to_owned);
+    Some(Practice {
+        window: window?,
+        by: by?,
+    })
 }
 
 fn read_window(at: &Path, text: &str, findings: &mut Findings) -> Option<Window> {
@@ -185,12 +263,23 @@ fn read_window(at: &Path, text: &str, findings: &mut Findings) -> Option<Window>
 /// Windows that cover the whole week would be a hidden freeze.
 fn windows(at: &Path, written: &[String], findings: &mut Findings) -> Vec<Window> {
     let texts = written.iter().enumerate().take(MAX_WINDOWS);
-    let windows: Vec<_> = texts.filter_map(|(i, text)| read_window(&at.index(i), text, findings)).collect();
+    let windows: Vec<_> = texts
+        .filter_map(|(i, text)| read_window(&at.index(i), text, findings))
+        .collect();
     if written.len() > MAX_WINDOWS {
-        findings.problem(at, format!("{} maintenance windows, and the limit is {MAX_WINDOWS}", written.len()));
+        findings.problem(
+            at,
+            format!(
+                "{} maintenance windows, and the limit is {MAX_WINDOWS}",
+                written.len()
+            ),
+        );
     }
     if !window::leave_time(&windows) {
-        let problem = findings.problem(at, "these maintenance windows leave no time in which anything could fail over");
+        let problem = findings.problem(
+            at,
+            "these maintenance windows leave no time in which anything could fail over",
+        );
         problem.hint = Some("freeze the service to have it switch by hand only".to_owned());
     }
     windows
@@ -198,10 +287,15 @@ fn windows(at: &Path, written: &[String], findings: &mut Findings) -> Vec<Window
 
 /// Without any table, a setting for gates would be ignored silently.
 fn require_table(at: &Path, message: &str, regions: &[Option<Region>], findings: &mut Findings) {
-    let no_table = regions.iter().all(|region| region.as_ref().is_some_and(|region| region.dynamodb.is_none()));
+    let no_table = regions.iter().all(|region| {
+        region
+            .as_ref()
+            .is_some_and(|region| region.dynamodb.is_none())
+    });
     if no_table && !regions.is_empty() {
         let problem = findings.problem(at, message);
-        problem.hint = Some("add dynamodb = { table = \"…\", region = \"…\" } to the regions".to_owned());
+        problem.hint =
+            Some("add dynamodb = { table = \"…\", region = \"…\" } to the regions".to_owned());
         problem.because = vec![Path::default().key("region")];
     }
 }

@@ -9,7 +9,8 @@ use super::record::Records;
 use super::{table, url};
 use crate::record::{DomainName, RecordType, RecordValue};
 use crate::service::{
-    Check, DnsCheck, DynamodbCheck, GrpcCheck, HttpCheck, LONGEST_TIME, Probe, Scalar, Target, TcpCheck, Tls,
+    Check, DnsCheck, DynamodbCheck, GrpcCheck, HttpCheck, LONGEST_TIME, Probe, Scalar, Target,
+    TcpCheck, Tls,
 };
 use crate::text::{clip, file_duration};
 
@@ -33,23 +34,40 @@ pub(super) fn validate(
     findings: &mut Findings,
 ) -> Option<Vec<Probe>> {
     if drafts.is_empty() {
-        findings.problem(list, "the region has no probe: nobody could tell whether it is up").hint =
+        findings
+            .problem(
+                list,
+                "the region has no probe: nobody could tell whether it is up",
+            )
+            .hint =
             Some("add probe = { http = \"https://…\" }, or tcp, dns, grpc or dynamodb".to_owned());
     }
     if drafts.len() > MAX_PROBES {
-        findings
-            .problem(list, format!("{} probes are more than the {MAX_PROBES} that a region may have", drafts.len()));
+        findings.problem(
+            list,
+            format!(
+                "{} probes are more than the {MAX_PROBES} that a region may have",
+                drafts.len()
+            ),
+        );
     }
     let before = findings.count();
     let mut probes: Vec<Probe> = Vec::new();
     for (i, draft) in drafts.iter().enumerate().take(MAX_PROBES) {
         let at = list.index(i);
-        let Some(probe) = one(&at, draft, findings) else { continue };
+        let Some(probe) = one(&at, draft, findings) else {
+            continue;
+        };
         if let Some(target) = probe.check.target() {
             asks_the_region_itself(&at, draft, target, records, findings);
         }
-        if let Some(j) = probes.iter().position(|earlier| earlier.check == probe.check) {
-            findings.problem(&at, "the region has this probe already").because = vec![list.index(j)];
+        if let Some(j) = probes
+            .iter()
+            .position(|earlier| earlier.check == probe.check)
+        {
+            findings
+                .problem(&at, "the region has this probe already")
+                .because = vec![list.index(j)];
         }
         probes.push(probe);
     }
@@ -59,26 +77,49 @@ pub(super) fn validate(
 pub(super) fn one(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Probe> {
     let (interval, timeout) = times(at, draft, findings);
     let check = check(at, draft, findings)?;
-    Some(Probe { interval, timeout, check: check.into() })
+    Some(Probe {
+        interval,
+        timeout,
+        check: check.into(),
+    })
 }
 
 fn times(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> (Duration, Duration) {
     let (low, high) = INTERVALS;
-    let interval = findings.span(&at.key("interval"), draft.interval, DEFAULT_INTERVAL, low, high);
+    let interval = findings.span(
+        &at.key("interval"),
+        draft.interval,
+        DEFAULT_INTERVAL,
+        low,
+        high,
+    );
     let timeout_at = at.key("timeout");
     let timeout = draft.timeout.unwrap_or(DEFAULT_TIMEOUT.min(interval / 2));
     if timeout < MIN_TIMEOUT {
-        findings
-            .problem(&timeout_at, format!("{} is less than {}", file_duration(timeout), file_duration(MIN_TIMEOUT)));
+        findings.problem(
+            &timeout_at,
+            format!(
+                "{} is less than {}",
+                file_duration(timeout),
+                file_duration(MIN_TIMEOUT)
+            ),
+        );
     } else if timeout >= interval {
-        let written = if draft.interval.is_some() { "" } else { " (the default)" };
+        let written = if draft.interval.is_some() {
+            ""
+        } else {
+            " (the default)"
+        };
         let message = format!(
             "the timeout of {} is not less than the interval of {}{written}: probes would pile up",
             file_duration(timeout),
             file_duration(interval),
         );
         let problem = findings.problem(&timeout_at, message);
-        problem.hint = Some(format!("use {} or less, or a longer interval", file_duration(interval / 2)));
+        problem.hint = Some(format!(
+            "use {} or less, or a longer interval",
+            file_duration(interval / 2)
+        ));
         problem.because = vec![at.key("interval")];
     }
     (interval, timeout)
@@ -86,11 +127,19 @@ fn times(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> (Duration, D
 
 /// A probe through the name that fails over always reaches the active region. It would pass for a dead region, and fail for all
 /// regions once the active one is dead.
-fn asks_the_region_itself(at: &Path, draft: &ProbeDraft, target: &Target, records: &Records, findings: &mut Findings) {
+fn asks_the_region_itself(
+    at: &Path,
+    draft: &ProbeDraft,
+    target: &Target,
+    records: &Records,
+    findings: &mut Findings,
+) {
     if records.names().any(|name| name.as_str() == target.host) {
         let (key, _) = kind(draft);
-        let message =
-            format!("`{}` is the name that fails over: the probe would ask whichever region is active", target.host);
+        let message = format!(
+            "`{}` is the name that fails over: the probe would ask whichever region is active",
+            target.host
+        );
         let problem = findings.problem(&at.key(key), message);
         problem.hint = Some("ask the region's own address, and set `host` to the name".to_owned());
         problem.because = vec![Path::default().key("record")];
@@ -99,11 +148,19 @@ fn asks_the_region_itself(at: &Path, draft: &ProbeDraft, target: &Target, record
 
 /// The key that selects the kind of a probe, and its text.
 fn kind(draft: &ProbeDraft) -> (&'static str, Option<&str>) {
-    let kinds = [("http", &draft.http), ("tcp", &draft.tcp), ("dns", &draft.dns), ("grpc", &draft.grpc)];
+    let kinds = [
+        ("http", &draft.http),
+        ("tcp", &draft.tcp),
+        ("dns", &draft.dns),
+        ("grpc", &draft.grpc),
+    ];
     if draft.dynamodb.is_some() {
         return ("dynamodb", Some(""));
     }
-    kinds.into_iter().find_map(|(key, text)| Some((key, Some(text.as_deref()?)))).unwrap_or(("http", None))
+    kinds
+        .into_iter()
+        .find_map(|(key, text)| Some((key, Some(text.as_deref()?))))
+        .unwrap_or(("http", None))
 }
 
 fn check(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Check> {
@@ -112,12 +169,18 @@ fn check(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Check
     let (key, Some(text)) = kind(draft) else {
         let problem = findings.problem(at, "the probe does not say what to ask");
         problem.hint = Some("give it one of http, tcp, dns, grpc and dynamodb".to_owned());
-        problem.because = ["http", "tcp", "dns", "grpc", "dynamodb"].map(|key| at.key(key)).to_vec();
+        problem.because = ["http", "tcp", "dns", "grpc", "dynamodb"]
+            .map(|key| at.key(key))
+            .to_vec();
         return None;
     };
     if kinds.filter(|given| *given).count() > 1 {
-        findings.problem(at, "a probe asks one thing: give it one of http, tcp, dns, grpc and dynamodb").hint =
-            Some("use a list of probes for several: probe = [{ … }, { … }]".to_owned());
+        findings
+            .problem(
+                at,
+                "a probe asks one thing: give it one of http, tcp, dns, grpc and dynamodb",
+            )
+            .hint = Some("use a list of probes for several: probe = [{ … }, { … }]".to_owned());
         return None;
     }
     let before = findings.count();
@@ -154,7 +217,10 @@ fn refuse_foreign_keys(at: &Path, kind: &str, draft: &ProbeDraft, findings: &mut
     ];
     for (key, kinds, given) in keys {
         if given && !kinds.contains(&kind) {
-            findings.problem(&at.key(key), format!("`{key}` means nothing to a {kind} probe"));
+            findings.problem(
+                &at.key(key),
+                format!("`{key}` means nothing to a {kind} probe"),
+            );
         }
     }
 }
@@ -173,7 +239,12 @@ fn text(at: &Path, written: Option<&String>, findings: &mut Findings) -> Option<
     Some(text.clone())
 }
 
-fn http(at: &Path, draft: &ProbeDraft, text_of: &str, findings: &mut Findings) -> Option<HttpCheck> {
+fn http(
+    at: &Path,
+    draft: &ProbeDraft,
+    text_of: &str,
+    findings: &mut Findings,
+) -> Option<HttpCheck> {
     let url = url_without_secret(&at.key("http"), text_of, findings);
     let host = draft.host.as_ref().and_then(|host| {
         let target = parsed(&at.key("host"), url::target(host, Some(0)), findings)?;
@@ -181,13 +252,20 @@ fn http(at: &Path, draft: &ProbeDraft, text_of: &str, findings: &mut Findings) -
     });
     let method = draft.method.clone().unwrap_or_else(|| "GET".to_owned());
     if method != "GET" && method != "HEAD" {
-        findings
-            .problem(&at.key("method"), format!("`{}` is not a method of probes: use GET or HEAD", clip(&method, 80)));
+        findings.problem(
+            &at.key("method"),
+            format!(
+                "`{}` is not a method of probes: use GET or HEAD",
+                clip(&method, 80)
+            ),
+        );
     }
     let body = text(&at.key("body"), draft.body.as_ref(), findings);
     for (key, given) in [("json", !draft.json.is_empty()), ("body", body.is_some())] {
         if given && method == "HEAD" {
-            findings.problem(&at.key(key), "the answer to HEAD has no body").because = vec![at.key("method")];
+            findings
+                .problem(&at.key(key), "the answer to HEAD has no body")
+                .because = vec![at.key("method")];
         }
     }
     let check = HttpCheck {
@@ -195,24 +273,42 @@ fn http(at: &Path, draft: &ProbeDraft, text_of: &str, findings: &mut Findings) -
         json: json(&at.key("json"), &draft.json, findings),
         headers: headers(&at.key("headers"), &draft.headers, findings),
         redirects: findings.number(&at.key("redirects"), draft.redirects, 0, 0, MAX_REDIRECTS),
-        tls: tls(at, "http", draft, url.as_ref(), host.as_ref().map(|(_, name)| name.as_str()), findings),
+        tls: tls(
+            at,
+            "http",
+            draft,
+            url.as_ref(),
+            host.as_ref().map(|(_, name)| name.as_str()),
+            findings,
+        ),
         host: host.map(|(host, _)| host),
         method,
         body,
         path: String::new(),
-        target: Target { host: String::new(), port: 0 },
+        target: Target {
+            host: String::new(),
+            port: 0,
+        },
     };
     let url = url?;
-    Some(HttpCheck { target: url.target, path: url.path, ..check })
+    Some(HttpCheck {
+        target: url.target,
+        path: url.path,
+        ..check
+    })
 }
 
 /// Reads a URL, and refuses a secret in it: viewers can read service files.
 fn url_without_secret(at: &Path, text: &str, findings: &mut Findings) -> Option<url::Url> {
-    const HINT: &str = "probe a page that needs no secret, and let only the addresses of your nodes reach it";
+    const HINT: &str =
+        "probe a page that needs no secret, and let only the addresses of your nodes reach it";
     match url::parse(text) {
         Ok(url) => {
             if let Some(parameter) = url::secret_parameter(&url.path) {
-                let message = format!("`{}` looks like a secret, and every viewer could read it", clip(parameter, 40));
+                let message = format!(
+                    "`{}` looks like a secret, and every viewer could read it",
+                    clip(parameter, 40)
+                );
                 findings.problem(at, message).hint = Some(HINT.to_owned());
             }
             Some(url)
@@ -233,9 +329,18 @@ fn tls(
     host: Option<&str>,
     findings: &mut Findings,
 ) -> Option<Tls> {
-    let sni = draft.sni.as_ref().and_then(|name| parsed(&at.key("sni"), url::host(name), findings));
+    let sni = draft
+        .sni
+        .as_ref()
+        .and_then(|name| parsed(&at.key("sni"), url::host(name), findings));
     let zero = Duration::ZERO;
-    let min_validity = findings.span(&at.key("min_cert_validity"), draft.min_cert_validity, zero, zero, MAX_VALIDITY);
+    let min_validity = findings.span(
+        &at.key("min_cert_validity"),
+        draft.min_cert_validity,
+        zero,
+        zero,
+        MAX_VALIDITY,
+    );
     let url = url?;
     if !url.tls {
         let given = [
@@ -244,24 +349,37 @@ fn tls(
             ("min_cert_validity", draft.min_cert_validity.is_some()),
         ];
         for (option, _) in given.into_iter().filter(|(_, given)| *given) {
-            findings.problem(&at.key(option), format!("`{option}` needs an https URL")).because = vec![at.key(key)];
+            findings
+                .problem(&at.key(option), format!("`{option}` needs an https URL"))
+                .because = vec![at.key(key)];
         }
         return None;
     }
     let insecure = draft.insecure.unwrap_or(false);
     let server_name = sni.or_else(|| host.map(str::to_owned));
     if insecure {
-        findings
-            .warn(&at.key("insecure"), "the certificate is not verified: anybody who answers at this address passes");
+        findings.warn(
+            &at.key("insecure"),
+            "the certificate is not verified: anybody who answers at this address passes",
+        );
     } else if server_name.is_none() && url.target.host.parse::<std::net::IpAddr>().is_ok() {
-        let message = format!("the certificate must be valid for the address {}: set `host` or `sni`", url.target.host);
+        let message = format!(
+            "the certificate must be valid for the address {}: set `host` or `sni`",
+            url.target.host
+        );
         findings.warn(&at.key(key), message);
     }
-    Some(Tls { server_name: server_name.unwrap_or_else(|| url.target.host.clone()), insecure, min_validity })
+    Some(Tls {
+        server_name: server_name.unwrap_or_else(|| url.target.host.clone()),
+        insecure,
+        min_validity,
+    })
 }
 
 fn statuses(at: &Path, drafts: Option<&[StatusDraft]>, findings: &mut Findings) -> BTreeSet<u16> {
-    let Some(drafts) = drafts else { return BTreeSet::from([200]) };
+    let Some(drafts) = drafts else {
+        return BTreeSet::from([200]);
+    };
     if drafts.is_empty() {
         findings.problem(at, "no status would ever pass");
     }
@@ -274,10 +392,15 @@ fn statuses(at: &Path, drafts: Option<&[StatusDraft]>, findings: &mut Findings) 
             StatusDraft::Code(code) => u16::try_from(*code).ok().map(|code| code..=code),
             StatusDraft::Range(text) => status_range(text),
         };
-        match range.filter(|range| range.start() <= range.end() && *range.start() >= 100 && *range.end() <= 599) {
+        match range.filter(|range| {
+            range.start() <= range.end() && *range.start() >= 100 && *range.end() <= 599
+        }) {
             Some(range) => statuses.extend(range),
             None => {
-                findings.problem(&at.index(i), "this is no status: write 204, \"2xx\" or \"200-204\" (100 to 599)");
+                findings.problem(
+                    &at.index(i),
+                    "this is no status: write 204, \"2xx\" or \"200-204\" (100 to 599)",
+                );
             }
         }
     }
@@ -285,7 +408,12 @@ fn statuses(at: &Path, drafts: Option<&[StatusDraft]>, findings: &mut Findings) 
 }
 
 fn status_range(text: &str) -> Option<std::ops::RangeInclusive<u16>> {
-    let number = |text: &str| text.bytes().all(|c| c.is_ascii_digit()).then(|| text.parse::<u16>().ok()).flatten();
+    let number = |text: &str| {
+        text.bytes()
+            .all(|c| c.is_ascii_digit())
+            .then(|| text.parse::<u16>().ok())
+            .flatten()
+    };
     if let Some(class) = text.strip_suffix("xx") {
         let low = number(class).filter(|class| (1..=5).contains(class))? * 100;
         return Some(low..=low + 99);
@@ -295,15 +423,24 @@ fn status_range(text: &str) -> Option<std::ops::RangeInclusive<u16>> {
 }
 
 /// RFC 6901: empty for the whole, else `/`-separated; `~` only as `~0` or `~1`.
-fn json(at: &Path, drafts: &BTreeMap<String, Scalar>, findings: &mut Findings) -> BTreeMap<String, Scalar> {
+fn json(
+    at: &Path,
+    drafts: &BTreeMap<String, Scalar>,
+    findings: &mut Findings,
+) -> BTreeMap<String, Scalar> {
     if drafts.len() > MAX_MATCHES {
         findings.problem(at, format!("more than {MAX_MATCHES} JSON pointers"));
     }
     for pointer in drafts.keys().take(MAX_MATCHES) {
-        let escapes_ok = pointer.split('~').skip(1).all(|rest| rest.starts_with(['0', '1']));
+        let escapes_ok = pointer
+            .split('~')
+            .skip(1)
+            .all(|rest| rest.starts_with(['0', '1']));
         if !(pointer.is_empty() || pointer.starts_with('/')) || !escapes_ok {
-            let problem =
-                findings.problem(&at.key(pointer), format!("`{}` is not a JSON pointer (RFC 6901)", clip(pointer, 80)));
+            let problem = findings.problem(
+                &at.key(pointer),
+                format!("`{}` is not a JSON pointer (RFC 6901)", clip(pointer, 80)),
+            );
             problem.hint = Some("write \"/status\" for the field `status`".to_owned());
         }
     }
@@ -311,7 +448,11 @@ fn json(at: &Path, drafts: &BTreeMap<String, Scalar>, findings: &mut Findings) -
 }
 
 /// Header names in lower case (RFC 9110 §5.1: they compare without regard to case).
-fn headers(at: &Path, drafts: &BTreeMap<String, String>, findings: &mut Findings) -> BTreeMap<String, String> {
+fn headers(
+    at: &Path,
+    drafts: &BTreeMap<String, String>,
+    findings: &mut Findings,
+) -> BTreeMap<String, String> {
     if drafts.len() > MAX_MATCHES {
         findings.problem(at, format!("more than {MAX_MATCHES} headers"));
     }
@@ -320,10 +461,20 @@ fn headers(at: &Path, drafts: &BTreeMap<String, String>, findings: &mut Findings
         let at = at.key(name);
         let token = |c: u8| c.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&c);
         if name.is_empty() || name.len() > 128 || !name.bytes().all(token) {
-            findings.problem(&at, format!("`{}` is not the name of a header", clip(name, 80)));
-        } else if !value.bytes().all(|c| c == b'\t' || (b' '..=b'~').contains(&c)) || value.len() > MAX_TEXT {
+            findings.problem(
+                &at,
+                format!("`{}` is not the name of a header", clip(name, 80)),
+            );
+        } else if !value
+            .bytes()
+            .all(|c| c == b'\t' || (b' '..=b'~').contains(&c))
+            || value.len() > MAX_TEXT
+        {
             findings.problem(&at, "a header's value is one line of ASCII");
-        } else if headers.insert(name.to_ascii_lowercase(), value.trim().to_owned()).is_some() {
+        } else if headers
+            .insert(name.to_ascii_lowercase(), value.trim().to_owned())
+            .is_some()
+        {
             findings.problem(&at, format!("`{name}` is there already in other letters"));
         }
     }
@@ -334,22 +485,34 @@ fn tcp(at: &Path, draft: &ProbeDraft, target: &str, findings: &mut Findings) -> 
     let target = parsed(&at.key("tcp"), url::target(target, None), findings);
     let send = text(&at.key("send"), draft.send.as_ref(), findings);
     let expect = text(&at.key("expect"), draft.expect.as_ref(), findings);
-    Some(TcpCheck { target: target?, send, expect })
+    Some(TcpCheck {
+        target: target?,
+        send,
+        expect,
+    })
 }
 
 fn dns(at: &Path, draft: &ProbeDraft, target: &str, findings: &mut Findings) -> Option<DnsCheck> {
     let target = parsed(&at.key("dns"), url::target(target, Some(53)), findings);
     let at = at.key("query");
-    let Some(QueryDraft { name, rtype, values: texts }) = &draft.query else {
+    let Some(QueryDraft {
+        name,
+        rtype,
+        values: texts,
+    }) = &draft.query
+    else {
         findings.problem(&at, "`query` is missing").hint =
             Some("add query = { name = \"app.example.com\", type = \"A\" }".to_owned());
         return None;
     };
     let name = findings.required::<DomainName>(&at.key("name"), name.as_deref());
-    let rtype = rtype.as_deref().map_or(Some(RecordType::A), |text| findings.parsed(&at.key("type"), text));
+    let rtype = rtype.as_deref().map_or(Some(RecordType::A), |text| {
+        findings.parsed(&at.key("type"), text)
+    });
     if rtype.is_some_and(|rtype| !rtype.is_in_dns()) {
-        findings.problem(&at.key("type"), "no nameserver answers for a POOL").hint =
-            Some("use A, AAAA or CNAME".to_owned());
+        findings
+            .problem(&at.key("type"), "no nameserver answers for a POOL")
+            .hint = Some("use A, AAAA or CNAME".to_owned());
         return None;
     }
     let values_at = at.key("values");
@@ -360,29 +523,49 @@ fn dns(at: &Path, draft: &ProbeDraft, target: &str, findings: &mut Findings) -> 
     for (i, text) in texts.iter().enumerate().take(MAX_VALUES) {
         match rtype.map(|rtype| RecordValue::parse(rtype, text)) {
             Some(Ok(RecordValue::Alias(alias))) => {
-                findings.problem(&values_at.index(i), format!("{alias} is nothing that a nameserver answers with"));
+                findings.problem(
+                    &values_at.index(i),
+                    format!("{alias} is nothing that a nameserver answers with"),
+                );
             }
             Some(Ok(value)) => drop(values.insert(value)),
             Some(Err(error)) => drop(findings.problem(&values_at.index(i), error.to_string())),
             None => {}
         }
     }
-    Some(DnsCheck { target: target?, name: name?, rtype: rtype?, values })
+    Some(DnsCheck {
+        target: target?,
+        name: name?,
+        rtype: rtype?,
+        values,
+    })
 }
 
 fn grpc(at: &Path, draft: &ProbeDraft, text: &str, findings: &mut Findings) -> Option<GrpcCheck> {
     let key = at.key("grpc");
     let url = url_without_secret(&key, text, findings);
     if url.as_ref().is_some_and(|url| url.path != "/") {
-        findings.problem(&key, "a gRPC server is named without a path").hint =
-            Some("the service asked for goes into `service`".to_owned());
+        findings
+            .problem(&key, "a gRPC server is named without a path")
+            .hint = Some("the service asked for goes into `service`".to_owned());
     }
     let tls = tls(at, "grpc", draft, url.as_ref(), None, findings);
     let service = draft.service.clone().unwrap_or_default();
-    if !service.bytes().all(|c| c.is_ascii_alphanumeric() || b"._-/".contains(&c)) || service.len() > 255 {
-        findings.problem(&at.key("service"), "this is not the name of a gRPC service such as shop.v1.Cart");
+    if !service
+        .bytes()
+        .all(|c| c.is_ascii_alphanumeric() || b"._-/".contains(&c))
+        || service.len() > 255
+    {
+        findings.problem(
+            &at.key("service"),
+            "this is not the name of a gRPC service such as shop.v1.Cart",
+        );
     }
-    Some(GrpcCheck { target: url?.target, tls, service })
+    Some(GrpcCheck {
+        target: url?.target,
+        tls,
+        service,
+    })
 }
 
 /// The limits of keys are those of DynamoDB: names and texts of 1 to 255 bytes here, which is what a probe needs.
@@ -392,7 +575,9 @@ fn dynamodb(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Dy
     let table = table::validate(&at, &draft.at, findings);
     let at = at.key("key");
     if draft.key.is_empty() || draft.key.len() > 2 {
-        findings.problem(&at, "the probe reads one item: give its whole key").hint =
+        findings
+            .problem(&at, "the probe reads one item: give its whole key")
+            .hint =
             Some("write key = { pk = \"…\" }, with the names of the table's keys".to_owned());
     }
     for (name, value) in draft.key.iter().take(2) {
@@ -409,5 +594,8 @@ fn dynamodb(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Dy
             }
         }
     }
-    Some(DynamodbCheck { table: table?, key: draft.key.clone() })
+    Some(DynamodbCheck {
+        table: table?,
+        key: draft.key.clone(),
+    })
 }

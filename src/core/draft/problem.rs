@@ -44,8 +44,12 @@ impl Path {
 
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bare =
-            |key: &str| !key.is_empty() && key.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_' || c == b'-');
+        let bare = |key: &str| {
+            !key.is_empty()
+                && key
+                    .bytes()
+                    .all(|c| c.is_ascii_alphanumeric() || c == b'_' || c == b'-')
+        };
         for (i, segment) in self.0.iter().enumerate() {
             let dot = if i == 0 { "" } else { "." };
             match segment {
@@ -94,13 +98,21 @@ pub(super) struct Findings {
 impl Findings {
     /// A problem to which `hint` and `because` can be added.
     pub(super) fn problem(&mut self, path: &Path, message: impl Into<String>) -> &mut Problem {
-        self.problems.push(Problem { path: path.clone(), message: message.into(), hint: None, because: Vec::new() });
+        self.problems.push(Problem {
+            path: path.clone(),
+            message: message.into(),
+            hint: None,
+            because: Vec::new(),
+        });
         let last = self.problems.len() - 1;
         &mut self.problems[last]
     }
 
     pub(super) fn warn(&mut self, path: &Path, message: impl Into<String>) {
-        self.warnings.push(Warning { path: path.clone(), message: message.into() });
+        self.warnings.push(Warning {
+            path: path.clone(),
+            message: message.into(),
+        });
     }
 
     /// How many problems there are so far.
@@ -122,22 +134,41 @@ impl Findings {
     }
 
     /// The text read as a `T`.
-    pub(super) fn parsed<T: FromStr<Err: fmt::Display>>(&mut self, path: &Path, text: &str) -> Option<T> {
-        text.parse().map_err(|error: T::Err| self.problem(path, error.to_string())).ok()
+    pub(super) fn parsed<T: FromStr<Err: fmt::Display>>(
+        &mut self,
+        path: &Path,
+        text: &str,
+    ) -> Option<T> {
+        text.parse()
+            .map_err(|error: T::Err| self.problem(path, error.to_string()))
+            .ok()
     }
 
     /// The text that must be there, read as a `T`.
-    pub(super) fn required<T: FromStr<Err: fmt::Display>>(&mut self, path: &Path, text: Option<&str>) -> Option<T> {
+    pub(super) fn required<T: FromStr<Err: fmt::Display>>(
+        &mut self,
+        path: &Path,
+        text: Option<&str>,
+    ) -> Option<T> {
         let text = self.written(path, text)?;
         self.parsed(path, text)
     }
 
     /// A number between `low` and `high`, both included.
-    pub(super) fn number<T>(&mut self, path: &Path, written: Option<i64>, default: T, low: T, high: T) -> T
+    pub(super) fn number<T>(
+        &mut self,
+        path: &Path,
+        written: Option<i64>,
+        default: T,
+        low: T,
+        high: T,
+    ) -> T
     where
         T: Copy + PartialOrd + TryFrom<i64> + fmt::Display,
     {
-        let Some(written) = written else { return default };
+        let Some(written) = written else {
+            return default;
+        };
         match T::try_from(written) {
             Ok(number) if low <= number && number <= high => number,
             _ => {
@@ -160,8 +191,12 @@ impl Findings {
         if (low..=high).contains(&span) {
             return span;
         }
-        let message =
-            format!("{} is not between {} and {}", file_duration(span), file_duration(low), file_duration(high));
+        let message = format!(
+            "{} is not between {} and {}",
+            file_duration(span),
+            file_duration(low),
+            file_duration(high)
+        );
         self.problem(path, message);
         default
     }
@@ -190,7 +225,13 @@ mod tests {
 
     #[test]
     fn paths_read_as_in_the_file() {
-        let path = Path::default().key("region").index(1).key("probe").index(0).key("json").key("/a b");
+        let path = Path::default()
+            .key("region")
+            .index(1)
+            .key("probe")
+            .index(0)
+            .key("json")
+            .key("/a b");
         assert_eq!(path.to_string(), "region[1].probe[0].json.\"/a b\"");
         assert!(path.is_within(&Path::default().key("region").index(1)));
         assert!(!path.is_within(&Path::default().key("region").index(0)));

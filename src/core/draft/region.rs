@@ -28,34 +28,56 @@ impl Parts {
         if self.dynamodb_written && self.dynamodb.is_none() {
             return None;
         }
-        Some(Region { name: self.name?, values: self.values?, probes: self.probes?, dynamodb: self.dynamodb })
+        Some(Region {
+            name: self.name?,
+            values: self.values?,
+            probes: self.probes?,
+            dynamodb: self.dynamodb,
+        })
     }
 
     /// The region's name in a message about another one.
     fn called(&self, index: usize) -> String {
-        self.name.as_ref().map_or_else(|| format!("number {}", index + 1), |name| format!("`{name}`"))
+        self.name.as_ref().map_or_else(
+            || format!("number {}", index + 1),
+            |name| format!("`{name}`"),
+        )
     }
 
     fn has_address(&self, address: IpAddr) -> bool {
-        self.values.iter().flat_map(|values| values.values().flatten()).any(|value| match value {
-            RecordValue::A(a) => address == IpAddr::V4(*a),
-            RecordValue::Aaaa(a) => address == IpAddr::V6(*a),
-            _ => false,
-        })
+        self.values
+            .iter()
+            .flat_map(|values| values.values().flatten())
+            .any(|value| match value {
+                RecordValue::A(a) => address == IpAddr::V4(*a),
+                RecordValue::Aaaa(a) => address == IpAddr::V6(*a),
+                _ => false,
+            })
     }
 }
 
 /// The regions in the order of the draft; `None` where one is refused.
-pub(super) fn validate(drafts: &[RegionDraft], records: &Records, findings: &mut Findings) -> Vec<Option<Region>> {
+pub(super) fn validate(
+    drafts: &[RegionDraft],
+    records: &Records,
+    findings: &mut Findings,
+) -> Vec<Option<Region>> {
     let list = Path::default().key("region");
     if drafts.len() < 2 {
-        let message = format!("a service needs at least two regions to fail over between, not {}", drafts.len());
-        findings.problem(&list, message).hint = Some("add [[region]] in order of preference".to_owned());
+        let message = format!(
+            "a service needs at least two regions to fail over between, not {}",
+            drafts.len()
+        );
+        findings.problem(&list, message).hint =
+            Some("add [[region]] in order of preference".to_owned());
     }
     if drafts.len() > MAX_REGIONS {
         findings.problem(
             &list,
-            format!("{} regions are more than the {MAX_REGIONS} that a service may have", drafts.len()),
+            format!(
+                "{} regions are more than the {MAX_REGIONS} that a service may have",
+                drafts.len()
+            ),
         );
     }
     let mut regions = Vec::new();
@@ -65,7 +87,10 @@ pub(super) fn validate(drafts: &[RegionDraft], records: &Records, findings: &mut
             name: findings.required::<RegionName>(&path.key("name"), draft.name.as_deref()),
             values: values(&path.key("values"), &draft.values, records, findings),
             probes: probe::validate(&path.key("probe"), &draft.probes, records, findings),
-            dynamodb: draft.dynamodb.as_ref().and_then(|draft| table::validate(&path.key("dynamodb"), draft, findings)),
+            dynamodb: draft
+                .dynamodb
+                .as_ref()
+                .and_then(|draft| table::validate(&path.key("dynamodb"), draft, findings)),
             dynamodb_written: draft.dynamodb.is_some(),
         });
     }
@@ -75,7 +100,11 @@ pub(super) fn validate(drafts: &[RegionDraft], records: &Records, findings: &mut
             compare(&list.index(i), region, &list.index(j), earlier, j, findings);
         }
         for (j, other) in regions.iter().enumerate().filter(|(j, _)| *j != i) {
-            probes_of_another((&list.index(i), region, i), (&list.index(j), other, j), findings);
+            probes_of_another(
+                (&list.index(i), region, i),
+                (&list.index(j), other, j),
+                findings,
+            );
         }
     }
     ungated(&list, &regions, findings);
@@ -93,10 +122,18 @@ fn values(
     let mut values = Values::new();
     for (key, texts) in drafts {
         let at = at.key(key);
-        let Some(rtype) = findings.parsed::<RecordType>(&at, key) else { continue };
+        let Some(rtype) = findings.parsed::<RecordType>(&at, key) else {
+            continue;
+        };
         if records.surely_unused(rtype) {
-            findings.problem(&at, format!("no record of this service has the type {rtype}")).hint =
-                Some(format!("add a [[record]] with type = \"{rtype}\", or leave these values out"));
+            findings
+                .problem(
+                    &at,
+                    format!("no record of this service has the type {rtype}"),
+                )
+                .hint = Some(format!(
+                "add a [[record]] with type = \"{rtype}\", or leave these values out"
+            ));
             continue;
         }
         values.insert(rtype, values_of(&at, rtype, texts, findings));
@@ -104,7 +141,8 @@ fn values(
     for (rtype, needed_by) in records.types() {
         let key = rtype.to_string();
         if !drafts.contains_key(&key) {
-            let message = format!("the region has no value for {rtype}: the record would be left empty");
+            let message =
+                format!("the region has no value for {rtype}: the record would be left empty");
             let problem = findings.problem(&at.key(&key), message);
             problem.hint = Some(format!("add values = {{ {rtype} = [\"…\"] }}"));
             problem.because = vec![needed_by.clone()];
@@ -113,16 +151,36 @@ fn values(
     (findings.count() == before).then_some(values)
 }
 
-fn values_of(at: &Path, rtype: RecordType, texts: &[String], findings: &mut Findings) -> BTreeSet<RecordValue> {
+fn values_of(
+    at: &Path,
+    rtype: RecordType,
+    texts: &[String],
+    findings: &mut Findings,
+) -> BTreeSet<RecordValue> {
     let mut values = BTreeSet::new();
     if texts.is_empty() {
-        findings.problem(at, format!("the region has no value for {rtype}: the record would be left empty"));
+        findings.problem(
+            at,
+            format!("the region has no value for {rtype}: the record would be left empty"),
+        );
     }
     if texts.len() > MAX_VALUES {
-        findings.problem(at, format!("{} values are more than the {MAX_VALUES} that a record may have", texts.len()));
+        findings.problem(
+            at,
+            format!(
+                "{} values are more than the {MAX_VALUES} that a record may have",
+                texts.len()
+            ),
+        );
     }
     if rtype == RecordType::Cname && texts.len() > 1 {
-        findings.problem(at, format!("a CNAME has exactly one value, not {} (RFC 2181 §10.1)", texts.len()));
+        findings.problem(
+            at,
+            format!(
+                "a CNAME has exactly one value, not {} (RFC 2181 §10.1)",
+                texts.len()
+            ),
+        );
     }
     for (i, text) in texts.iter().enumerate().take(MAX_VALUES) {
         let at = at.index(i);
@@ -139,7 +197,11 @@ fn values_of(at: &Path, rtype: RecordType, texts: &[String], findings: &mut Find
             }
         }
     }
-    if values.len() > 1 && values.iter().any(|value| matches!(value, RecordValue::Alias(_))) {
+    if values.len() > 1
+        && values
+            .iter()
+            .any(|value| matches!(value, RecordValue::Alias(_)))
+    {
         findings.problem(at, "an alias must be the only value");
     }
     values
@@ -148,28 +210,53 @@ fn values_of(at: &Path, rtype: RecordType, texts: &[String], findings: &mut Find
 /// Addresses that no client can connect to.
 fn reaches_nobody(value: &RecordValue) -> bool {
     match value {
-        RecordValue::A(address) => address.is_unspecified() || address.is_multicast() || address.is_broadcast(),
+        RecordValue::A(address) => {
+            address.is_unspecified() || address.is_multicast() || address.is_broadcast()
+        }
         RecordValue::Aaaa(address) => address.is_unspecified() || address.is_multicast(),
         _ => false,
     }
 }
 
 /// What must differ between two regions, and what must not.
-fn compare(path: &Path, region: &Parts, other: &Path, earlier: &Parts, index: usize, findings: &mut Findings) {
+fn compare(
+    path: &Path,
+    region: &Parts,
+    other: &Path,
+    earlier: &Parts,
+    index: usize,
+    findings: &mut Findings,
+) {
     if let Some(name) = &region.name
         && region.name == earlier.name
     {
-        findings.problem(&path.key("name"), format!("there is a region `{name}` already")).because =
-            vec![other.key("name")];
+        findings
+            .problem(
+                &path.key("name"),
+                format!("there is a region `{name}` already"),
+            )
+            .because = vec![other.key("name")];
     }
-    if region.values.as_ref().is_some_and(|values| !values.is_empty()) && region.values == earlier.values {
-        let message = format!("the same values as region {}: a switch would change nothing", earlier.called(index));
+    if region
+        .values
+        .as_ref()
+        .is_some_and(|values| !values.is_empty())
+        && region.values == earlier.values
+    {
+        let message = format!(
+            "the same values as region {}: a switch would change nothing",
+            earlier.called(index)
+        );
         findings.problem(&path.key("values"), message).because = vec![other.key("values")];
     }
     if let (Some(table), Some(first)) = (&region.dynamodb, &earlier.dynamodb)
         && table.table != first.table
     {
-        let message = format!("the table is `{}` in region {}", first.table, earlier.called(index));
+        let message = format!(
+            "the table is `{}` in region {}",
+            first.table,
+            earlier.called(index)
+        );
         let problem = findings.problem(&path.key("dynamodb").key("table"), message);
         problem.hint = Some("a global table has the same name in all its regions".to_owned());
         problem.because = vec![other.key("dynamodb").key("table")];
@@ -178,7 +265,11 @@ fn compare(path: &Path, region: &Parts, other: &Path, earlier: &Parts, index: us
 
 /// A probe that asks another region's address says nothing about its own: a copy-and-paste mistake that would show on the day of
 /// an outage.
-fn probes_of_another(this: (&Path, &Parts, usize), other: (&Path, &Parts, usize), findings: &mut Findings) {
+fn probes_of_another(
+    this: (&Path, &Parts, usize),
+    other: (&Path, &Parts, usize),
+    findings: &mut Findings,
+) {
     let (path, region, index) = this;
     let (other_path, other, other_index) = other;
     for (i, probe) in region.probes.iter().flatten().enumerate() {
@@ -189,12 +280,22 @@ fn probes_of_another(this: (&Path, &Parts, usize), other: (&Path, &Parts, usize)
             && !region.has_address(address)
         {
             let (name, owner) = (region.called(index), other.called(other_index));
-            let message = format!("region {name} is probed at {address}, an address of region {owner}");
-            findings.problem(&at, message).because = vec![path.key("values"), other_path.key("values")];
-        }
-        if index > other_index && other.probes.iter().flatten().any(|theirs| theirs.check == probe.check) {
             let message =
-                format!("region {} has the same probe: it cannot tell the two apart", other.called(other_index));
+                format!("region {name} is probed at {address}, an address of region {owner}");
+            findings.problem(&at, message).because =
+                vec![path.key("values"), other_path.key("values")];
+        }
+        if index > other_index
+            && other
+                .probes
+                .iter()
+                .flatten()
+                .any(|theirs| theirs.check == probe.check)
+        {
+            let message = format!(
+                "region {} has the same probe: it cannot tell the two apart",
+                other.called(other_index)
+            );
             findings.warn(&at, message);
         }
     }
@@ -202,15 +303,21 @@ fn probes_of_another(this: (&Path, &Parts, usize), other: (&Path, &Parts, usize)
 
 /// A probe of the table in another AWS region than the gates' is a mistake of the same kind.
 fn probes_of_another_table(path: &Path, region: &Parts, findings: &mut Findings) {
-    let Some(table) = &region.dynamodb else { return };
+    let Some(table) = &region.dynamodb else {
+        return;
+    };
     for (i, probe) in region.probes.iter().flatten().enumerate() {
         if let Check::Dynamodb(check) = &*probe.check
             && check.table.table == table.table
             && check.table.region != table.region
         {
-            let message =
-                format!("the table is probed in {}, and this region has it in {}", check.table.region, table.region);
-            findings.problem(&path.key("probe").index(i), message).because = vec![path.key("dynamodb").key("region")];
+            let message = format!(
+                "the table is probed in {}, and this region has it in {}",
+                check.table.region, table.region
+            );
+            findings
+                .problem(&path.key("probe").index(i), message)
+                .because = vec![path.key("dynamodb").key("region")];
         }
     }
 }
@@ -218,7 +325,14 @@ fn probes_of_another_table(path: &Path, region: &Parts, findings: &mut Findings)
 /// A region without a table has no gates. That may be intended, or forgotten.
 fn ungated(list: &Path, regions: &[Parts], findings: &mut Findings) {
     let some_have = regions.iter().any(|region| region.dynamodb_written);
-    for (i, _) in regions.iter().enumerate().filter(|(_, region)| some_have && !region.dynamodb_written) {
-        findings.warn(&list.index(i), "this region has no dynamodb table while others have: its gates always pass");
+    for (i, _) in regions
+        .iter()
+        .enumerate()
+        .filter(|(_, region)| some_have && !region.dynamodb_written)
+    {
+        findings.warn(
+            &list.index(i),
+            "this region has no dynamodb table while others have: its gates always pass",
+        );
     }
 }

@@ -26,7 +26,12 @@ impl State {
         self.enter_term(position);
         self.log_time = self.log_time.max(command.at);
         self.keep_wall(command.wall);
-        let stamp = Stamp { at: self.log_time, wall: command.wall, term: position.term, index: position.index };
+        let stamp = Stamp {
+            at: self.log_time,
+            wall: command.wall,
+            term: position.term,
+            index: position.index,
+        };
         let response = self.apply_action(stamp, &command.action);
         if fresh_before.is_none() || fresh_nodes(self) != fresh_before {
             self.refresh_verdicts();
@@ -46,7 +51,8 @@ impl State {
     /// Replaces the electorate.
     pub fn set_voters(&mut self, position: Position, voters: BTreeMap<NodeId, Site>) {
         self.enter_term(position);
-        self.observations.retain(|node, _| voters.contains_key(node));
+        self.observations
+            .retain(|node, _| voters.contains_key(node));
         let sites = self.sites();
         self.voters = voters;
         self.change_sites(&sites);
@@ -57,32 +63,57 @@ impl State {
         let result = match action {
             Action::Tick => Ok(Response::Done),
             Action::Reports(reports) => Ok(self.apply_reports(stamp, reports)),
-            Action::ApplyService { service, source, by, confirmed } => {
-                self.apply_service(stamp, service, source, by, confirmed)
-            }
+            Action::ApplyService {
+                service,
+                source,
+                by,
+                confirmed,
+            } => self.apply_service(stamp, service, source, by, confirmed),
             Action::RemoveService { service } => self.remove_service(stamp, service),
             Action::Authorise(intent) => self.authorise(stamp, intent),
-            Action::Written { service, epoch, receipts } => self.written(stamp, service, *epoch, receipts),
-            Action::Observed { service, epoch, answers } => self.observed(stamp, service, *epoch, answers),
-            Action::Stalled { service, text } => {
-                self.update(service, |state| state.stalled = text.as_deref().map(Sentence::from))
-            }
-            Action::Drift { service, text, is_foreign } => self.update(service, |state| {
+            Action::Written {
+                service,
+                epoch,
+                receipts,
+            } => self.written(stamp, service, *epoch, receipts),
+            Action::Observed {
+                service,
+                epoch,
+                answers,
+            } => self.observed(stamp, service, *epoch, answers),
+            Action::Stalled { service, text } => self.update(service, |state| {
+                state.stalled = text.as_deref().map(Sentence::from)
+            }),
+            Action::Drift {
+                service,
+                text,
+                is_foreign,
+            } => self.update(service, |state| {
                 state.drift.clone_from(text);
                 state.has_foreign_values = *is_foreign;
             }),
-            Action::Freeze { service: Some(service), freeze } => {
-                self.update(service, |state| state.frozen = Some(freeze.clone()))
-            }
-            Action::Freeze { service: None, freeze } => {
+            Action::Freeze {
+                service: Some(service),
+                freeze,
+            } => self.update(service, |state| state.frozen = Some(freeze.clone())),
+            Action::Freeze {
+                service: None,
+                freeze,
+            } => {
                 self.freeze = Some(freeze.clone());
                 Ok(Response::Done)
             }
-            Action::Unfreeze { service: Some(service) } => {
-                self.service_mut(service).map(|state| done_if(state.frozen.take().is_some()))
-            }
+            Action::Unfreeze {
+                service: Some(service),
+            } => self
+                .service_mut(service)
+                .map(|state| done_if(state.frozen.take().is_some())),
             Action::Unfreeze { service: None } => {
-                for service in self.services.values_mut().filter(|service| service.unconfirmed) {
+                for service in self
+                    .services
+                    .values_mut()
+                    .filter(|service| service.unconfirmed)
+                {
                     service.unconfirmed = false;
                     service.adopt_again();
                 }
@@ -97,9 +128,9 @@ impl State {
                 Ok(response)
             }
             Action::MembershipChangeStarted(_) => Ok(Response::Started(stamp.index)),
-            Action::MembershipChangeEnded { started, outcome } => {
-                Ok(done_if(self.audit.record_end(stamp, *started, outcome.clone())))
-            }
+            Action::MembershipChangeEnded { started, outcome } => Ok(done_if(
+                self.audit.record_end(stamp, *started, outcome.clone()),
+            )),
             Action::ReplicationSamples(samples) => {
                 self.record_replication_samples(stamp, samples);
                 Ok(Response::Done)
@@ -107,7 +138,8 @@ impl State {
             Action::Revoke { holder, by, .. } => self.revoke(stamp, holder, by),
             Action::Reinstate { holder } => {
                 let before = self.revocations.len();
-                self.revocations.retain(|revocation| revocation.holder != *holder);
+                self.revocations
+                    .retain(|revocation| revocation.holder != *holder);
                 Ok(done_if(self.revocations.len() < before))
             }
             Action::RaiseVersion(version) => {
@@ -118,7 +150,9 @@ impl State {
                 Ok(done_if(is_newer))
             }
             Action::Rollout { service, change } => self.change_rollout(service, change),
-            Action::NoticeBegins { topic, text } => Ok(done_if(self.notices.begin(stamp, topic, text))),
+            Action::NoticeBegins { topic, text } => {
+                Ok(done_if(self.notices.begin(stamp, topic, text)))
+            }
             Action::NoticeEnds { topic, text } => Ok(done_if(self.notices.end(stamp, topic, text))),
             Action::NoticesDelivered { channel, up_to } => {
                 self.notices.deliver(channel, *up_to);
@@ -131,7 +165,11 @@ impl State {
     /// Keeps wall time for the windows of maintenance and practice. It may go back, as clocks do; a dry run has none.
     pub(super) fn keep_wall(&mut self, wall: u64) {
         let needs_wall = |policy: &Policy| !policy.windows.is_empty() || policy.practice.is_some();
-        if !self.services.values().any(|state| needs_wall(&state.service.policy)) {
+        if !self
+            .services
+            .values()
+            .any(|state| needs_wall(&state.service.policy))
+        {
             self.wall = 0;
         } else if wall > 0 {
             self.wall = wall;
@@ -139,10 +177,16 @@ impl State {
     }
 
     pub(super) fn service_mut(&mut self, name: &ServiceName) -> Result<&mut ServiceState, Refusal> {
-        self.services.get_mut(name).ok_or_else(|| Refusal::NoService(name.clone()))
+        self.services
+            .get_mut(name)
+            .ok_or_else(|| Refusal::NoService(name.clone()))
     }
 
-    fn update(&mut self, name: &ServiceName, change: impl FnOnce(&mut ServiceState)) -> Result<Response, Refusal> {
+    fn update(
+        &mut self,
+        name: &ServiceName,
+        change: impl FnOnce(&mut ServiceState),
+    ) -> Result<Response, Refusal> {
         change(self.service_mut(name)?);
         Ok(Response::Done)
     }
@@ -167,7 +211,9 @@ impl State {
 
     /// Whether the certificates of this holder are refused.
     pub fn is_revoked(&self, holder: &Holder) -> bool {
-        self.revocations.iter().any(|revocation| revocation.holder == *holder)
+        self.revocations
+            .iter()
+            .any(|revocation| revocation.holder == *holder)
     }
 
     fn revoke(&mut self, stamp: Stamp, holder: &Holder, by: &str) -> Result<Response, Refusal> {
@@ -175,32 +221,52 @@ impl State {
             _ if self.is_revoked(holder) => return Ok(Response::Unchanged),
             // A revoked voter would still count towards the size of the quorum, but could not vote.
             Holder::Node(id) if self.voters.contains_key(id) => return Err(Refusal::IsMember(*id)),
-            _ if self.revocations.len() >= REVOCATIONS_LIMIT => return Err(Refusal::TooManyRevocations),
+            _ if self.revocations.len() >= REVOCATIONS_LIMIT => {
+                return Err(Refusal::TooManyRevocations);
+            }
             _ => {}
         }
-        self.revocations.push(Revocation { holder: holder.clone(), by: by.to_owned(), wall: stamp.wall });
+        self.revocations.push(Revocation {
+            holder: holder.clone(),
+            by: by.to_owned(),
+            wall: stamp.wall,
+        });
         Ok(Response::Done)
     }
 
     fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Response, Refusal> {
-        let state = self.services.get(&intent.service).ok_or_else(|| Refusal::NoService(intent.service.clone()))?;
+        let state = self
+            .services
+            .get(&intent.service)
+            .ok_or_else(|| Refusal::NoService(intent.service.clone()))?;
         check_intent(state, intent)?;
-        if intent.cause == Cause::Withdraw && state.open.as_ref().is_some_and(|open| self.has_reason(state, open)) {
+        if intent.cause == Cause::Withdraw
+            && state
+                .open
+                .as_ref()
+                .is_some_and(|open| self.has_reason(state, open))
+        {
             return Err(Refusal::SwitchOpen(state.epoch));
         }
         // A switch of a rollout is accepted only if it is the one that is due now.
         let due = self.rollout_intent(state);
         let intent = match &intent.cause {
             Cause::Rollout { .. } | Cause::TakeBack { .. } => {
-                let is_due = |due: &&Intent| due.to == intent.to && due.cause.word() == intent.cause.word();
-                due.as_ref().filter(is_due).ok_or_else(|| Refusal::NoRollout(intent.service.clone()))?
+                let is_due =
+                    |due: &&Intent| due.to == intent.to && due.cause.word() == intent.cause.word();
+                due.as_ref()
+                    .filter(is_due)
+                    .ok_or_else(|| Refusal::NoRollout(intent.service.clone()))?
             }
             _ => intent,
         };
         let is_step = matches!(intent.cause, Cause::Rollout { .. });
         let rules = self.check_rules(intent);
         if let Some(result) = rules.iter().find(|result| !result.permits()) {
-            return Err(Refusal::Rule { rule: result.rule, detail: result.detail.clone() });
+            return Err(Refusal::Rule {
+                rule: result.rule,
+                detail: result.detail.clone(),
+            });
         }
         let switch = Switch {
             epoch: intent.epoch,
@@ -214,20 +280,36 @@ impl State {
             superseded: None,
             simulated: false,
             inherited: None,
-            evidence: Evidence { lost_writes: self.lost_writes(state, intent), ..self.evidence(state, rules) },
+            evidence: Evidence {
+                lost_writes: self.lost_writes(state, intent),
+                ..self.evidence(state, rules)
+            },
         };
         let freeze = freeze_with(state, intent);
         let is_manual = matches!(intent.cause, Cause::Manual { .. } | Cause::Abort { .. });
-        let (is_practice, wall) = (matches!(intent.cause, Cause::Practice { is_return: false, .. }), self.wall);
+        let (is_practice, wall) = (
+            matches!(
+                intent.cause,
+                Cause::Practice {
+                    is_return: false,
+                    ..
+                }
+            ),
+            self.wall,
+        );
         let has_test_rule = cfg!(feature = "testing") && self.version.number > 0;
         let state = self.service_mut(&intent.service)?;
         // The freeze of an earlier switch to a dead region ends when traffic leaves that region.
         let left = switch.from.clone().map(Sentence::SwitchedToDown);
-        state.frozen.take_if(|freeze| is_manual && Some(&freeze.reason) == left.as_ref());
+        state
+            .frozen
+            .take_if(|freeze| is_manual && Some(&freeze.reason) == left.as_ref());
         state.frozen = freeze.or(state.frozen.take());
         state.supersede(stamp);
         state.keep_file(&switch.evidence.file);
-        state.recent.record(stamp.at, intent.cause.is_automatic() && !has_test_rule);
+        state
+            .recent
+            .record(stamp.at, intent.cause.is_automatic() && !has_test_rule);
         state.epoch = intent.epoch;
         match &mut state.rollout {
             Some(rollout) if is_step => rollout.done += 1,
@@ -254,7 +336,11 @@ impl State {
         receipts: &BTreeMap<String, String>,
     ) -> Result<Response, Refusal> {
         let state = self.service_mut(name)?;
-        let open = state.open.as_mut().filter(|open| open.epoch == epoch).ok_or(Refusal::NotOpen(epoch))?;
+        let open = state
+            .open
+            .as_mut()
+            .filter(|open| open.epoch == epoch)
+            .ok_or(Refusal::NotOpen(epoch))?;
         if open.written.is_some() {
             return Ok(Response::Unchanged);
         }
@@ -273,15 +359,26 @@ impl State {
     ) -> Result<Response, Refusal> {
         let state = self.service_mut(name)?;
         let is_written = |open: &mut Switch| open.epoch == epoch && open.written.is_some();
-        let mut open = state.open.take_if(is_written).ok_or(Refusal::NotOpen(epoch))?;
+        let mut open = state
+            .open
+            .take_if(is_written)
+            .ok_or(Refusal::NotOpen(epoch))?;
         open.observed = Some(stamp);
         open.evidence.answers = answers.to_vec();
         state.written = state.divided_answers(&open.to, open.share.as_ref());
         (state.active, state.share) = (Some(open.to.clone()), open.share.clone());
-        if let Some(rollout) = state.rollout.as_mut().filter(|_| matches!(open.cause, Cause::Rollout { .. })) {
+        if let Some(rollout) = state
+            .rollout
+            .as_mut()
+            .filter(|_| matches!(open.cause, Cause::Rollout { .. }))
+        {
             rollout.since = stamp.at;
         }
-        let outdated: Vec<_> = answers.iter().filter(|line| !line.agrees).map(|line| line.server.clone()).collect();
+        let outdated: Vec<_> = answers
+            .iter()
+            .filter(|line| !line.agrees)
+            .map(|line| line.server.clone())
+            .collect();
         state.stalled = (!outdated.is_empty()).then_some(Sentence::OutdatedNameservers(outdated));
         state.drift = None;
         state.has_foreign_values = false;
@@ -291,7 +388,11 @@ impl State {
 }
 
 fn done_if(changed: bool) -> Response {
-    if changed { Response::Done } else { Response::Unchanged }
+    if changed {
+        Response::Done
+    } else {
+        Response::Unchanged
+    }
 }
 
 /// Whether an action changes neither an observation nor a service file. Most entries are of this kind.
@@ -310,39 +411,58 @@ fn check_intent(state: &ServiceState, intent: &Intent) -> Result<(), Refusal> {
     if state.service.observe_only && !follows_record && !intent.cause.is_automatic() {
         return Err(Refusal::ObserveOnly(intent.service.clone()));
     }
-    if Sabotage::OpenSwitchBlocks.active() && state.open.is_some() && !intent.cause.by().is_empty() {
+    if Sabotage::OpenSwitchBlocks.active() && state.open.is_some() && !intent.cause.by().is_empty()
+    {
         return Err(Refusal::SwitchOpen(state.epoch));
     }
     let next = state.epoch.next();
     let epoch_follows = match intent.cause {
         // An adoption continues from the epoch in this cluster's own fence. A forged one must not lead to a later incarnation.
-        Cause::Adopt => intent.epoch >= next && Epoch(intent.epoch.0 - 1).incarnation() == state.epoch.incarnation(),
+        Cause::Adopt => {
+            intent.epoch >= next
+                && Epoch(intent.epoch.0 - 1).incarnation() == state.epoch.incarnation()
+        }
         _ => intent.epoch == next,
     };
     if !epoch_follows {
-        return Err(Refusal::Epoch { expected: Epoch(intent.epoch.0.saturating_sub(1)), current: state.epoch });
+        return Err(Refusal::Epoch {
+            expected: Epoch(intent.epoch.0.saturating_sub(1)),
+            current: state.epoch,
+        });
     }
     if matches!(intent.cause, Cause::Abort { .. } | Cause::Withdraw) {
         let back = state.abort_target()?;
-        return if *back == intent.to { Ok(()) } else { Err(Refusal::NothingToGoBackTo(state.epoch)) };
+        return if *back == intent.to {
+            Ok(())
+        } else {
+            Err(Refusal::NothingToGoBackTo(state.epoch))
+        };
     }
     if state.service.region(&intent.to).is_none() {
-        return Err(Refusal::NoRegion { service: intent.service.clone(), region: intent.to.clone() });
+        return Err(Refusal::NoRegion {
+            service: intent.service.clone(),
+            region: intent.to.clone(),
+        });
     }
     match &intent.cause {
         // An operator may have the record written again. The steps of a rollout are checked later.
         Cause::Manual { .. } | Cause::Rollout { .. } | Cause::TakeBack { .. } => Ok(()),
-        Cause::Outside | Cause::Restore { .. } if state.open.is_some() => Err(Refusal::SwitchOpen(state.epoch)),
-        Cause::Restore { changed_to } if state.was_restored(changed_to) => Err(Refusal::Restored(changed_to.clone())),
+        Cause::Outside | Cause::Restore { .. } if state.open.is_some() => {
+            Err(Refusal::SwitchOpen(state.epoch))
+        }
+        Cause::Restore { changed_to } if state.was_restored(changed_to) => {
+            Err(Refusal::Restored(changed_to.clone()))
+        }
         Cause::Restore { .. } if state.active.as_ref() == Some(&intent.to) => Ok(()),
         Cause::Restore { .. } => Err(Refusal::NothingToGoBackTo(state.epoch)),
         Cause::Outside if state.share.is_some() => Ok(()),
         _ if state.target() == Some(&intent.to) => Err(state.refuse_target(&intent.to)),
         Cause::Adopt if state.target().is_some() => Err(Refusal::Adopted),
         Cause::Failback if state.open.is_some() => Err(Refusal::SwitchOpen(state.epoch)),
-        Cause::Failback if !state.prefers(&intent.to) => {
-            Err(Refusal::Rule { rule: Rule::Failback, detail: Sentence::NotPreferred(intent.to.clone()) })
-        }
+        Cause::Failback if !state.prefers(&intent.to) => Err(Refusal::Rule {
+            rule: Rule::Failback,
+            detail: Sentence::NotPreferred(intent.to.clone()),
+        }),
         // Only a new service file makes a revision.
         Cause::Revise { .. } => Err(Refusal::NotOpen(intent.epoch)),
         _ => Ok(()),
@@ -351,7 +471,12 @@ fn check_intent(state: &ServiceState, intent: &Intent) -> Result<(), Refusal> {
 
 /// An operator who moves traffic to a region that is down has a reason. Automatic switches must not undo it at once.
 fn freeze_with(state: &ServiceState, intent: &Intent) -> Option<Freeze> {
-    let (Cause::Manual { by, .. } | Cause::Abort { by, .. }) = &intent.cause else { return None };
+    let (Cause::Manual { by, .. } | Cause::Abort { by, .. }) = &intent.cause else {
+        return None;
+    };
     let is_down = state.verdict(&intent.to) == Verdict::Down;
-    is_down.then(|| Freeze { by: by.clone(), reason: Sentence::SwitchedToDown(intent.to.clone()) })
+    is_down.then(|| Freeze {
+        by: by.clone(),
+        reason: Sentence::SwitchedToDown(intent.to.clone()),
+    })
 }

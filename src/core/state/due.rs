@@ -11,12 +11,19 @@ use crate::verdict::Verdict;
 impl State {
     /// The switches that are due, at most one per service, in the order of the services' names.
     pub fn due(&self) -> Vec<Intent> {
-        let is_dead =
-            |service: &ServiceState| service.verdicts.values().all(|current| current.verdict == Verdict::Down);
+        let is_dead = |service: &ServiceState| {
+            service
+                .verdicts
+                .values()
+                .all(|current| current.verdict == Verdict::Down)
+        };
         if Sabotage::DeadServicesHold.active() && self.services.values().any(is_dead) {
             return vec![];
         }
-        self.services.values().filter_map(|service| self.due_for(service)).collect()
+        self.services
+            .values()
+            .filter_map(|service| self.due_for(service))
+            .collect()
     }
 
     fn due_for(&self, service: &ServiceState) -> Option<Intent> {
@@ -30,9 +37,15 @@ impl State {
         {
             return Some(withdrawal);
         }
-        let intent = self.wanted_switch(service).filter(|intent| !service.was_simulated(intent));
-        let is_permitted = |intent: &Intent| self.check_rules(intent).iter().all(RuleResult::permits);
-        intent.filter(is_permitted).or_else(|| self.rollout_intent(service)).or_else(|| self.practice_intent(service))
+        let intent = self
+            .wanted_switch(service)
+            .filter(|intent| !service.was_simulated(intent));
+        let is_permitted =
+            |intent: &Intent| self.check_rules(intent).iter().all(RuleResult::permits);
+        intent
+            .filter(is_permitted)
+            .or_else(|| self.rollout_intent(service))
+            .or_else(|| self.practice_intent(service))
     }
 
     /// Whether the reason of an open switch still holds. Only an automatic switch can lose it, and only before it is written.
@@ -50,7 +63,10 @@ impl State {
 
     /// The intent that takes back the open switch, if its reason is gone and it left a region.
     pub fn withdrawal(&self, service: &ServiceState) -> Option<Intent> {
-        let has_reason = service.open.as_ref().is_none_or(|open| self.has_reason(service, open));
+        let has_reason = service
+            .open
+            .as_ref()
+            .is_none_or(|open| self.has_reason(service, open));
         let back = service.abort_target().ok().filter(|_| !has_reason)?;
         Some(service.next_intent(back, Cause::Withdraw))
     }
@@ -64,8 +80,12 @@ impl State {
         if service.open.is_some() || service.running_rollout().is_some() {
             return None;
         }
-        let mut preferred =
-            service.service.regions.iter().map(|region| &region.name).take_while(|name| *name != target);
+        let mut preferred = service
+            .service
+            .regions
+            .iter()
+            .map(|region| &region.name)
+            .take_while(|name| *name != target);
         let to = preferred.find(|region| service.verdict(region) == Verdict::Up)?;
         Some(service.next_intent(to, Cause::Failback))
     }
@@ -73,13 +93,22 @@ impl State {
     /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
     /// The rules then say why it waits.
     fn failover_candidate<'a>(&self, service: &'a ServiceState) -> Option<&'a RegionName> {
-        let mut up: Vec<&RegionName> =
-            service.others().filter(|region| service.verdict(region) == Verdict::Up).collect();
+        let mut up: Vec<&RegionName> = service
+            .others()
+            .filter(|region| service.verdict(region) == Verdict::Up)
+            .collect();
         // During a rollout, the new region has traffic already.
-        up.sort_by_key(|region| service.share.as_ref().is_none_or(|share| share.region != **region));
+        up.sort_by_key(|region| {
+            service
+                .share
+                .as_ref()
+                .is_none_or(|share| share.region != **region)
+        });
         let is_permitted = |region: &&&RegionName| {
             let results = self.check_rules(&service.next_intent(region, Cause::Failover));
-            results.iter().all(|result| result.permits() || !result.rule.is_about_candidate())
+            results
+                .iter()
+                .all(|result| result.permits() || !result.rule.is_about_candidate())
         };
         up.iter().find(is_permitted).or(up.first()).copied()
     }
@@ -87,26 +116,42 @@ impl State {
     /// The failover that a drill checks: to `to`, or to where one would go now. `None` without a second region.
     pub fn drill_intent(&self, name: &ServiceName, to: Option<&RegionName>) -> Option<Intent> {
         let service = self.services.get(name)?;
-        let to = to.or_else(|| self.failover_candidate(service)).or_else(|| service.others().next())?;
+        let to = to
+            .or_else(|| self.failover_candidate(service))
+            .or_else(|| service.others().next())?;
         Some(service.next_intent(to, Cause::Failover))
     }
 
     /// The rules for a failover as if the active region were down.
     pub fn drill_rules(&self, intent: &Intent) -> Vec<RuleResult> {
-        self.check_rules(intent).into_iter().filter(|result| result.rule != Rule::ActiveDown).collect()
+        self.check_rules(intent)
+            .into_iter()
+            .filter(|result| result.rule != Rule::ActiveDown)
+            .collect()
     }
 
     /// The switch to explain: the one that the verdicts ask for, else the failover that would come first.
-    pub(super) fn intent_to_explain(&self, service: &ServiceState, to: Option<&RegionName>) -> Option<Intent> {
+    pub(super) fn intent_to_explain(
+        &self,
+        service: &ServiceState,
+        to: Option<&RegionName>,
+    ) -> Option<Intent> {
         let Some(to) = to else {
             // A failback that waits for a person is not what somebody asks about.
             let waits_for_person = service.service.policy.failback == Failback::Manual;
             let wanted = self.wanted_switch(service);
-            let wanted = wanted.filter(|intent| intent.cause != Cause::Failback || !waits_for_person);
+            let wanted =
+                wanted.filter(|intent| intent.cause != Cause::Failback || !waits_for_person);
             return wanted.or_else(|| self.drill_intent(&service.service.name, None));
         };
-        let is_active_down = service.target().is_some_and(|target| service.verdict(target) == Verdict::Down);
-        let cause = if service.prefers(to) && !is_active_down { Cause::Failback } else { Cause::Failover };
+        let is_active_down = service
+            .target()
+            .is_some_and(|target| service.verdict(target) == Verdict::Down);
+        let cause = if service.prefers(to) && !is_active_down {
+            Cause::Failback
+        } else {
+            Cause::Failover
+        };
         Some(service.next_intent(to, cause))
     }
 }

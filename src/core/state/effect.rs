@@ -8,10 +8,14 @@ use crate::service::{Failback, Service};
 impl State {
     /// What applying `service` would change now.
     pub fn effect(&self, service: &Service) -> Effect {
-        let Some(before) = self.services.get(&service.name) else { return Effect::default() };
+        let Some(before) = self.services.get(&service.name) else {
+            return Effect::default();
+        };
         if before.service.observe_only || service.observe_only {
             let has_new_mode = before.service.observe_only != service.observe_only;
-            let target = before.target().filter(|_| has_new_mode && !service.observe_only);
+            let target = before
+                .target()
+                .filter(|_| has_new_mode && !service.observe_only);
             let failback = target.and_then(|target| failback(service, target)).cloned();
             return Effect {
                 failback,
@@ -19,21 +23,37 @@ impl State {
                 ..Effect::default()
             };
         }
-        let Some(target) = before.target() else { return Effect::default() };
+        let Some(target) = before.target() else {
+            return Effect::default();
+        };
         // A file without the target is refused for another reason.
-        let Some(region) = service.region(target) else { return Effect::default() };
+        let Some(region) = service.region(target) else {
+            return Effect::default();
+        };
         let mut dropped = before.answers(target);
         let mut answers = vec![];
         for record in &service.records {
             let place = dropped.iter().position(|(old, _)| old.is_same(record));
             let old = place.map(|place| dropped.remove(place).1);
-            let Some(new) = service.rrset(record, region) else { continue };
+            let Some(new) = service.rrset(record, region) else {
+                continue;
+            };
             if old.as_ref() != Some(&new) {
-                answers.push(AnswerChange { record: record.clone(), old, new });
+                answers.push(AnswerChange {
+                    record: record.clone(),
+                    old,
+                    new,
+                });
             }
         }
-        let failback = failback(service, target).filter(|to| failback(&before.service, target) != Some(to));
-        Effect { answers, dropped, failback: failback.cloned(), begins_to_write: None }
+        let failback =
+            failback(service, target).filter(|to| failback(&before.service, target) != Some(to));
+        Effect {
+            answers,
+            dropped,
+            failback: failback.cloned(),
+            begins_to_write: None,
+        }
     }
 }
 
@@ -55,7 +75,12 @@ mod tests {
 
     fn apply(service: &Service, confirmed: Hash) -> Action {
         let (service, source, by) = (Box::new(service.clone()), String::new(), "bob".to_owned());
-        Action::ApplyService { service, source, by, confirmed }
+        Action::ApplyService {
+            service,
+            source,
+            by,
+            confirmed,
+        }
     }
 
     fn move_region(service: &mut Service, region: usize, last: u8) {
@@ -74,8 +99,16 @@ mod tests {
         };
         let nothing = "nothing changes in DNS";
         assert_eq!(edited(&|app| app.policy.fall = 9), nothing);
-        assert_eq!(edited(&|app| move_region(app, 1, 99)), nothing, "a region that is not active");
-        assert_eq!(edited(&|app| app.name = "shop".parse().unwrap()), nothing, "a new service");
+        assert_eq!(
+            edited(&|app| move_region(app, 1, 99)),
+            nothing,
+            "a region that is not active"
+        );
+        assert_eq!(
+            edited(&|app| app.name = "shop".parse().unwrap()),
+            nothing,
+            "a new service"
+        );
         assert_eq!(
             edited(&|app| move_region(app, 0, 99)),
             "app.example.com A at main: 192.0.2.0 (TTL 60 s) -> 192.0.2.99 (TTL 60 s)"
@@ -89,7 +122,11 @@ mod tests {
             "shop.example.com A at main: new -> 192.0.2.0 (TTL 60 s); app.example.com A at main is dropped at 192.0.2.0 (TTL 60 s)",
             "a copied file that kept its name"
         );
-        assert_eq!(edited(&|app| app.policy.failback = Failback::Automatic), nothing, "the preferred region is active");
+        assert_eq!(
+            edited(&|app| app.policy.failback = Failback::Automatic),
+            nothing,
+            "the preferred region is active"
+        );
         let prefer_us = |app: &mut Service| {
             app.policy.failback = Failback::Automatic;
             app.regions.reverse();

@@ -21,7 +21,10 @@ const NAMED_REASONS: usize = 3;
 impl EndpointState {
     /// Whether the probe has passed from a majority of the sites.
     fn is_proven(&self, sites: &BTreeSet<Site>) -> bool {
-        let passed = sites.iter().filter(|site| !self.unproven.contains(*site)).count();
+        let passed = sites
+            .iter()
+            .filter(|site| !self.unproven.contains(*site))
+            .count();
         passed * 2 > sites.len()
     }
 }
@@ -29,7 +32,10 @@ impl EndpointState {
 impl State {
     /// Whether all nodes of a site report, and none of them is blind.
     fn sees(&self, site: &Site) -> bool {
-        let nodes = self.voters.iter().filter(|(_, node_site)| *node_site == site);
+        let nodes = self
+            .voters
+            .iter()
+            .filter(|(_, node_site)| *node_site == site);
         nodes.into_iter().all(|(node, _)| {
             let observations = self.current_observations(*node);
             observations.is_some_and(|seen| self.log_time.since(seen.received_at) < SILENT)
@@ -37,19 +43,27 @@ impl State {
     }
 
     /// A warning if so many sites are silent or blind that the rest cannot reach a verdict on the region.
-    pub fn too_few_sites_warning(&self, service: &ServiceState, region: &RegionName) -> Option<String> {
+    pub fn too_few_sites_warning(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Option<String> {
         let (sites, needed) = (self.sites(), self.tally(service, region).needed);
         let seeing = sites.iter().filter(|site| self.sees(site)).count();
         let is_enough = u32::try_from(seeing).map_or(true, |seeing| seeing >= needed);
         let sites = sites.len();
-        (!is_enough).then(|| format!("only {seeing} of {sites} sites report probe results, and {needed} must agree"))
+        (!is_enough).then(|| {
+            format!("only {seeing} of {sites} sites report probe results, and {needed} must agree")
+        })
     }
 
     /// Every endpoint that the nodes must probe.
     pub fn catalogue(&self) -> Catalogue {
         let mut endpoints = Vec::with_capacity(self.endpoints.len());
         for (id, endpoint) in &self.endpoints {
-            let Some(service) = self.services.get(&endpoint.service) else { continue };
+            let Some(service) = self.services.get(&endpoint.service) else {
+                continue;
+            };
             let policy = &service.service.policy;
             endpoints.push(Endpoint {
                 id: *id,
@@ -66,17 +80,36 @@ impl State {
 
     /// The endpoints that have just begun to fail, in services with `confirm`. All nodes should probe them at once.
     pub fn unconfirmed_failures(&self) -> BTreeSet<EndpointId> {
-        let quick = self.services.values().filter(|service| service.service.policy.confirm.is_some());
-        let endpoints = quick.flat_map(|service| service.endpoints.iter().flatten().map(move |id| (service, id)));
+        let quick = self
+            .services
+            .values()
+            .filter(|service| service.service.policy.confirm.is_some());
+        let endpoints = quick.flat_map(|service| {
+            service
+                .endpoints
+                .iter()
+                .flatten()
+                .map(move |id| (service, id))
+        });
         let is_unconfirmed = |(service, id): &(&ServiceState, &EndpointId)| {
-            let mut runs = self.observations.values().filter_map(|node| node.runs.get(*id));
-            let recent = self.endpoints.get(*id).map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
+            let mut runs = self
+                .observations
+                .values()
+                .filter_map(|node| node.runs.get(*id));
+            let recent = self
+                .endpoints
+                .get(*id)
+                .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
             runs.any(|run| {
-                let is_young = run.count < service.service.policy.fall && self.log_time.since(run.at) < recent;
+                let is_young =
+                    run.count < service.service.policy.fall && self.log_time.since(run.at) < recent;
                 run.outcome == Outcome::Fail && is_young
             })
         };
-        endpoints.filter(is_unconfirmed).map(|(_, id)| *id).collect()
+        endpoints
+            .filter(is_unconfirmed)
+            .map(|(_, id)| *id)
+            .collect()
     }
 
     /// Checks that the parts fit together, as they do in every state that `apply` built. A state from a file or from the network
@@ -87,7 +120,11 @@ impl State {
     pub fn check(&self) -> Result<(), String> {
         let mut used = BTreeSet::new();
         for (name, state) in &self.services {
-            let probes = state.service.regions.iter().map(|region| region.probes.len());
+            let probes = state
+                .service
+                .regions
+                .iter()
+                .map(|region| region.probes.len());
             if state.service.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
                 return Err(format!("service `{name}` does not fit its own endpoints"));
             }
@@ -97,7 +134,9 @@ impl State {
                         (&found.service, &found.region, &found.probe) == (name, &region.name, probe)
                     };
                     let Some(endpoint) = self.endpoints.get(id).filter(fits) else {
-                        return Err(format!("an endpoint of service `{name}` belongs to another probe"));
+                        return Err(format!(
+                            "an endpoint of service `{name}` belongs to another probe"
+                        ));
                     };
                     used.insert(*id);
                     used.extend(endpoint.replaces);
@@ -150,10 +189,24 @@ impl State {
                     let replaces = old.and_then(|old| self.proven_ancestor(old, &sites));
                     let id = EndpointId(self.next_endpoint);
                     self.next_endpoint += 1;
-                    let (service, region, probe) = (service.name.clone(), region.name.clone(), probe.clone());
+                    let (service, region, probe) =
+                        (service.name.clone(), region.name.clone(), probe.clone());
                     let counts_at_once = has_moved || Sabotage::UnprovenProbes.active();
-                    let unproven = if counts_at_once { BTreeSet::new() } else { sites.clone() };
-                    self.endpoints.insert(id, EndpointState { service, region, probe, unproven, replaces });
+                    let unproven = if counts_at_once {
+                        BTreeSet::new()
+                    } else {
+                        sites.clone()
+                    };
+                    self.endpoints.insert(
+                        id,
+                        EndpointState {
+                            service,
+                            region,
+                            probe,
+                            unproven,
+                            replaces,
+                        },
+                    );
                     id
                 });
                 new_ids.push(id);
@@ -166,15 +219,25 @@ impl State {
     /// The endpoint itself if it is proven, or else the one that it follows.
     fn proven_ancestor(&self, id: EndpointId, sites: &BTreeSet<Site>) -> Option<EndpointId> {
         let endpoint = self.endpoints.get(&id)?;
-        if endpoint.is_proven(sites) { Some(id) } else { endpoint.replaces }
+        if endpoint.is_proven(sites) {
+            Some(id)
+        } else {
+            endpoint.replaces
+        }
     }
 
     /// Forgets the endpoints of a service that no probe needs any more, and their runs.
     pub(super) fn forget_endpoints(&mut self, name: &ServiceName) {
-        let current =
-            self.services.get(name).into_iter().flat_map(|service| service.endpoints.iter().flatten().copied());
+        let current = self
+            .services
+            .get(name)
+            .into_iter()
+            .flat_map(|service| service.endpoints.iter().flatten().copied());
         let current: BTreeSet<EndpointId> = current.collect();
-        let followed = current.iter().filter_map(|id| self.endpoints.get(id)?.replaces).collect::<BTreeSet<_>>();
+        let followed = current
+            .iter()
+            .filter_map(|id| self.endpoints.get(id)?.replaces)
+            .collect::<BTreeSet<_>>();
         let observations = &mut self.observations;
         self.endpoints.retain(|id, endpoint| {
             let stays = endpoint.service != *name || current.contains(id) || followed.contains(id);
@@ -189,10 +252,17 @@ impl State {
 
     /// Notes from where probes have passed. A probe that a quorum has seen pass no longer needs the one that it replaces.
     pub(super) fn prove(&mut self, node: NodeId, runs: &[Run], index: u64) {
-        let Some(site) = self.voters.get(&node).cloned() else { return };
+        let Some(site) = self.voters.get(&node).cloned() else {
+            return;
+        };
         let mut replaced = vec![];
-        for run in runs.iter().filter(|run| run.outcome == Outcome::Pass || run.before.is_some()) {
-            let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else { continue };
+        for run in runs
+            .iter()
+            .filter(|run| run.outcome == Outcome::Pass || run.before.is_some())
+        {
+            let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else {
+                continue;
+            };
             if endpoint.unproven.remove(&site) && endpoint.replaces.is_some() {
                 replaced.push(run.endpoint);
             }
@@ -202,7 +272,11 @@ impl State {
         }
         let sites = self.sites();
         for id in replaced {
-            let Some(endpoint) = self.endpoints.get_mut(&id).filter(|endpoint| endpoint.is_proven(&sites)) else {
+            let Some(endpoint) = self
+                .endpoints
+                .get_mut(&id)
+                .filter(|endpoint| endpoint.is_proven(&sites))
+            else {
                 continue;
             };
             endpoint.replaces = None;
@@ -216,7 +290,11 @@ impl State {
     pub(super) fn change_sites(&mut self, before: &BTreeSet<Site>) {
         let sites = self.sites();
         let added: Vec<&Site> = sites.difference(before).collect();
-        for endpoint in self.endpoints.values_mut().filter(|endpoint| !endpoint.unproven.is_empty()) {
+        for endpoint in self
+            .endpoints
+            .values_mut()
+            .filter(|endpoint| !endpoint.unproven.is_empty())
+        {
             if !endpoint.is_proven(before) {
                 endpoint.unproven.extend(added.iter().copied().cloned());
             }
@@ -230,10 +308,16 @@ impl State {
 
     /// Computes the opinions of a service again after its thresholds changed.
     pub(super) fn refresh_opinions(&mut self, name: &ServiceName) {
-        let Some(service) = self.services.get(name) else { return };
+        let Some(service) = self.services.get(name) else {
+            return;
+        };
         let thresholds = thresholds(service);
         for id in service.endpoints.iter().flatten() {
-            for run in self.observations.values_mut().filter_map(|node| node.runs.get_mut(id)) {
+            for run in self
+                .observations
+                .values_mut()
+                .filter_map(|node| node.runs.get_mut(id))
+            {
                 run.opinion = run.opinion.after(run.outcome, run.count, thresholds);
             }
         }
@@ -246,17 +330,24 @@ impl State {
         id: EndpointId,
         formed: impl Fn(EndpointId, &Probe) -> Opinion,
     ) -> Opinion {
-        let Some(endpoint) = self.endpoints.get(&id) else { return Opinion::Unknown };
+        let Some(endpoint) = self.endpoints.get(&id) else {
+            return Opinion::Unknown;
+        };
         let opinion = formed(id, &endpoint.probe);
         if opinion == Opinion::Up || !endpoint.unproven.contains(site) {
             return opinion;
         }
-        let Some((old_id, old)) = endpoint.replaces.and_then(|id| Some((id, self.endpoints.get(&id)?))) else {
+        let Some((old_id, old)) = endpoint
+            .replaces
+            .and_then(|id| Some((id, self.endpoints.get(&id)?)))
+        else {
             return Opinion::Unknown;
         };
         match formed(old_id, &old.probe) {
             Opinion::Up => Opinion::Up,
-            Opinion::Down if opinion == Opinion::Down && !old.unproven.contains(site) => Opinion::Down,
+            Opinion::Down if opinion == Opinion::Down && !old.unproven.contains(site) => {
+                Opinion::Down
+            }
             Opinion::Down | Opinion::Unknown => Opinion::Unknown,
         }
     }
@@ -265,17 +356,34 @@ impl State {
     pub(super) fn why_unnoticed(&self, service: &ServiceState) -> Option<String> {
         let sites = self.sites();
         let mut reasons = vec![];
-        reasons.extend(service.target().and_then(|active| self.too_few_sites_warning(service, active)));
+        reasons.extend(
+            service
+                .target()
+                .and_then(|active| self.too_few_sites_warning(service, active)),
+        );
         for region in &service.service.regions {
             for (i, (_, id)) in service.probes(&region.name).enumerate() {
-                let Some(endpoint) = self.endpoints.get(id).filter(|endpoint| !endpoint.is_proven(&sites)) else {
+                let Some(endpoint) = self
+                    .endpoints
+                    .get(id)
+                    .filter(|endpoint| !endpoint.is_proven(&sites))
+                else {
                     continue;
                 };
-                let runs = self.observations.values().filter_map(|node| node.runs.get(id));
-                let failure = runs.map(|run| &run.reason).find(|reason| !reason.is_empty());
+                let runs = self
+                    .observations
+                    .values()
+                    .filter_map(|node| node.runs.get(id));
+                let failure = runs
+                    .map(|run| &run.reason)
+                    .find(|reason| !reason.is_empty());
                 let failure = failure.map_or_else(String::new, |reason| format!(": {reason}"));
                 let (number, passed) = (i + 1, sites.len() - endpoint.unproven.len());
-                let old = if endpoint.replaces.is_some() { " (the earlier probe still counts)" } else { "" };
+                let old = if endpoint.replaces.is_some() {
+                    " (the earlier probe still counts)"
+                } else {
+                    ""
+                };
                 let (region, sites) = (&region.name, sites.len());
                 reasons.push(format!(
                     "probe {number} of {region} has passed from {passed} of {sites} sites{failure}{old}"
@@ -293,5 +401,8 @@ impl State {
 /// How many equal observations in a row form an opinion on the service's regions.
 pub(super) fn thresholds(service: &ServiceState) -> Thresholds {
     let policy = &service.service.policy;
-    Thresholds { fall: policy.fall, rise: policy.rise }
+    Thresholds {
+        fall: policy.fall,
+        rise: policy.rise,
+    }
 }

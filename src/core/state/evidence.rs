@@ -39,8 +39,18 @@ impl State {
     pub(super) fn evidence(&self, service: &ServiceState, rules: Vec<RuleResult>) -> Evidence {
         let mut regions = BTreeMap::new();
         for region in &service.service.regions {
-            let votes = self.voters.iter().map(|(node, site)| self.vote(*node, site, service, &region.name)).collect();
-            regions.insert(region.name.clone(), RegionEvidence { tally: self.tally(service, &region.name), votes });
+            let votes = self
+                .voters
+                .iter()
+                .map(|(node, site)| self.vote(*node, site, service, &region.name))
+                .collect();
+            regions.insert(
+                region.name.clone(),
+                RegionEvidence {
+                    tally: self.tally(service, &region.name),
+                    votes,
+                },
+            );
         }
         Evidence {
             revision: service.revision,
@@ -59,11 +69,18 @@ impl State {
     pub fn self_checks(&self) -> BTreeMap<NodeId, SelfCheckEvidence> {
         let mut checks = BTreeMap::new();
         for (node, site) in &self.voters {
-            let Some(observations) = self.observations.get(node) else { continue };
+            let Some(observations) = self.observations.get(node) else {
+                continue;
+            };
             if observations.term == self.position.term {
                 let check = observations.self_check.clone().unwrap_or_default();
                 let (site, blind) = (site.clone(), observations.blind.clone());
-                let evidence = SelfCheckEvidence { site, blind, controls: check.controls, peers: check.peers };
+                let evidence = SelfCheckEvidence {
+                    site,
+                    blind,
+                    controls: check.controls,
+                    peers: check.peers,
+                };
                 checks.insert(*node, evidence);
             }
         }
@@ -73,20 +90,53 @@ impl State {
     /// Each site's opinion on a region, with its reason.
     pub fn site_votes(&self, service: &ServiceState, region: &RegionName) -> Vec<SiteVote> {
         let vote = |(site, opinion): (&Site, Opinion)| {
-            let nodes = self.voters.iter().filter(|(_, node_site)| *node_site == site);
-            let reasons: Vec<String> = nodes.map(|(node, _)| self.reason(*node, service, region).to_string()).collect();
-            SiteVote { site: site.clone(), opinion, reason: reasons.join("; ") }
+            let nodes = self
+                .voters
+                .iter()
+                .filter(|(_, node_site)| *node_site == site);
+            let reasons: Vec<String> = nodes
+                .map(|(node, _)| self.reason(*node, service, region).to_string())
+                .collect();
+            SiteVote {
+                site: site.clone(),
+                opinion,
+                reason: reasons.join("; "),
+            }
         };
-        self.site_opinions(service, region).into_iter().map(vote).collect()
+        self.site_opinions(service, region)
+            .into_iter()
+            .map(vote)
+            .collect()
     }
 
     fn vote(&self, node: NodeId, site: &Site, service: &ServiceState, region: &RegionName) -> Vote {
-        let term = self.observations.get(&node).map_or(0, |observations| observations.term);
+        let term = self
+            .observations
+            .get(&node)
+            .map_or(0, |observations| observations.term);
         let mut runs = vec![];
-        for (probe, ProbeRun { run, .. }) in self.probe_runs(node, service, region).into_iter().enumerate() {
-            if let Some(LoggedRun { outcome, count, index, reason, .. }) = run {
+        for (probe, ProbeRun { run, .. }) in self
+            .probe_runs(node, service, region)
+            .into_iter()
+            .enumerate()
+        {
+            if let Some(LoggedRun {
+                outcome,
+                count,
+                index,
+                reason,
+                ..
+            }) = run
+            {
                 let (outcome, count, index, reason) = (*outcome, *count, *index, reason.clone());
-                runs.push(RunEvidence { probe, outcome, count, term, index, reason });
+                runs.push(RunEvidence {
+                    probe,
+                    outcome,
+                    count,
+                    term,
+                    index,
+                    reason,
+                });
             }
         }
         Vote {
@@ -106,9 +156,18 @@ impl State {
         region: &RegionName,
     ) -> Vec<ProbeRun<'a>> {
         let probe_run = |id: &EndpointId| {
-            let EndpointState { probe, unproven, .. } = self.endpoints.get(id)?;
-            let run = self.observations.get(&node).and_then(|node| node.runs.get(id));
-            Some(ProbeRun { probe, run, is_proven: !unproven.contains(self.voters.get(&node)?) })
+            let EndpointState {
+                probe, unproven, ..
+            } = self.endpoints.get(id)?;
+            let run = self
+                .observations
+                .get(&node)
+                .and_then(|node| node.runs.get(id));
+            Some(ProbeRun {
+                probe,
+                run,
+                is_proven: !unproven.contains(self.voters.get(&node)?),
+            })
         };
         let deciding = |(_, id)| match (probe_run(id)?, &self.endpoints.get(id)?.replaces) {
             (new, Some(old)) if !new.is_proven => probe_run(old),
@@ -119,7 +178,9 @@ impl State {
 
     /// The reason for a node's opinion.
     fn reason(&self, node: NodeId, service: &ServiceState, region: &RegionName) -> Sentence {
-        let Some(observations) = self.observations.get(&node) else { return Sentence::NotReported };
+        let Some(observations) = self.observations.get(&node) else {
+            return Sentence::NotReported;
+        };
         if observations.term != self.position.term {
             return Sentence::NotReportedInTerm;
         }
@@ -133,16 +194,25 @@ impl State {
         let mut runs = self.probe_runs(node, service, region);
         runs.sort_by_key(|run| !run.is_proven);
         for ProbeRun { probe, run, .. } in runs {
-            let Some(run) = run else { return Sentence::NotProbed };
+            let Some(run) = run else {
+                return Sentence::NotProbed;
+            };
             if silent > service.ttl(probe) {
                 return Sentence::Silent(silent);
             }
             if run.outcome == Outcome::Fail {
                 let (count, reason) = (run.count.min(policy.fall), run.reason.clone());
-                return Sentence::Failures { count, needed: policy.fall, reason };
+                return Sentence::Failures {
+                    count,
+                    needed: policy.fall,
+                    reason,
+                };
             }
             if run.opinion != Opinion::Up {
-                return Sentence::Successes { count: run.count, needed: policy.rise };
+                return Sentence::Successes {
+                    count: run.count,
+                    needed: policy.rise,
+                };
             }
             passing += 1;
         }

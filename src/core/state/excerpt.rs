@@ -16,13 +16,24 @@ impl State {
     /// Services do not affect each other, except in [`Self::check_beside_others`].
     #[must_use]
     pub fn excerpt(&self, name: &ServiceName) -> Self {
-        let own_endpoints = self.endpoints.iter().filter(|(_, endpoint)| endpoint.service == *name);
+        let own_endpoints = self
+            .endpoints
+            .iter()
+            .filter(|(_, endpoint)| endpoint.service == *name);
         let endpoints = select(&self.endpoints, own_endpoints.map(|(id, _)| id));
         let mut observations = BTreeMap::new();
         for (node, all) in &self.observations {
             let (blind, self_check) = (all.blind.clone(), all.self_check.clone());
             let runs = select(&all.runs, endpoints.keys());
-            observations.insert(*node, NodeObservations { blind, runs, self_check, ..*all });
+            observations.insert(
+                *node,
+                NodeObservations {
+                    blind,
+                    runs,
+                    self_check,
+                    ..*all
+                },
+            );
         }
         Self {
             version: self.version.clone(),
@@ -45,5 +56,7 @@ fn select<'k, K: Ord + Clone + 'k, V: Clone>(
     map: &BTreeMap<K, V>,
     keys: impl IntoIterator<Item = &'k K>,
 ) -> BTreeMap<K, V> {
-    keys.into_iter().filter_map(|key| Some((key.clone(), map.get(key)?.clone()))).collect()
+    keys.into_iter()
+        .filter_map(|key| Some((key.clone(), map.get(key)?.clone())))
+        .collect()
 }

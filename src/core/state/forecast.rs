@@ -17,12 +17,17 @@ use crate::switch::Intent;
 
 impl State {
     /// Adds to a rule's answer when it could let the switch through.
-    pub(super) fn forecast_rule(&self, service: &ServiceState, intent: &Intent, result: RuleResult) -> RuleForecast {
+    pub(super) fn forecast_rule(
+        &self,
+        service: &ServiceState,
+        intent: &Intent,
+        result: RuleResult,
+    ) -> RuleForecast {
         let forecast = match result.rule {
             _ if result.permits() => None,
-            Rule::ActiveDown => {
-                service.target().and_then(|active| self.forecast_quorum(service, active, Opinion::Down))
-            }
+            Rule::ActiveDown => service
+                .target()
+                .and_then(|active| self.forecast_quorum(service, active, Opinion::Down)),
             Rule::CandidateUp => self.forecast_quorum(service, &intent.to, Opinion::Up),
             _ => result.clears_at,
         };
@@ -30,20 +35,39 @@ impl State {
     }
 
     /// The probes of a region that fail, at every node whose observations count.
-    pub(super) fn failing_probes(&self, service: &ServiceState, region: &RegionName) -> Vec<ProbeRun<'_>> {
-        let nodes = self.voters.keys().filter(|node| self.current_observations(**node).is_some());
-        nodes.flat_map(|node| self.probe_runs(*node, service, region)).filter(ProbeRun::is_failing).collect()
+    pub(super) fn failing_probes(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Vec<ProbeRun<'_>> {
+        let nodes = self
+            .voters
+            .keys()
+            .filter(|node| self.current_observations(**node).is_some());
+        nodes
+            .flat_map(|node| self.probe_runs(*node, service, region))
+            .filter(ProbeRun::is_failing)
+            .collect()
     }
 
     /// The earliest instant at which a quorum of sites could have this opinion; `None` if there are too few sites.
-    fn forecast_quorum(&self, service: &ServiceState, region: &RegionName, wanted: Opinion) -> Option<LogTime> {
+    fn forecast_quorum(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+        wanted: Opinion,
+    ) -> Option<LogTime> {
         let sites: BTreeSet<&Site> = self.voters.values().collect();
         let mut instants = vec![];
         for site in sites {
             // The nodes of a site must agree, so the last of them counts.
-            let nodes = self.voters.iter().filter(|(_, node_site)| *node_site == site);
-            let nodes: Option<Vec<_>> =
-                nodes.map(|(node, _)| self.forecast_node(*node, service, region, wanted)).collect();
+            let nodes = self
+                .voters
+                .iter()
+                .filter(|(_, node_site)| *node_site == site);
+            let nodes: Option<Vec<_>> = nodes
+                .map(|(node, _)| self.forecast_node(*node, service, region, wanted))
+                .collect();
             instants.extend(nodes.into_iter().flatten().max());
         }
         instants.sort_unstable();
@@ -58,13 +82,23 @@ impl State {
         region: &RegionName,
         wanted: Opinion,
     ) -> Option<LogTime> {
-        let reported = self.observations.get(&id).filter(|node| node.term == self.position.term);
+        let reported = self
+            .observations
+            .get(&id)
+            .filter(|node| node.term == self.position.term);
         // The first report of a term brings whole runs, and with them perhaps the opinion.
-        let Some(observations) = reported.filter(|_| self.node_opinion(id, service, region) != wanted) else {
+        let Some(observations) =
+            reported.filter(|_| self.node_opinion(id, service, region) != wanted)
+        else {
             return Some(self.log_time);
         };
         let forecast = |ProbeRun { probe, run, .. }: &ProbeRun<'_>| {
-            self.forecast_probe(service, probe, run.filter(|_| observations.blind.is_none()), wanted)
+            self.forecast_probe(
+                service,
+                probe,
+                run.filter(|_| observations.blind.is_none()),
+                wanted,
+            )
         };
         let runs = self.probe_runs(id, service, region);
         // One failing probe makes a region down, but all must pass to make it up. One that never passed may need a person.
@@ -94,7 +128,9 @@ impl State {
             // The first observation of a new run may complete at any moment.
             _ => (self.log_time, threshold.saturating_sub(1)),
         };
-        let span = interval.saturating_mul(missing).saturating_sub(probe.timeout);
+        let span = interval
+            .saturating_mul(missing)
+            .saturating_sub(probe.timeout);
         from.after(span).max(self.log_time)
     }
 }
@@ -102,8 +138,9 @@ impl State {
 /// The rule that blocks the switch longest: one that waits for a person or an event, else the one that clears last.
 pub(super) fn blocked_by(rules: &[RuleForecast]) -> Option<Rule> {
     let blocking = || rules.iter().filter(|rule| !rule.result.permits());
-    let longest =
-        blocking().find(|rule| rule.forecast.is_none()).or_else(|| blocking().max_by_key(|rule| rule.forecast));
+    let longest = blocking()
+        .find(|rule| rule.forecast.is_none())
+        .or_else(|| blocking().max_by_key(|rule| rule.forecast));
     longest.map(|rule| rule.result.rule)
 }
 
@@ -113,5 +150,8 @@ pub(super) fn all_pass_at(
     now: LogTime,
     at: fn(&RuleForecast) -> Option<LogTime>,
 ) -> Option<LogTime> {
-    rules.iter().filter(|rule| !rule.result.permits()).try_fold(now, |latest, rule| Some(latest.max(at(rule)?)))
+    rules
+        .iter()
+        .filter(|rule| !rule.result.permits())
+        .try_fold(now, |latest, rule| Some(latest.max(at(rule)?)))
 }

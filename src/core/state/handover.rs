@@ -21,16 +21,27 @@ impl State {
         own: &BTreeMap<String, Option<String>>,
         zone: &str,
     ) -> Option<NodeId> {
-        let mut handovers = self.audit.entries.iter().filter(|entry| entry.by == Actor::cluster());
+        let mut handovers = self
+            .audit
+            .entries
+            .iter()
+            .filter(|entry| entry.by == Actor::cluster());
         let is_recent = |entry: &AuditEntry| self.log_time < entry.at.at.after(HANDOVER_INTERVAL);
         if handovers.any(is_recent) || Sabotage::NoHandover.active() {
             return None;
         }
-        let needed = || own.iter().filter(|(name, error)| *name == zone || error.is_none());
+        let needed = || {
+            own.iter()
+                .filter(|(name, error)| *name == zone || error.is_none())
+        };
         let mut able = vec![];
         for node in self.voters.keys().filter(|node| **node != leader) {
-            let Some(observations) = self.current_observations(*node) else { continue };
-            let Some(check) = &observations.self_check else { continue };
+            let Some(observations) = self.current_observations(*node) else {
+                continue;
+            };
+            let Some(check) = &observations.self_check else {
+                continue;
+            };
             if needed().all(|(name, _)| check.zones.get(name) == Some(&None)) {
                 able.push((observations.received_at, *node));
             }

@@ -17,7 +17,9 @@ impl ServiceState {
     ///
     /// The active region follows the record, which another system moves. So a switch of Quorate's own is only noted.
     pub(super) fn end_unwritten(&mut self, stamp: Stamp) {
-        let Some(mut open) = self.open.take() else { return };
+        let Some(mut open) = self.open.take() else {
+            return;
+        };
         if open.cause.is_automatic() {
             open.simulated = true;
         } else {
@@ -39,7 +41,10 @@ impl ServiceState {
 
     /// Keeps the service file with this hash, and those behind the known switches.
     pub(super) fn keep_file(&mut self, file: &Hash) {
-        let mut used: Vec<Hash> = self.switches().map(|switch| switch.evidence.file.clone()).collect();
+        let mut used: Vec<Hash> = self
+            .switches()
+            .map(|switch| switch.evidence.file.clone())
+            .collect();
         used.push(file.clone());
         self.files.insert(file.clone(), self.source.clone());
         self.files.retain(|file, _| used.contains(file));
@@ -47,15 +52,20 @@ impl ServiceState {
 
     /// The known ended switches, sealed, the oldest first. Each is sealed when the iterator reaches it: together they are large.
     pub fn chain(&self) -> impl Iterator<Item = Sealed> {
-        self.history.iter().scan(self.anchor.clone(), |previous, switch| {
-            let sealed = switch.seal(&self.service.name, previous.as_ref());
-            *previous = Some(sealed.hash.clone());
-            Some(sealed)
-        })
+        self.history
+            .iter()
+            .scan(self.anchor.clone(), |previous, switch| {
+                let sealed = switch.seal(&self.service.name, previous.as_ref());
+                *previous = Some(sealed.hash.clone());
+                Some(sealed)
+            })
     }
 
     /// The hash of the last ended switch; `None` if there was none.
     pub fn head(&self) -> Option<Hash> {
-        self.chain().last().map(|last| last.hash).or_else(|| self.anchor.clone())
+        self.chain()
+            .last()
+            .map(|last| last.hash)
+            .or_else(|| self.anchor.clone())
     }
 }

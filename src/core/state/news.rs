@@ -17,14 +17,20 @@ impl State {
     pub fn news(&self) -> BTreeMap<Topic, String> {
         let mut news = BTreeMap::new();
         if let Some(freeze) = &self.freeze {
-            let text = format!("all automatic switches are stopped by {}: {}", freeze.by, freeze.reason);
+            let text = format!(
+                "all automatic switches are stopped by {}: {}",
+                freeze.by, freeze.reason
+            );
             news.insert(Topic::Frozen(None), text);
         }
         for (name, service) in &self.services {
             for region in &service.service.regions {
                 if service.down_since(&region.name).is_some() {
                     let tally = self.tally(service, &region.name);
-                    let topic = Topic::RegionDown { service: name.clone(), region: region.name.clone() };
+                    let topic = Topic::RegionDown {
+                        service: name.clone(),
+                        region: region.name.clone(),
+                    };
                     let (region, down, sites) = (&region.name, tally.down, tally.sites);
                     // After an election all sites report again, which takes a moment.
                     let sites = if tally.verdict() == Verdict::Down {
@@ -36,27 +42,48 @@ impl State {
                 }
             }
             for switch in self.switches_to_announce(name, service) {
-                let topic = Topic::Switch { service: name.clone(), epoch: switch.epoch };
+                let topic = Topic::Switch {
+                    service: name.clone(),
+                    epoch: switch.epoch,
+                };
                 news.insert(topic, switch.describe(name));
             }
             let states = [
-                (Topic::Stuck(name.clone()), service.stalled.as_ref().map(ToString::to_string)),
-                (Topic::Blocked(name.clone()), self.blocked_failover(name, service)),
+                (
+                    Topic::Stuck(name.clone()),
+                    service.stalled.as_ref().map(ToString::to_string),
+                ),
+                (
+                    Topic::Blocked(name.clone()),
+                    self.blocked_failover(name, service),
+                ),
                 (
                     Topic::Frozen(Some(name.clone())),
-                    service
-                        .frozen
-                        .as_ref()
-                        .map(|freeze| format!("automatic switches are stopped by {}: {}", freeze.by, freeze.reason)),
+                    service.frozen.as_ref().map(|freeze| {
+                        format!(
+                            "automatic switches are stopped by {}: {}",
+                            freeze.by, freeze.reason
+                        )
+                    }),
                 ),
                 (
                     Topic::Drift(name.clone()),
-                    service.drift.as_ref().map(|drift| format!("the record was changed outside Quorate: {drift}")),
+                    service
+                        .drift
+                        .as_ref()
+                        .map(|drift| format!("the record was changed outside Quorate: {drift}")),
                 ),
-                (Topic::NotProtected(name.clone()), self.missing_protection(service)),
+                (
+                    Topic::NotProtected(name.clone()),
+                    self.missing_protection(service),
+                ),
                 (Topic::Rollout(name.clone()), self.late_step(service)),
             ];
-            news.extend(states.into_iter().filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))));
+            news.extend(
+                states
+                    .into_iter()
+                    .filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))),
+            );
         }
         news
     }
@@ -74,22 +101,31 @@ impl State {
         };
         let is_new = move |switch: &&Switch| {
             switch.epoch > last && self.log_time.since(switch.authorised.at) < STALE
-                || switch.epoch == last && service.open.as_ref().is_some_and(|open| open.epoch == last)
+                || switch.epoch == last
+                    && service.open.as_ref().is_some_and(|open| open.epoch == last)
         };
         service.switches().filter(moves_traffic).filter(is_new)
     }
 
     fn missing_protection(&self, service: &ServiceState) -> Option<String> {
         let why = self.not_protected(service)?;
-        let what =
-            if self.why_unnoticed(service).is_some() { "an outage would not be noticed" } else { "not protected" };
+        let what = if self.why_unnoticed(service).is_some() {
+            "an outage would not be noticed"
+        } else {
+            "not protected"
+        };
         Some(format!("{what}: {why}"))
     }
 
     fn blocked_failover(&self, name: &ServiceName, service: &ServiceState) -> Option<String> {
         self.failover_blocked_by(service)?;
-        if service.others().all(|region| service.verdict(region) == Verdict::Down) {
-            return Some("ALL regions are down, so no switch can help: repair one of them".to_owned());
+        if service
+            .others()
+            .all(|region| service.verdict(region) == Verdict::Down)
+        {
+            return Some(
+                "ALL regions are down, so no switch can help: repair one of them".to_owned(),
+            );
         }
         Some(self.explain(name, None)?.conclusion)
     }
@@ -104,14 +140,19 @@ impl State {
                 _ => String::new(),
             };
         };
-        let Some(service) = self.services.get(name) else { return format!("{name}: the service was removed") };
+        let Some(service) = self.services.get(name) else {
+            return format!("{name}: the service was removed");
+        };
         let text = match topic {
             Topic::RegionDown { region, .. } if service.service.region(region).is_none() => {
                 format!("region {region} was removed from the service")
             }
             Topic::RegionDown { region, .. } => {
                 let tally = self.tally(service, region);
-                format!("region {region} is up again ({} of {} sites report it up)", tally.up, tally.sites)
+                format!(
+                    "region {region} is up again ({} of {} sites report it up)",
+                    tally.up, tally.sites
+                )
             }
             Topic::Switch { epoch, .. } => {
                 let Some(switch) = service.switches().find(|switch| switch.epoch == *epoch) else {
@@ -120,15 +161,22 @@ impl State {
                 match (switch.status(), switch.observed) {
                     (SwitchStatus::Observed, Some(observed)) => {
                         let took = human_duration(observed.at.since(switch.authorised.at));
-                        let text = format!("DNS answers {}, {took} after the decision", switch.traffic());
+                        let text = format!(
+                            "DNS answers {}, {took} after the decision",
+                            switch.traffic()
+                        );
                         if matches!(switch.cause, Cause::Practice { .. }) {
                             let outage = human_duration(service.outage_of(switch, observed.at));
-                            format!("{text}; in an outage, users would have noticed it for up to {outage}")
+                            format!(
+                                "{text}; in an outage, users would have noticed it for up to {outage}"
+                            )
                         } else {
                             text
                         }
                     }
-                    (SwitchStatus::Superseded, _) => format!("the switch to {} was replaced by a newer one", switch.to),
+                    (SwitchStatus::Superseded, _) => {
+                        format!("the switch to {} was replaced by a newer one", switch.to)
+                    }
                     // The first notice says it all.
                     _ => return String::new(),
                 }
@@ -136,8 +184,11 @@ impl State {
             Topic::Stuck(_) => "the record can be written again".to_owned(),
             Topic::Blocked(_) => {
                 let active = service.target().map_or("no region", RegionName::as_str);
-                let frozen =
-                    if self.why_frozen(service).is_some() { ", but automatic switches are stopped" } else { "" };
+                let frozen = if self.why_frozen(service).is_some() {
+                    ", but automatic switches are stopped"
+                } else {
+                    ""
+                };
                 format!("{active} is active, and no failover is blocked any more{frozen}")
             }
             Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),

@@ -14,9 +14,18 @@ impl State {
     ///
     /// # Errors
     /// Why a person must decide, in words.
-    pub fn answer_outside_change(&self, service: &ServiceState, answered: &[&RegionName]) -> Result<Intent, String> {
-        let Some(first) = answered.first().copied() else { return Err("nothing was changed".to_owned()) };
-        if let Some(dead) = answered.iter().find(|region| service.verdict(region) == Verdict::Down) {
+    pub fn answer_outside_change(
+        &self,
+        service: &ServiceState,
+        answered: &[&RegionName],
+    ) -> Result<Intent, String> {
+        let Some(first) = answered.first().copied() else {
+            return Err("nothing was changed".to_owned());
+        };
+        if let Some(dead) = answered
+            .iter()
+            .find(|region| service.verdict(region) == Verdict::Down)
+        {
             let active = service.target().ok_or("no region is active")?;
             if service.was_restored(dead) || Sabotage::KeepResets.active() {
                 return Err(format!(
@@ -25,10 +34,15 @@ impl State {
                     service.service.name
                 ));
             }
-            return Ok(service.next_intent(active, Cause::Restore { changed_to: (*dead).clone() }));
+            return Ok(service.next_intent(
+                active,
+                Cause::Restore {
+                    changed_to: (*dead).clone(),
+                },
+            ));
         }
-        let is_whole =
-            answered.len() == service.service.records.len() && answered.iter().all(|region| *region == first);
+        let is_whole = answered.len() == service.service.records.len()
+            && answered.iter().all(|region| *region == first);
         match service.verdict(first) {
             Verdict::Up if is_whole => Ok(service.next_intent(first, Cause::Outside)),
             Verdict::Up => Err("only a part of the service's records was changed".to_owned()),

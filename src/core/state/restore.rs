@@ -17,7 +17,13 @@ impl State {
     ///
     /// Records may have changed since, and the lost nodes may be alive. So the leader only observes the records until a person has
     /// looked. Then it continues above the highest epoch that it finds, as it does with the records of a new service.
-    pub fn restore(&mut self, incarnation: Incarnation, stamp: Stamp, by: &Actor, action: AuditAction) {
+    pub fn restore(
+        &mut self,
+        incarnation: Incarnation,
+        stamp: Stamp,
+        by: &Actor,
+        action: AuditAction,
+    ) {
         self.incarnation = incarnation;
         for service in self.services.values_mut() {
             service.supersede(stamp);
@@ -28,9 +34,15 @@ impl State {
         }
         let reason = match self.freeze.take() {
             None => Sentence::Restored,
-            Some(Freeze { by, reason }) => Sentence::RestoredFrozen { by, reason: Box::new(reason) },
+            Some(Freeze { by, reason }) => Sentence::RestoredFrozen {
+                by,
+                reason: Box::new(reason),
+            },
         };
-        self.freeze = Some(Freeze { by: by.name.clone(), reason });
+        self.freeze = Some(Freeze {
+            by: by.name.clone(),
+            reason,
+        });
         self.audit.record(stamp, by, action, AuditOutcome::Done);
     }
 }

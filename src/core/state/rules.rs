@@ -16,25 +16,44 @@ use crate::window;
 impl State {
     /// The answer of every rule that applies to a switch, in the order in which `explain` shows them.
     pub fn check_rules(&self, intent: &Intent) -> Vec<RuleResult> {
-        let Some(service) = self.services.get(&intent.service) else { return vec![] };
+        let Some(service) = self.services.get(&intent.service) else {
+            return vec![];
+        };
         // A step of a rollout is about the new region, also while the old one keeps most of the traffic.
-        let step = service.running_rollout().filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
+        let step = service
+            .running_rollout()
+            .filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
         let to = step.map_or(&intent.to, |rollout| &rollout.plan.to);
-        let Some(to) = service.service.region(to) else { return vec![] };
+        let Some(to) = service.service.region(to) else {
+            return vec![];
+        };
         let mut results = match intent.cause {
             Cause::Adopt | Cause::Revise { .. } | Cause::Outside | Cause::Withdraw => return vec![],
             // While the old region has traffic, it has the data too.
             Cause::TakeBack { .. } if service.target() == Some(&to.name) => return vec![],
             Cause::TakeBack { .. } => vec![],
-            Cause::Rollout { .. } => vec![self.candidate_up(service, to), self.frozen(service), drift(service)],
+            Cause::Rollout { .. } => vec![
+                self.candidate_up(service, to),
+                self.frozen(service),
+                drift(service),
+            ],
             Cause::Failover => vec![self.active_down(service)],
             Cause::Failback => vec![failback(service)],
             Cause::Practice { .. } => {
-                vec![self.candidate_up(service, to), self.frozen(service), self.window(service), drift(service)]
+                vec![
+                    self.candidate_up(service, to),
+                    self.frozen(service),
+                    self.window(service),
+                    drift(service),
+                ]
             }
             Cause::Manual { .. } => vec![self.candidate_up(service, to), drift(service)],
             Cause::Abort { .. } => vec![self.candidate_up(service, to)],
-            Cause::Restore { .. } => vec![self.candidate_up(service, to), self.frozen(service), self.window(service)],
+            Cause::Restore { .. } => vec![
+                self.candidate_up(service, to),
+                self.frozen(service),
+                self.window(service),
+            ],
         };
         if intent.cause.is_automatic() {
             results.extend([
@@ -45,12 +64,18 @@ impl State {
             ]);
         }
         if service.service.policy.gate_unknown == GateUnknown::Pass {
-            for result in results.iter_mut().filter(|result| result.outcome == RuleOutcome::Unknown) {
+            for result in results
+                .iter_mut()
+                .filter(|result| result.outcome == RuleOutcome::Unknown)
+            {
                 result.overridden = true;
             }
         }
         results.extend(self.gates_for(service, to, &intent.cause));
-        for result in results.iter_mut().filter(|result| result.outcome != RuleOutcome::Pass) {
+        for result in results
+            .iter_mut()
+            .filter(|result| result.outcome != RuleOutcome::Pass)
+        {
             result.overridden |= intent.cause.overrides(result.rule);
         }
         results
@@ -63,29 +88,56 @@ impl State {
         let tally = self.tally(service, active);
         let latest = self.latest_results(service, active);
         if tally.verdict() == Verdict::Down && latest.verdict() == Verdict::Up {
-            return RuleResult::new(Rule::ActiveDown, false, Sentence::ComesBack(active.clone(), latest));
+            return RuleResult::new(
+                Rule::ActiveDown,
+                false,
+                Sentence::ComesBack(active.clone(), latest),
+            );
         }
-        RuleResult::new(Rule::ActiveDown, tally.verdict() == Verdict::Down, Sentence::SitesDown(active.clone(), tally))
+        RuleResult::new(
+            Rule::ActiveDown,
+            tally.verdict() == Verdict::Down,
+            Sentence::SitesDown(active.clone(), tally),
+        )
     }
 
     fn candidate_up(&self, service: &ServiceState, to: &Region) -> RuleResult {
-        let (tally, latest) = (self.tally(service, &to.name), self.latest_results(service, &to.name));
+        let (tally, latest) = (
+            self.tally(service, &to.name),
+            self.latest_results(service, &to.name),
+        );
         if tally.verdict() == Verdict::Up && latest.verdict() == Verdict::Down {
-            return RuleResult::new(Rule::CandidateUp, false, Sentence::BeginsToFail(to.name.clone(), latest));
+            return RuleResult::new(
+                Rule::CandidateUp,
+                false,
+                Sentence::BeginsToFail(to.name.clone(), latest),
+            );
         }
-        RuleResult::new(Rule::CandidateUp, tally.verdict() == Verdict::Up, Sentence::SitesUp(to.name.clone(), tally))
+        RuleResult::new(
+            Rule::CandidateUp,
+            tally.verdict() == Verdict::Up,
+            Sentence::SitesUp(to.name.clone(), tally),
+        )
     }
 
     fn frozen(&self, service: &ServiceState) -> RuleResult {
         let frozen = self.why_frozen(service);
-        RuleResult::new(Rule::Frozen, frozen.is_none(), frozen.unwrap_or(Sentence::NotFrozen))
+        RuleResult::new(
+            Rule::Frozen,
+            frozen.is_none(),
+            frozen.unwrap_or(Sentence::NotFrozen),
+        )
     }
 
     /// Why automatic switches of a service are stopped.
     pub fn why_frozen(&self, service: &ServiceState) -> Option<Sentence> {
         let is_whole_cluster = service.frozen.is_none();
         let Freeze { by, reason } = service.frozen.as_ref().or(self.freeze.as_ref())?.clone();
-        Some(Sentence::Frozen { is_whole_cluster, by, reason: Box::new(reason) })
+        Some(Sentence::Frozen {
+            is_whole_cluster,
+            by,
+            reason: Box::new(reason),
+        })
     }
 
     /// Whether the candidate has been up long enough: see [`steady`](crate::steady).
@@ -98,19 +150,36 @@ impl State {
         let at = if *cause == Cause::Failback {
             recent.failback_at(self.log_time, steady, up_since)
         } else {
-            let down_since = service.target().and_then(|active| service.down_since(active));
-            recent.failover_at(self.log_time, steady, up_since, down_since.unwrap_or(self.log_time))
+            let down_since = service
+                .target()
+                .and_then(|active| service.down_since(active));
+            recent.failover_at(
+                self.log_time,
+                steady,
+                up_since,
+                down_since.unwrap_or(self.log_time),
+            )
         };
         // Log time 0 marks a region that was never down.
         let was_never_down = up_since == LogTime::default() && *cause == Cause::Failover;
         // A rollout gave it a part of the traffic: it can have the rest too.
-        let has_traffic = service.share.as_ref().is_some_and(|share| share.region == to.name);
+        let has_traffic = service
+            .share
+            .as_ref()
+            .is_some_and(|share| share.region == to.name);
         if was_never_down || has_traffic || self.log_time >= at || Sabotage::NotSteady.active() {
             return RuleResult::new(Rule::Steady, true, Sentence::Steady(to.name.clone()));
         }
         let (region, left) = (to.name.clone(), at.since(self.log_time));
-        let detail = Sentence::NotSteady { region, left, switches: recent.in_last_hour(self.log_time) };
-        RuleResult { clears_at: Some(at), ..RuleResult::new(Rule::Steady, false, detail) }
+        let detail = Sentence::NotSteady {
+            region,
+            left,
+            switches: recent.in_last_hour(self.log_time),
+        };
+        RuleResult {
+            clears_at: Some(at),
+            ..RuleResult::new(Rule::Steady, false, detail)
+        }
     }
 
     /// Compares the windows with the wall time of the last command.
@@ -124,12 +193,26 @@ impl State {
         }
         if let Some((window, until)) = window::open_at(windows, self.wall) {
             let left = Duration::from_millis(until.saturating_sub(self.wall));
-            let detail = Sentence::WindowOpen { window: window.clone(), until, left };
+            let detail = Sentence::WindowOpen {
+                window: window.clone(),
+                until,
+                left,
+            };
             let clears_at = Some(self.log_time.after(left));
-            return RuleResult { clears_at, ..RuleResult::new(Rule::Window, false, detail) };
+            return RuleResult {
+                clears_at,
+                ..RuleResult::new(Rule::Window, false, detail)
+            };
         }
-        let next = windows.iter().filter_map(|window| window.opens_after(self.wall)).min();
-        RuleResult::new(Rule::Window, true, next.map_or(Sentence::WindowsOver, Sentence::NextWindow))
+        let next = windows
+            .iter()
+            .filter_map(|window| window.opens_after(self.wall))
+            .min();
+        RuleResult::new(
+            Rule::Window,
+            true,
+            next.map_or(Sentence::WindowsOver, Sentence::NextWindow),
+        )
     }
 }
 
@@ -141,6 +224,13 @@ fn failback(service: &ServiceState) -> RuleResult {
 }
 
 fn drift(service: &ServiceState) -> RuleResult {
-    let drift = service.drift.as_deref().filter(|_| service.has_foreign_values);
-    RuleResult::new(Rule::Drift, drift.is_none(), drift.map_or(Sentence::NoForeignValues, Sentence::from))
+    let drift = service
+        .drift
+        .as_deref()
+        .filter(|_| service.has_foreign_values);
+    RuleResult::new(
+        Rule::Drift,
+        drift.is_none(),
+        drift.map_or(Sentence::NoForeignValues, Sentence::from),
+    )
 }

@@ -14,18 +14,34 @@ use crate::verdict::{CurrentVerdict, Tally};
 impl State {
     /// Counts the sites' opinions on a region.
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        Tally::count(&self.site_opinions(service, region), service.service.policy.quorum)
+        Tally::count(
+            &self.site_opinions(service, region),
+            service.service.policy.quorum,
+        )
     }
 
     /// Counts how each site saw the region last. An opinion changes only after several equal results; this shows earlier that a
     /// region is coming back, or that a candidate begins to fail.
     pub(super) fn latest_results(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        let latest = |run: &LoggedRun| if run.outcome == Outcome::Pass { Opinion::Up } else { Opinion::Down };
-        Tally::count(&self.opinions_by_site(service, region, latest), Quorum::Majority)
+        let latest = |run: &LoggedRun| {
+            if run.outcome == Outcome::Pass {
+                Opinion::Up
+            } else {
+                Opinion::Down
+            }
+        };
+        Tally::count(
+            &self.opinions_by_site(service, region, latest),
+            Quorum::Majority,
+        )
     }
 
     /// The opinion of each site of the electorate on a region.
-    pub fn site_opinions(&self, service: &ServiceState, region: &RegionName) -> BTreeMap<&Site, Opinion> {
+    pub fn site_opinions(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeMap<&Site, Opinion> {
         self.opinions_by_site(service, region, |run| run.opinion)
     }
 
@@ -41,14 +57,25 @@ impl State {
             if Sabotage::QuorumOfReachable.active() && self.current_observations(*node).is_none() {
                 continue;
             }
-            by_site.entry(site).or_default().push(self.opinion_of(*node, service, region, opinion));
+            by_site
+                .entry(site)
+                .or_default()
+                .push(self.opinion_of(*node, service, region, opinion));
         }
-        by_site.into_iter().map(|(site, opinions)| (site, Opinion::from_nodes(opinions))).collect()
+        by_site
+            .into_iter()
+            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+            .collect()
     }
 
     /// One node's opinion on a region. It is unknown unless the node reported in this term, is not blind, and the report is
     /// fresh (invariants 3 and 4).
-    pub fn node_opinion(&self, node: NodeId, service: &ServiceState, region: &RegionName) -> Opinion {
+    pub fn node_opinion(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Opinion {
         self.opinion_of(node, service, region, |run| run.opinion)
     }
 
@@ -59,37 +86,69 @@ impl State {
         region: &RegionName,
         opinion: impl Fn(&LoggedRun) -> Opinion,
     ) -> Opinion {
-        let (Some(observations), Some(site)) = (self.current_observations(node), self.voters.get(&node)) else {
+        let (Some(observations), Some(site)) =
+            (self.current_observations(node), self.voters.get(&node))
+        else {
             return Opinion::Unknown;
         };
         let formed = |id: EndpointId, probe: &Probe| {
-            let is_fresh = self.is_fresh(observations, service, probe) || Sabotage::ExpiredOpinions.active();
-            observations.runs.get(&id).filter(|_| is_fresh).map_or(Opinion::Unknown, &opinion)
+            let is_fresh =
+                self.is_fresh(observations, service, probe) || Sabotage::ExpiredOpinions.active();
+            observations
+                .runs
+                .get(&id)
+                .filter(|_| is_fresh)
+                .map_or(Opinion::Unknown, &opinion)
         };
-        Opinion::from_probes(service.probes(region).map(|(_, id)| self.endpoint_opinion(site, *id, formed)))
+        Opinion::from_probes(
+            service
+                .probes(region)
+                .map(|(_, id)| self.endpoint_opinion(site, *id, formed)),
+        )
     }
 
     /// A node's observations, unless they are of an earlier term or the node is blind.
     pub fn current_observations(&self, node: NodeId) -> Option<&NodeObservations> {
         let observations = self.observations.get(&node)?;
-        let is_of_this_term = observations.term == self.position.term || Sabotage::KeepOpinions.active();
+        let is_of_this_term =
+            observations.term == self.position.term || Sabotage::KeepOpinions.active();
         (is_of_this_term && observations.blind.is_none()).then_some(observations)
     }
 
     /// The dependencies that any site sees failing in a region.
-    pub fn failing_dependencies(&self, service: &ServiceState, region: &RegionName) -> BTreeSet<&str> {
+    pub fn failing_dependencies(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeSet<&str> {
         let mut failing = BTreeSet::new();
-        for observations in self.voters.keys().filter_map(|node| self.current_observations(*node)) {
+        for observations in self
+            .voters
+            .keys()
+            .filter_map(|node| self.current_observations(*node))
+        {
             for (probe, id) in service.probes(region) {
-                let run = observations.runs.get(id).filter(|_| self.is_fresh(observations, service, probe));
-                failing.extend(run.into_iter().flat_map(|run| &run.dependencies).map(String::as_str));
+                let run = observations
+                    .runs
+                    .get(id)
+                    .filter(|_| self.is_fresh(observations, service, probe));
+                failing.extend(
+                    run.into_iter()
+                        .flat_map(|run| &run.dependencies)
+                        .map(String::as_str),
+                );
             }
         }
         failing
     }
 
     /// Whether a node reported recently enough for its observation of this probe to count.
-    fn is_fresh(&self, observations: &NodeObservations, service: &ServiceState, probe: &Probe) -> bool {
+    fn is_fresh(
+        &self,
+        observations: &NodeObservations,
+        service: &ServiceState,
+        probe: &Probe,
+    ) -> bool {
         self.log_time <= observations.received_at.after(service.ttl(probe))
     }
 
@@ -99,7 +158,11 @@ impl State {
         for (name, service) in &self.services {
             for region in &service.service.regions {
                 let verdict = self.tally(service, &region.name).verdict();
-                if service.verdicts.get(&region.name).is_none_or(|current| current.verdict != verdict) {
+                if service
+                    .verdicts
+                    .get(&region.name)
+                    .is_none_or(|current| current.verdict != verdict)
+                {
                     changes.push((name.clone(), region.name.clone(), verdict));
                 }
             }
@@ -117,7 +180,12 @@ impl State {
     pub(super) fn ttl_range(&self) -> (Duration, Duration) {
         let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
         for service in self.services.values() {
-            for probe in service.service.regions.iter().flat_map(|region| &region.probes) {
+            for probe in service
+                .service
+                .regions
+                .iter()
+                .flat_map(|region| &region.probes)
+            {
                 let ttl = service.ttl(probe);
                 (shortest, longest) = (shortest.min(ttl), longest.max(ttl));
             }
@@ -129,10 +197,15 @@ impl State {
     ///
     /// While this set stays the same and no run changes, no opinion changes either. That spares the count of every region at
     /// every heartbeat.
-    pub(super) fn fresh_nodes(&self, (shortest, longest): (Duration, Duration)) -> Option<BTreeSet<NodeId>> {
+    pub(super) fn fresh_nodes(
+        &self,
+        (shortest, longest): (Duration, Duration),
+    ) -> Option<BTreeSet<NodeId>> {
         let mut fresh = BTreeSet::new();
         for node in self.voters.keys() {
-            let Some(observations) = self.current_observations(*node) else { continue };
+            let Some(observations) = self.current_observations(*node) else {
+                continue;
+            };
             if self.log_time <= observations.received_at.after(shortest) {
                 fresh.insert(*node);
             } else if self.log_time <= observations.received_at.after(longest) {

@@ -4,16 +4,28 @@ use super::super::audit::{AUDIT_LIMIT, Actor, Audit, AuditEntry, AuditOutcome, M
 use super::*;
 
 fn ann() -> Actor {
-    Actor { name: "ann".into(), role: "operator".into() }
+    Actor {
+        name: "ann".into(),
+        role: "operator".into(),
+    }
 }
 
 fn audited(cluster: &mut Cluster, action: Action) -> Response {
-    cluster.apply(Action::Audited { by: ann(), action: Box::new(action) })
+    cluster.apply(Action::Audited {
+        by: ann(),
+        action: Box::new(action),
+    })
 }
 
 fn freeze(service: Option<&str>) -> Action {
-    let freeze = Freeze { by: "ann".into(), reason: "works".into() };
-    Action::Freeze { service: service.map(|name| name.parse().unwrap()), freeze }
+    let freeze = Freeze {
+        by: "ann".into(),
+        reason: "works".into(),
+    };
+    Action::Freeze {
+        service: service.map(|name| name.parse().unwrap()),
+        freeze,
+    }
 }
 
 fn last(cluster: &Cluster) -> &AuditEntry {
@@ -24,34 +36,80 @@ fn last(cluster: &Cluster) -> &AuditEntry {
 fn each_action_is_logged_with_its_outcome() {
     let mut cluster = Cluster::serving(&[service("app", &["eu", "us"])]);
     cluster.pass_time(Duration::from_secs(1));
-    assert!(cluster.state.audit.is_empty(), "no operator has asked for anything yet");
+    assert!(
+        cluster.state.audit.is_empty(),
+        "no operator has asked for anything yet"
+    );
     let app = || "app".parse::<ServiceName>().unwrap();
     let manual = |cluster: &Cluster, overrides: &[&str]| cluster.manual("app", "us", overrides);
     let held = manual(&cluster, &[]);
     cluster.pass_time(Duration::from_secs(700));
     let steps: Vec<(Action, &str, &str, &str)> = vec![
         (freeze(Some("app")), "freeze", "", "done"),
-        (Action::Unfreeze { service: Some(app()) }, "unfreeze", "", "done"),
-        (Action::Unfreeze { service: Some(app()) }, "unfreeze", "", "unchanged"),
+        (
+            Action::Unfreeze {
+                service: Some(app()),
+            },
+            "unfreeze",
+            "",
+            "done",
+        ),
+        (
+            Action::Unfreeze {
+                service: Some(app()),
+            },
+            "unfreeze",
+            "",
+            "unchanged",
+        ),
         (freeze(None), "freeze", "the whole cluster", "done"),
         (freeze(Some("shop")), "freeze", "", "refused"),
         (held, "switch", "to us under epoch 2", "done"),
-        (manual(&cluster, &["steady", "drift"]), "switch", "to us under epoch 2, overriding steady, drift", "refused"),
-        (Action::RemoveService { service: "shop".parse().unwrap() }, "remove-service", "", "refused"),
+        (
+            manual(&cluster, &["steady", "drift"]),
+            "switch",
+            "to us under epoch 2, overriding steady, drift",
+            "refused",
+        ),
+        (
+            Action::RemoveService {
+                service: "shop".parse().unwrap(),
+            },
+            "remove-service",
+            "",
+            "refused",
+        ),
     ];
     for (action, word, detail, outcome) in steps {
         audited(&mut cluster, action);
         let entry = last(&cluster);
-        let seen = (entry.action.word(), entry.action.to_string(), entry.outcome.word());
+        let seen = (
+            entry.action.word(),
+            entry.action.to_string(),
+            entry.outcome.word(),
+        );
         assert_eq!(seen, (word, detail.to_owned(), outcome), "{entry:?}");
         assert_eq!((&entry.by, entry.at.index), (&ann(), cluster.index));
-        assert_eq!(entry.outcome.why().is_empty(), outcome != "refused", "{entry:?}");
+        assert_eq!(
+            entry.outcome.why().is_empty(),
+            outcome != "refused",
+            "{entry:?}"
+        );
     }
     let abort = cluster.abort("app", "eu");
     audited(&mut cluster, abort);
     let abort = last(&cluster);
-    assert_eq!((abort.action.to_string(), abort.action.reason()), ("back to eu under epoch 3".into(), "a false alarm"));
-    let of_app = cluster.state.audit.entries.iter().filter(|entry| entry.action.service() == Some(&app())).count();
+    assert_eq!(
+        (abort.action.to_string(), abort.action.reason()),
+        ("back to eu under epoch 3".into(), "a false alarm")
+    );
+    let of_app = cluster
+        .state
+        .audit
+        .entries
+        .iter()
+        .filter(|entry| entry.action.service() == Some(&app()))
+        .count();
     assert_eq!(
         (of_app, cluster.state.audit.entries.len()),
         (6, 9),
@@ -64,28 +122,48 @@ fn decisions_of_the_cluster_are_not_audited() {
     let mut cluster = Cluster::serving(&[service("app", &["eu", "us"])]);
     audited(&mut cluster, Action::Tick);
     cluster.apply(freeze(None));
-    cluster.apply(Action::MembershipChangeStarted(MembershipChange::Remove { id: 3 }));
+    cluster.apply(Action::MembershipChangeStarted(MembershipChange::Remove {
+        id: 3,
+    }));
     assert!(cluster.state.audit.is_empty());
 }
 
 #[test]
 fn a_membership_change_is_logged_first_and_gets_its_outcome_later() {
     let mut cluster = Cluster::three();
-    let started = match audited(&mut cluster, Action::MembershipChangeStarted(MembershipChange::Remove { id: 3 })) {
+    let started = match audited(
+        &mut cluster,
+        Action::MembershipChangeStarted(MembershipChange::Remove { id: 3 }),
+    ) {
         Response::Started(index) => index,
         other => panic!("{other:?}"),
     };
-    assert_eq!((last(&cluster).outcome.word(), last(&cluster).ended), ("started", None));
+    assert_eq!(
+        (last(&cluster).outcome.word(), last(&cluster).ended),
+        ("started", None)
+    );
     cluster.now += 1500;
     let ended = |outcome| Action::MembershipChangeEnded { started, outcome };
     let text = "é".repeat(400);
-    assert_eq!(cluster.apply(ended(AuditOutcome::Unknown(text))), Response::Done);
-    let entry = last(&cluster);
-    assert_eq!((entry.outcome.why().len(), entry.ended.unwrap().at), (500, LogTime(1500)));
-    // A node that got no answer sends it again; an index may name another entry.
-    assert_eq!(cluster.apply(ended(AuditOutcome::Done)), Response::Unchanged);
     assert_eq!(
-        cluster.apply(Action::MembershipChangeEnded { started: 999, outcome: AuditOutcome::Done }),
+        cluster.apply(ended(AuditOutcome::Unknown(text))),
+        Response::Done
+    );
+    let entry = last(&cluster);
+    assert_eq!(
+        (entry.outcome.why().len(), entry.ended.unwrap().at),
+        (500, LogTime(1500))
+    );
+    // A node that got no answer sends it again; an index may name another entry.
+    assert_eq!(
+        cluster.apply(ended(AuditOutcome::Done)),
+        Response::Unchanged
+    );
+    assert_eq!(
+        cluster.apply(Action::MembershipChangeEnded {
+            started: 999,
+            outcome: AuditOutcome::Done
+        }),
         Response::Unchanged
     );
     assert_eq!(last(&cluster).outcome.word(), "unknown");
@@ -101,7 +179,11 @@ fn old_entries_are_dropped_and_the_rest_survives_a_snapshot() {
     }
     let audit = &cluster.state.audit;
     assert_eq!((audit.entries.len(), audit.forgotten), (AUDIT_LIMIT, 5));
-    assert_eq!(audit.entries.front().unwrap().at.index, 7, "the sixth action; the first entry is the membership");
+    assert_eq!(
+        audit.entries.front().unwrap().at.index,
+        7,
+        "the sixth action; the first entry is the membership"
+    );
     let mut written = vec![];
     ciborium::into_writer(&cluster.state, &mut written).unwrap();
     let read: State = ciborium::from_reader(&written[..]).unwrap();

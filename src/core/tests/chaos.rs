@@ -45,7 +45,9 @@ const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 fn play(cluster: &mut Cluster, step: &Move) {
     let app = || "app".parse::<ServiceName>().unwrap();
     match step {
-        Move::Sees(node, endpoint, outcome, count) => drop(cluster.sees(*node, *endpoint, *outcome, *count)),
+        Move::Sees(node, endpoint, outcome, count) => {
+            drop(cluster.sees(*node, *endpoint, *outcome, *count))
+        }
         Move::Blind(node) => drop(cluster.report(*node, vec![], Some("blind".into()))),
         Move::Elect => cluster.elect(),
         Move::Time(ms) => cluster.pass_time(Duration::from_millis(*ms)),
@@ -53,8 +55,16 @@ fn play(cluster: &mut Cluster, step: &Move) {
         Move::Step => drop(cluster.step()),
         Move::Settle => {
             let epoch = cluster.service("app").epoch;
-            cluster.apply(Action::Written { service: app(), epoch, receipts: BTreeMap::new() });
-            cluster.apply(Action::Observed { service: app(), epoch, answers: vec![] });
+            cluster.apply(Action::Written {
+                service: app(),
+                epoch,
+                receipts: BTreeMap::new(),
+            });
+            cluster.apply(Action::Observed {
+                service: app(),
+                epoch,
+                answers: vec![],
+            });
         }
         Move::Manual(region, force) => {
             let overrides: &[&str] = if *force { &["candidate-up"] } else { &[] };
@@ -62,15 +72,28 @@ fn play(cluster: &mut Cluster, step: &Move) {
         }
         Move::Propose(epoch, region) => {
             let to = REGIONS[*region].parse().unwrap();
-            let intent = Intent { service: app(), epoch: Epoch(*epoch), to, cause: Cause::Failover };
+            let intent = Intent {
+                service: app(),
+                epoch: Epoch(*epoch),
+                to,
+                cause: Cause::Failover,
+            };
             cluster.apply(Action::Authorise(intent));
         }
         Move::Freeze(is_service) => {
-            let freeze = Freeze { by: "ann".into(), reason: "works".into() };
-            cluster.apply(Action::Freeze { service: is_service.then(app), freeze });
+            let freeze = Freeze {
+                by: "ann".into(),
+                reason: "works".into(),
+            };
+            cluster.apply(Action::Freeze {
+                service: is_service.then(app),
+                freeze,
+            });
         }
         Move::Abort(region) => drop(cluster.apply(cluster.abort("app", REGIONS[*region]))),
-        Move::Unfreeze(is_service) => drop(cluster.apply(Action::Unfreeze { service: is_service.then(app) })),
+        Move::Unfreeze(is_service) => drop(cluster.apply(Action::Unfreeze {
+            service: is_service.then(app),
+        })),
     }
 }
 

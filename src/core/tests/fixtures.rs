@@ -6,21 +6,36 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::{
-    Action, Cause, Check, Command, DriftPolicy, EndpointId, Epoch, Failback, GateUnknown, Intent, LogTime, NodeId,
-    Outcome, Policy, Position, Probe, Quorum, Record, RecordType, RecordValue, Region, Report, Response, Run, Service,
-    ServiceName, ServiceState, State, Target, TcpCheck,
+    Action, Cause, Check, Command, DriftPolicy, EndpointId, Epoch, Failback, GateUnknown, Intent,
+    LogTime, NodeId, Outcome, Policy, Position, Probe, Quorum, Record, RecordType, RecordValue,
+    Region, Report, Response, Run, Service, ServiceName, ServiceState, State, Target, TcpCheck,
 };
 
 pub fn probe() -> Probe {
-    let target = Target { host: "192.0.2.1".into(), port: 80 };
-    let check = Check::Tcp(TcpCheck { target, send: None, expect: None });
-    Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check: check.into() }
+    let target = Target {
+        host: "192.0.2.1".into(),
+        port: 80,
+    };
+    let check = Check::Tcp(TcpCheck {
+        target,
+        send: None,
+        expect: None,
+    });
+    Probe {
+        interval: Duration::from_secs(2),
+        timeout: Duration::from_secs(1),
+        check: check.into(),
+    }
 }
 
 pub fn service(name: &str, regions: &[&str]) -> Service {
     let region = |(i, name): (usize, &&str)| Region {
         name: name.parse().unwrap(),
-        values: [(RecordType::A, [RecordValue::A([192, 0, 2, u8::try_from(i).unwrap()].into())].into())].into(),
+        values: [(
+            RecordType::A,
+            [RecordValue::A([192, 0, 2, u8::try_from(i).unwrap()].into())].into(),
+        )]
+        .into(),
         probes: vec![probe()],
         dynamodb: None,
     };
@@ -82,10 +97,17 @@ fn sentences(value: &Value) -> Vec<String> {
 /// Every test checks that the state has no sentence of its own. Other releases would word it differently.
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let is_logged = |part: &str| self.logged.iter().any(|text| text.contains(part.trim_start_matches(['+', '-'])));
+        let is_logged = |part: &str| {
+            self.logged
+                .iter()
+                .any(|text| text.contains(part.trim_start_matches(['+', '-'])))
+        };
         for text in sentences(&serde_json::to_value(&self.state).unwrap()) {
             let has_own_words = !text.split(", ").all(is_logged) && !std::thread::panicking();
-            assert!(!has_own_words, "no entry has `{text}`: use a value such as `Sentence`");
+            assert!(
+                !has_own_words,
+                "no entry has `{text}`: use a value such as `Sentence`"
+            );
         }
     }
 }
@@ -93,7 +115,10 @@ impl Drop for Cluster {
 impl Cluster {
     pub fn new(sites: &[(NodeId, &str)]) -> Self {
         let mut state = State::default();
-        let voters = sites.iter().map(|(node, site)| (*node, site.parse().unwrap())).collect();
+        let voters = sites
+            .iter()
+            .map(|(node, site)| (*node, site.parse().unwrap()))
+            .collect();
         state.set_voters(Position { term: 1, index: 1 }, voters);
         Self {
             state,
@@ -117,7 +142,12 @@ impl Cluster {
             cluster.apply_service(service);
             let to = service.regions[0].name.clone();
             let epoch = Epoch(1);
-            cluster.apply(Action::Authorise(Intent { service: service.name.clone(), epoch, to, cause: Cause::Adopt }));
+            cluster.apply(Action::Authorise(Intent {
+                service: service.name.clone(),
+                epoch,
+                to,
+                cause: Cause::Adopt,
+            }));
             cluster.settle(service.name.as_str());
         }
         for node in 1..=3 {
@@ -130,23 +160,46 @@ impl Cluster {
 
     pub fn apply(&mut self, action: Action) -> Response {
         self.index += 1;
-        let command = Command { at: LogTime(self.now), wall: 0, action };
-        self.logged.extend(sentences(&serde_json::to_value(&command).unwrap()));
-        self.state.apply(Position { term: self.term, index: self.index }, &command)
+        let command = Command {
+            at: LogTime(self.now),
+            wall: 0,
+            action,
+        };
+        self.logged
+            .extend(sentences(&serde_json::to_value(&command).unwrap()));
+        self.state.apply(
+            Position {
+                term: self.term,
+                index: self.index,
+            },
+            &command,
+        )
     }
 
     /// Bob applies a service file, and confirms whatever it changes.
     pub fn apply_service(&mut self, service: &Service) -> Response {
         let confirmed = self.state.effect(service).digest();
         let (service, source, by) = (Box::new(service.clone()), String::new(), "bob".into());
-        self.apply(Action::ApplyService { service, source, by, confirmed })
+        self.apply(Action::ApplyService {
+            service,
+            source,
+            by,
+            confirmed,
+        })
     }
 
     /// One run from one node: full in a new term, else a delta.
     pub fn sees(&mut self, node: NodeId, endpoint: u32, outcome: Outcome, count: u32) -> Response {
         let endpoint = EndpointId(endpoint);
-        let run =
-            Run { endpoint, number: 1, outcome, count, before: None, reason: "timeout".into(), dependencies: vec![] };
+        let run = Run {
+            endpoint,
+            number: 1,
+            outcome,
+            count,
+            before: None,
+            reason: "timeout".into(),
+            dependencies: vec![],
+        };
         self.report(node, vec![run], None)
     }
 
@@ -156,20 +209,49 @@ impl Cluster {
     }
 
     pub(crate) fn draft(&mut self, node: NodeId, runs: Vec<Run>, blind: Option<String>) -> Report {
-        let held = self.state.observations.get(&node).filter(|view| view.term == self.term);
-        let base = self.seqs.get(&node).copied().filter(|_| self.terms.get(&node) == Some(&self.term));
-        let rest = held.map_or(0, |v| v.runs.keys().filter(|id| runs.iter().all(|run| run.endpoint != **id)).count());
+        let held = self
+            .state
+            .observations
+            .get(&node)
+            .filter(|view| view.term == self.term);
+        let base = self
+            .seqs
+            .get(&node)
+            .copied()
+            .filter(|_| self.terms.get(&node) == Some(&self.term));
+        let rest = held.map_or(0, |v| {
+            v.runs
+                .keys()
+                .filter(|id| runs.iter().all(|run| run.endpoint != **id))
+                .count()
+        });
         let unchanged = u32::try_from(if base.is_some() { rest } else { 0 }).unwrap();
         let seq = self.seqs.get(&node).map_or(1, |seq| seq + 1);
         self.seqs.insert(node, seq);
         self.terms.insert(node, self.term);
-        Report { node, seq, base, blind, runs, unchanged, ..Report::default() }
+        Report {
+            node,
+            seq,
+            base,
+            blind,
+            runs,
+            unchanged,
+            ..Report::default()
+        }
     }
 
     /// Every node that reported in this term sends a heartbeat, all in one entry.
     pub fn heartbeats(&mut self) {
-        let nodes: Vec<_> = self.terms.iter().filter(|(_, term)| **term == self.term).map(|(node, _)| *node).collect();
-        let reports = nodes.into_iter().map(|node| self.draft(node, vec![], None)).collect();
+        let nodes: Vec<_> = self
+            .terms
+            .iter()
+            .filter(|(_, term)| **term == self.term)
+            .map(|(node, _)| *node)
+            .collect();
+        let reports = nodes
+            .into_iter()
+            .map(|node| self.draft(node, vec![], None))
+            .collect();
         self.apply(Action::Reports(reports));
     }
 
@@ -181,9 +263,15 @@ impl Cluster {
     /// Time passes while one node is silent; with 0, all are.
     pub fn silence(&mut self, silent: NodeId, span: Duration) {
         self.now += u64::try_from(span.as_millis()).unwrap();
-        let heard = self.terms.iter().filter(|(node, term)| silent > 0 && **node != silent && **term == self.term);
+        let heard = self
+            .terms
+            .iter()
+            .filter(|(node, term)| silent > 0 && **node != silent && **term == self.term);
         let heard: Vec<_> = heard.map(|(node, _)| *node).collect();
-        let reports = heard.into_iter().map(|node| self.draft(node, vec![], None)).collect();
+        let reports = heard
+            .into_iter()
+            .map(|node| self.draft(node, vec![], None))
+            .collect();
         self.apply(Action::Reports(reports));
     }
 
@@ -195,14 +283,33 @@ impl Cluster {
     /// Proposes what is due.
     pub fn step(&mut self) -> Vec<Response> {
         let due = self.state.due();
-        due.into_iter().map(|intent| self.apply(Action::Authorise(intent))).collect()
+        due.into_iter()
+            .map(|intent| self.apply(Action::Authorise(intent)))
+            .collect()
     }
 
     pub fn settle(&mut self, name: &str) {
-        let (service, epoch) = (name.parse::<ServiceName>().unwrap(), self.service(name).epoch);
+        let (service, epoch) = (
+            name.parse::<ServiceName>().unwrap(),
+            self.service(name).epoch,
+        );
         let receipts = BTreeMap::new();
-        assert_eq!(self.apply(Action::Written { service: service.clone(), epoch, receipts }), Response::Done);
-        assert_eq!(self.apply(Action::Observed { service, epoch, answers: vec![] }), Response::Done);
+        assert_eq!(
+            self.apply(Action::Written {
+                service: service.clone(),
+                epoch,
+                receipts
+            }),
+            Response::Done
+        );
+        assert_eq!(
+            self.apply(Action::Observed {
+                service,
+                epoch,
+                answers: vec![]
+            }),
+            Response::Done
+        );
     }
 
     pub fn service(&self, name: &str) -> &ServiceState {
@@ -216,12 +323,25 @@ impl Cluster {
             overrides: overrides.iter().map(|rule| rule.parse().unwrap()).collect(),
         };
         let epoch = self.service(name).epoch.next();
-        Action::Authorise(Intent { service: name.parse().unwrap(), epoch, to: to.parse().unwrap(), cause })
+        Action::Authorise(Intent {
+            service: name.parse().unwrap(),
+            epoch,
+            to: to.parse().unwrap(),
+            cause,
+        })
     }
 
     pub fn abort(&self, name: &str, to: &str) -> Action {
-        let cause = Cause::Abort { by: "ann".into(), reason: "a false alarm".into() };
+        let cause = Cause::Abort {
+            by: "ann".into(),
+            reason: "a false alarm".into(),
+        };
         let epoch = self.service(name).epoch.next();
-        Action::Authorise(Intent { service: name.parse().unwrap(), epoch, to: to.parse().unwrap(), cause })
+        Action::Authorise(Intent {
+            service: name.parse().unwrap(),
+            epoch,
+            to: to.parse().unwrap(),
+            cause,
+        })
     }
 }

@@ -11,7 +11,11 @@ const ABLE: Zones = [None, None];
 const FAILING: Zones = [Some("BADSIG"), None];
 
 fn checks(zones: Zones) -> BTreeMap<String, Option<String>> {
-    ["a", "b"].map(str::to_owned).into_iter().zip(zones.map(|error| error.map(str::to_owned))).collect()
+    ["a", "b"]
+        .map(str::to_owned)
+        .into_iter()
+        .zip(zones.map(|error| error.map(str::to_owned)))
+        .collect()
 }
 
 /// Three nodes, of which 2 and 3 report these checks. Node 1 leads.
@@ -23,9 +27,18 @@ fn cluster(second: Zones, third: Zones) -> Cluster {
 }
 
 fn reports(cluster: &mut Cluster, node: NodeId, zones: Zones, blind: Option<&str>) {
-    let self_check = Some(SelfCheck { zones: checks(zones), ..SelfCheck::default() });
-    let report = Report { self_check, ..cluster.draft(node, vec![], blind.map(str::to_owned)) };
-    assert_eq!(cluster.apply(Action::Reports(vec![report])), Response::Reports { needs_full: vec![] });
+    let self_check = Some(SelfCheck {
+        zones: checks(zones),
+        ..SelfCheck::default()
+    });
+    let report = Report {
+        self_check,
+        ..cluster.draft(node, vec![], blind.map(str::to_owned))
+    };
+    assert_eq!(
+        cluster.apply(Action::Reports(vec![report])),
+        Response::Reports { needs_full: vec![] }
+    );
 }
 
 fn target(cluster: &Cluster, own: Zones) -> Option<NodeId> {
@@ -39,8 +52,20 @@ fn leadership_goes_to_a_node_that_can_write_where_the_leader_cannot() {
         ("node 2 can", ABLE, FAILING, FAILING, Some(2)),
         ("node 3 can", FAILING, ABLE, FAILING, Some(3)),
         ("no node can", FAILING, FAILING, FAILING, None),
-        ("node 2 cannot write where the leader can", other, FAILING, FAILING, None),
-        ("nobody can write to the other zone", other, FAILING, [Some("BADSIG"), Some("REFUSED")], Some(2)),
+        (
+            "node 2 cannot write where the leader can",
+            other,
+            FAILING,
+            FAILING,
+            None,
+        ),
+        (
+            "nobody can write to the other zone",
+            other,
+            FAILING,
+            [Some("BADSIG"), Some("REFUSED")],
+            Some(2),
+        ),
     ] {
         assert_eq!(target(&cluster(second, third), own), expected, "{name}");
     }
@@ -50,13 +75,21 @@ fn leadership_goes_to_a_node_that_can_write_where_the_leader_cannot() {
 fn a_node_without_a_current_check_does_not_get_it() {
     let mut nodes = Cluster::three();
     nodes.report(2, vec![], None);
-    assert_eq!(target(&nodes, FAILING), None, "node 2 has not checked anything");
+    assert_eq!(
+        target(&nodes, FAILING),
+        None,
+        "node 2 has not checked anything"
+    );
     reports(&mut nodes, 2, ABLE, Some("1 of 1 controls fails"));
     assert_eq!(target(&nodes, FAILING), None, "node 2 is blind");
     reports(&mut nodes, 2, ABLE, None);
     assert_eq!(target(&nodes, FAILING), Some(2));
     nodes.elect();
-    assert_eq!(target(&nodes, FAILING), None, "no node has reported in this term");
+    assert_eq!(
+        target(&nodes, FAILING),
+        None,
+        "no node has reported in this term"
+    );
 }
 
 #[test]
@@ -73,10 +106,21 @@ fn handovers_are_half_a_minute_apart() {
     let mut nodes = cluster(ABLE, ABLE);
     let transfer = |by| Action::Audited {
         by,
-        action: Box::new(Action::MembershipChangeStarted(MembershipChange::Transfer { to: 1, reason: String::new() })),
+        action: Box::new(Action::MembershipChangeStarted(
+            MembershipChange::Transfer {
+                to: 1,
+                reason: String::new(),
+            },
+        )),
     };
-    nodes.apply(transfer(Actor { name: "ann".into(), role: "admin".into() }));
-    assert!(target(&nodes, FAILING).is_some(), "a person's transfer is no handover");
+    nodes.apply(transfer(Actor {
+        name: "ann".into(),
+        role: "admin".into(),
+    }));
+    assert!(
+        target(&nodes, FAILING).is_some(),
+        "a person's transfer is no handover"
+    );
     nodes.apply(transfer(Actor::cluster()));
     assert_eq!(target(&nodes, FAILING), None);
     nodes.pass_time(Duration::from_secs(29));

@@ -19,25 +19,53 @@ fn a_probe_that_never_passed_takes_no_region_down() {
     let mut app = service("app", &["eu", "us"]);
     app.regions[0].probes[0].timeout = Duration::from_millis(7);
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    let (edited, eu) = (cluster.service("app").endpoints[0][0].0, "eu".parse().unwrap());
-    assert_eq!(cluster.state.catalogue().endpoints.len(), 3, "the old probe goes on");
+    let (edited, eu) = (
+        cluster.service("app").endpoints[0][0].0,
+        "eu".parse().unwrap(),
+    );
+    assert_eq!(
+        cluster.state.catalogue().endpoints.len(),
+        3,
+        "the old probe goes on"
+    );
     for node in [1, 2, 3] {
         cluster.sees(node, edited, Fail, 9);
     }
-    assert_eq!(cluster.service("app").verdict(&eu), Verdict::Up, "the old probe passes");
+    assert_eq!(
+        cluster.service("app").verdict(&eu),
+        Verdict::Up,
+        "the old probe passes"
+    );
     assert_eq!(cluster.step(), []);
     let why = cluster.state.not_protected(cluster.service("app")).unwrap();
-    assert_eq!(why, "probe 1 of eu has passed from 0 of 3 sites: timeout (the earlier probe still counts)");
-    assert_eq!(cluster.state.site_votes(cluster.service("app"), &eu)[0].reason, "1 of 1 probes pass");
-    let conclusion = cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion;
-    assert_eq!(conclusion, format!("eu is up at 3 of 3 sites. No switch is planned. Not protected: {why}."));
+    assert_eq!(
+        why,
+        "probe 1 of eu has passed from 0 of 3 sites: timeout (the earlier probe still counts)"
+    );
+    assert_eq!(
+        cluster.state.site_votes(cluster.service("app"), &eu)[0].reason,
+        "1 of 1 probes pass"
+    );
+    let conclusion = cluster
+        .state
+        .explain(&"app".parse().unwrap(), None)
+        .unwrap()
+        .conclusion;
+    assert_eq!(
+        conclusion,
+        format!("eu is up at 3 of 3 sites. No switch is planned. Not protected: {why}.")
+    );
     cluster.elect();
     for node in [1, 2, 3] {
         cluster.sees(node, US, Pass, 2);
         cluster.sees(node, edited, Fail, 9);
         cluster.sees(node, EU, Fail, 3);
     }
-    assert_eq!(cluster.service("app").verdict(&eu), Verdict::Down, "both fail");
+    assert_eq!(
+        cluster.service("app").verdict(&eu),
+        Verdict::Down,
+        "both fail"
+    );
     assert_eq!(cluster.step().len(), 1);
 }
 
@@ -46,10 +74,16 @@ fn only_the_first_probes_that_never_passed_are_named() {
     let mut cluster = app();
     let mut app = service("app", &["eu", "us"]);
     let probe = app.regions[0].probes[0].clone();
-    app.regions[0].probes.extend((1..=5).map(|ms| Probe { timeout: Duration::from_millis(ms), ..probe.clone() }));
+    app.regions[0].probes.extend((1..=5).map(|ms| Probe {
+        timeout: Duration::from_millis(ms),
+        ..probe.clone()
+    }));
     assert_eq!(cluster.apply_service(&app), Response::Done);
     let why = cluster.state.not_protected(cluster.service("app")).unwrap();
-    assert!(why.matches("has passed from").count() == 3 && why.ends_with("; and 2 more"), "{why}");
+    assert!(
+        why.matches("has passed from").count() == 3 && why.ends_with("; and 2 more"),
+        "{why}"
+    );
 }
 
 #[test]
@@ -58,23 +92,46 @@ fn a_proven_probe_decides_alone() {
     let mut app = service("app", &["eu", "us"]);
     app.regions[0].probes[0].timeout = Duration::from_millis(7);
     cluster.apply_service(&app);
-    let (edited, eu) = (cluster.service("app").endpoints[0][0].0, "eu".parse().unwrap());
+    let (edited, eu) = (
+        cluster.service("app").endpoints[0][0].0,
+        "eu".parse().unwrap(),
+    );
     cluster.sees(1, edited, Pass, 1);
     cluster.sees(2, edited, Pass, 1);
-    assert_eq!(cluster.state.catalogue().endpoints.len(), 2, "a quorum has seen it pass: the old one is gone");
+    assert_eq!(
+        cluster.state.catalogue().endpoints.len(),
+        2,
+        "a quorum has seen it pass: the old one is gone"
+    );
     assert_eq!(cluster.state.not_protected(cluster.service("app")), None);
     for node in [1, 3] {
         cluster.sees(node, edited, Fail, 3);
     }
-    assert_eq!(cluster.service("app").verdict(&eu), Verdict::Undecided, "site c never saw it pass");
+    assert_eq!(
+        cluster.service("app").verdict(&eu),
+        Verdict::Undecided,
+        "site c never saw it pass"
+    );
     cluster.sees(2, edited, Fail, 3);
     assert_eq!(cluster.service("app").verdict(&eu), Verdict::Down);
     // A site that joins later counts at once, because a quorum had seen the probe pass.
-    let position = Position { term: 1, index: cluster.index };
-    let voters = [(1, "a".parse().unwrap()), (3, "c".parse().unwrap()), (4, "d".parse().unwrap())].into();
+    let position = Position {
+        term: 1,
+        index: cluster.index,
+    };
+    let voters = [
+        (1, "a".parse().unwrap()),
+        (3, "c".parse().unwrap()),
+        (4, "d".parse().unwrap()),
+    ]
+    .into();
     cluster.state.set_voters(position, voters);
     cluster.sees(4, edited, Fail, 3);
-    assert_eq!(cluster.service("app").verdict(&eu), Verdict::Down, "sites a and d");
+    assert_eq!(
+        cluster.service("app").verdict(&eu),
+        Verdict::Down,
+        "sites a and d"
+    );
     cluster.state.check().unwrap();
 }
 
@@ -97,18 +154,39 @@ fn a_lower_threshold_counts_at_once() {
 fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not() {
     let mut cluster = app();
     cluster.pass_time(Duration::from_secs(601));
-    let (eu, us) = ("eu".parse::<RegionName>().unwrap(), "us".parse::<RegionName>().unwrap());
-    let answer = |cluster: &Cluster, region| cluster.state.answer_outside_change(cluster.service("app"), &[region]);
+    let (eu, us) = (
+        "eu".parse::<RegionName>().unwrap(),
+        "us".parse::<RegionName>().unwrap(),
+    );
+    let answer = |cluster: &Cluster, region| {
+        cluster
+            .state
+            .answer_outside_change(cluster.service("app"), &[region])
+    };
     let follow = answer(&cluster, &us).unwrap();
     assert_eq!((&follow.to, &follow.cause), (&us, &Cause::Outside));
-    assert_eq!(cluster.apply(Action::Authorise(follow)), Response::Authorised(Epoch(2)));
+    assert_eq!(
+        cluster.apply(Action::Authorise(follow)),
+        Response::Authorised(Epoch(2))
+    );
     cluster.settle("app");
     for node in [1, 2] {
         cluster.sees(node, EU, Fail, 3);
     }
     let restore = answer(&cluster, &eu).unwrap();
-    assert_eq!((&restore.to, &restore.cause), (&us, &Cause::Restore { changed_to: eu.clone() }));
-    assert_eq!(cluster.apply(Action::Authorise(restore)), Response::Authorised(Epoch(3)));
+    assert_eq!(
+        (&restore.to, &restore.cause),
+        (
+            &us,
+            &Cause::Restore {
+                changed_to: eu.clone()
+            }
+        )
+    );
+    assert_eq!(
+        cluster.apply(Action::Authorise(restore)),
+        Response::Authorised(Epoch(3))
+    );
     cluster.settle("app");
     let why = answer(&cluster, &eu).unwrap_err();
     assert!(why.contains("find out what changes it"), "{why}");
@@ -127,13 +205,22 @@ fn adopted(app: &Service) -> Cluster {
     let mut cluster = Cluster::three();
     cluster.apply_service(app);
     let (service, to) = ("app".parse().unwrap(), "eu".parse().unwrap());
-    cluster.apply(Action::Authorise(Intent { service, epoch: Epoch(1), to, cause: Cause::Adopt }));
+    cluster.apply(Action::Authorise(Intent {
+        service,
+        epoch: Epoch(1),
+        to,
+        cause: Cause::Adopt,
+    }));
     cluster.settle("app");
     cluster
 }
 
 fn conclusion(cluster: &Cluster) -> String {
-    cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion
+    cluster
+        .state
+        .explain(&"app".parse().unwrap(), None)
+        .unwrap()
+        .conclusion
 }
 
 #[test]
@@ -144,11 +231,19 @@ fn a_service_that_is_created_during_an_outage_says_how_to_leave_it() {
         cluster.sees(node, US, Pass, 2);
     }
     let advice = "seen it pass. If eu is really down: `quoratectl switch start app --to us`.";
-    assert!(conclusion(&cluster).contains(advice), "{}", conclusion(&cluster));
+    assert!(
+        conclusion(&cluster).contains(advice),
+        "{}",
+        conclusion(&cluster)
+    );
     // One site is no quorum, however long the outage lasts.
     cluster.sees(1, EU, Pass, 1);
     cluster.sees(1, EU, Fail, 9);
-    assert!(conclusion(&cluster).contains(advice), "{}", conclusion(&cluster));
+    assert!(
+        conclusion(&cluster).contains(advice),
+        "{}",
+        conclusion(&cluster)
+    );
 }
 
 #[test]
@@ -166,9 +261,20 @@ fn a_probe_that_never_passed_hides_no_failures_of_another_one() {
         cluster.sees(node, proven, Fail, 1);
     }
     let explanation = cluster.state.explain(&app.name, None).unwrap();
-    assert!(explanation.conclusion.contains("No switch yet: one to us could come in"), "{}", explanation.conclusion);
-    assert!(explanation.forecast > Some(cluster.state.log_time), "two more failures are needed");
-    let votes = cluster.state.site_votes(cluster.service("app"), &app.regions[0].name);
+    assert!(
+        explanation
+            .conclusion
+            .contains("No switch yet: one to us could come in"),
+        "{}",
+        explanation.conclusion
+    );
+    assert!(
+        explanation.forecast > Some(cluster.state.log_time),
+        "two more failures are needed"
+    );
+    let votes = cluster
+        .state
+        .site_votes(cluster.service("app"), &app.regions[0].name);
     assert_eq!(votes[0].reason, "1 of 3 failures: timeout");
 }
 
@@ -181,14 +287,24 @@ fn a_standby_that_never_passed_is_neither_promised_nor_recommended() {
         cluster.sees(node, EU, Fail, 3);
     }
     let text = conclusion(&cluster);
-    assert!(text.contains("No switch: eu stays active.") && text.contains("Only if you know that us works"), "{text}");
+    assert!(
+        text.contains("No switch: eu stays active.")
+            && text.contains("Only if you know that us works"),
+        "{text}"
+    );
 }
 
 #[test]
 fn a_provider_that_cannot_be_read_is_part_of_the_conclusion() {
     let mut cluster = app();
-    cluster.apply(Action::Stalled { service: "app".parse().unwrap(), text: Some("BADSIG".to_owned()) });
-    assert_eq!(conclusion(&cluster), "eu is up at 3 of 3 sites. No switch is planned. A switch may fail: BADSIG.");
+    cluster.apply(Action::Stalled {
+        service: "app".parse().unwrap(),
+        text: Some("BADSIG".to_owned()),
+    });
+    assert_eq!(
+        conclusion(&cluster),
+        "eu is up at 3 of 3 sites. No switch is planned. A switch may fail: BADSIG."
+    );
 }
 
 #[test]
@@ -201,10 +317,18 @@ fn drift_is_explained_first_and_with_its_command() {
     }
     for (mut cluster, live) in [(app(), "eu"), (not_adopted, "us")] {
         let text = Some("it answers 192.0.2.99".to_owned());
-        cluster.apply(Action::Drift { service: "app".parse().unwrap(), text, is_foreign: true });
+        cluster.apply(Action::Drift {
+            service: "app".parse().unwrap(),
+            text,
+            is_foreign: true,
+        });
         let text = conclusion(&cluster);
-        assert!(text.starts_with("The record ") && text.contains("--override drift`"), "{text}");
-        let advice = format!("192.0.2.99. To overwrite it: `quoratectl switch start app --to {live} ");
+        assert!(
+            text.starts_with("The record ") && text.contains("--override drift`"),
+            "{text}"
+        );
+        let advice =
+            format!("192.0.2.99. To overwrite it: `quoratectl switch start app --to {live} ");
         assert!(text.contains(&advice), "{text}");
     }
 }

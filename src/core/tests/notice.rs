@@ -17,7 +17,10 @@ fn tell(cluster: &mut Cluster) -> Vec<String> {
     let pending = cluster.state.notices.pending("chat");
     let texts = pending.iter().map(|notice| notice.text.clone()).collect();
     if let Some(last) = pending.last() {
-        cluster.apply(Action::NoticesDelivered { channel: "chat".into(), up_to: last.index });
+        cluster.apply(Action::NoticesDelivered {
+            channel: "chat".into(),
+            up_to: last.index,
+        });
     }
     texts
 }
@@ -25,15 +28,28 @@ fn tell(cluster: &mut Cluster) -> Vec<String> {
 #[test]
 fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
-    assert_eq!(tell(&mut cluster), [""; 0], "all is well, and an adoption is no news");
+    assert_eq!(
+        tell(&mut cluster),
+        [""; 0],
+        "all is well, and an adoption is no news"
+    );
     let [west, east] = [0, 1].map(|i| cluster.state.catalogue().endpoints[i].id.0);
     for node in 1..=3 {
         cluster.sees(node, west, Outcome::Fail, 3);
     }
-    assert_eq!(tell(&mut cluster), ["app: region west is down (3 of 3 sites report it down)"]);
+    assert_eq!(
+        tell(&mut cluster),
+        ["app: region west is down (3 of 3 sites report it down)"]
+    );
     cluster.elect();
     // It voids all opinions, so that nothing is protected for a moment. `node/notices.rs` waits before it says so.
-    assert!(cluster.state.news().remove(&Topic::NotProtected("app".parse().unwrap())).is_some());
+    assert!(
+        cluster
+            .state
+            .news()
+            .remove(&Topic::NotProtected("app".parse().unwrap()))
+            .is_some()
+    );
     for node in 1..=3 {
         cluster.sees(node, west, Outcome::Fail, 4);
         cluster.sees(node, east, Outcome::Pass, 4);
@@ -45,28 +61,47 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     // The leader is lost before it says a word, and its successor finds the switch done.
     cluster.settle("app");
     let texts = tell(&mut cluster);
-    assert_eq!(texts, ["failover app: west -> east (3 of 3 sites report west down)"]);
+    assert_eq!(
+        texts,
+        ["failover app: west -> east (3 of 3 sites report west down)"]
+    );
     assert!(tell(&mut cluster)[0].starts_with("app: DNS answers east, "));
     for node in 1..=3 {
         cluster.sees(node, west, Outcome::Pass, 2);
     }
-    assert_eq!(tell(&mut cluster), ["app: region west is up again (3 of 3 sites report it up)"]);
+    assert_eq!(
+        tell(&mut cluster),
+        ["app: region west is up again (3 of 3 sites report it up)"]
+    );
     assert_eq!(tell(&mut cluster), [""; 0]);
 }
 
 #[test]
 fn a_new_channel_learns_what_is_not_over() {
     let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
-    let freeze = Freeze { by: "ada".into(), reason: "a migration".to_owned().into() };
-    cluster.apply(Action::Freeze { service: Some("app".parse().unwrap()), freeze });
+    let freeze = Freeze {
+        by: "ada".into(),
+        reason: "a migration".to_owned().into(),
+    };
+    cluster.apply(Action::Freeze {
+        service: Some("app".parse().unwrap()),
+        freeze,
+    });
     let frozen = "app: automatic switches are stopped by ada: a migration";
     assert_eq!(tell(&mut cluster), [frozen]);
     let pending = |cluster: &Cluster| cluster.state.notices.pending("pager").len();
     assert_eq!(pending(&cluster), 1);
-    cluster.apply(Action::Unfreeze { service: Some("app".parse().unwrap()) });
-    assert_eq!(tell(&mut cluster), ["app: automatic switches are allowed again"]);
+    cluster.apply(Action::Unfreeze {
+        service: Some("app".parse().unwrap()),
+    });
+    assert_eq!(
+        tell(&mut cluster),
+        ["app: automatic switches are allowed again"]
+    );
     assert_eq!(pending(&cluster), 0);
-    cluster.apply(Action::RemoveService { service: "app".parse().unwrap() });
+    cluster.apply(Action::RemoveService {
+        service: "app".parse().unwrap(),
+    });
     assert_eq!(tell(&mut cluster), [""; 0]);
 }
 
@@ -78,6 +113,14 @@ fn a_site_that_sees_nothing_protects_nothing() {
     cluster.report(1, vec![], Some("its controls fail".into()));
     assert_eq!(why(&cluster), None, "two sites are enough");
     cluster.report(2, vec![], Some("its controls fail".into()));
-    assert_eq!(why(&cluster).unwrap(), "only 1 of 3 sites report probe results, and 2 must agree");
-    assert!(cluster.state.news().contains_key(&Topic::NotProtected("app".parse().unwrap())));
+    assert_eq!(
+        why(&cluster).unwrap(),
+        "only 1 of 3 sites report probe results, and 2 must agree"
+    );
+    assert!(
+        cluster
+            .state
+            .news()
+            .contains_key(&Topic::NotProtected("app".parse().unwrap()))
+    );
 }

@@ -1,6 +1,8 @@
 //! Rollouts and practice: every step once, and traffic away from a region that is worse.
 
-use super::{super::guard::*, super::notice::Topic, super::rollout::*, super::rules::RuleOutcome, *};
+use super::{
+    super::guard::*, super::notice::Topic, super::rollout::*, super::rules::RuleOutcome, *,
+};
 use Outcome::{Fail, Pass};
 
 const BLUE: u32 = 0;
@@ -8,30 +10,66 @@ const GREEN: u32 = 1;
 const MINUTE: Duration = Duration::from_mins(1);
 
 fn guard(unknown_returns: bool) -> Guard {
-    let limit = Limit { most: Some(Number(1.0)), times: None };
-    let source = GuardSource::Json { path: "/stats".into(), pointer: "/errors".into(), limit };
-    Guard { name: "errors".parse().unwrap(), source, interval: Duration::from_secs(10), unknown_returns }
+    let limit = Limit {
+        most: Some(Number(1.0)),
+        times: None,
+    };
+    let source = GuardSource::Json {
+        path: "/stats".into(),
+        pointer: "/errors".into(),
+        limit,
+    };
+    Guard {
+        name: "errors".parse().unwrap(),
+        source,
+        interval: Duration::from_secs(10),
+        unknown_returns,
+    }
 }
 
 fn rolling(guards: Vec<Guard>) -> Cluster {
-    let mut cluster = Cluster::serving(&[Service { guards, ..service("app", &["blue", "green"]) }]);
+    let mut cluster = Cluster::serving(&[Service {
+        guards,
+        ..service("app", &["blue", "green"])
+    }]);
     assert_eq!(cluster.apply(start("5,25,100")), Response::Done);
     cluster
 }
 
 fn change(change: RolloutChange) -> Action {
-    Action::Rollout { service: "app".parse().unwrap(), change }
+    Action::Rollout {
+        service: "app".parse().unwrap(),
+        change,
+    }
 }
 
 fn start(steps: &str) -> Action {
     let (to, by, reason) = ("green".parse().unwrap(), "ann".into(), "version 42".into());
-    change(RolloutChange::Start(RolloutPlan { to, steps: steps.parse().unwrap(), every: MINUTE, by, reason }))
+    change(RolloutChange::Start(RolloutPlan {
+        to,
+        steps: steps.parse().unwrap(),
+        every: MINUTE,
+        by,
+        reason,
+    }))
 }
 
 fn found(cluster: &Cluster, outcome: RuleOutcome) -> Action {
     let since = cluster.service("app").rollout.as_ref().unwrap().since;
-    let (guard, site, detail) = ("errors".parse().unwrap(), "a".parse().unwrap(), "7, at most 1 allowed".into());
-    change(RolloutChange::Guard { since, result: GuardResult { guard, site, outcome, detail } })
+    let (guard, site, detail) = (
+        "errors".parse().unwrap(),
+        "a".parse().unwrap(),
+        "7, at most 1 allowed".into(),
+    );
+    change(RolloutChange::Guard {
+        since,
+        result: GuardResult {
+            guard,
+            site,
+            outcome,
+            detail,
+        },
+    })
 }
 
 fn look(cluster: &mut Cluster, outcome: RuleOutcome) {
@@ -46,7 +84,12 @@ fn ends(cluster: &Cluster) -> RolloutStatus {
 fn traffic(cluster: &Cluster) -> (String, String) {
     let app = cluster.service("app");
     let answers = app.divided_answers(app.target().unwrap(), app.share());
-    let values: Vec<_> = answers[0].1.values.iter().map(ToString::to_string).collect();
+    let values: Vec<_> = answers[0]
+        .1
+        .values
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     (app.switches().next().unwrap().traffic(), values.join(", "))
 }
 
@@ -56,7 +99,14 @@ fn next(cluster: &mut Cluster) -> Option<String> {
     if authorised {
         cluster.settle("app");
     }
-    authorised.then(|| cluster.service("app").history.back().unwrap().describe(&"app".parse().unwrap()))
+    authorised.then(|| {
+        cluster
+            .service("app")
+            .history
+            .back()
+            .unwrap()
+            .describe(&"app".parse().unwrap())
+    })
 }
 
 #[test]
@@ -68,14 +118,32 @@ fn each_step_is_taken_once_whoever_leads() {
         ("green", "192.0.2.1"),
     ];
     for (i, (traffic_to, values)) in steps.into_iter().enumerate() {
-        let [due] = &cluster.state.due()[..] else { panic!("step {i} is due") };
+        let [due] = &cluster.state.due()[..] else {
+            panic!("step {i} is due")
+        };
         let step = Action::Authorise(due.clone());
-        assert!(matches!(cluster.apply(step.clone()), Response::Authorised(_)), "step {i}");
-        assert!(matches!(cluster.apply(step), Response::Refused(Refusal::Epoch { .. })), "not twice");
+        assert!(
+            matches!(cluster.apply(step.clone()), Response::Authorised(_)),
+            "step {i}"
+        );
+        assert!(
+            matches!(
+                cluster.apply(step),
+                Response::Refused(Refusal::Epoch { .. })
+            ),
+            "not twice"
+        );
         assert_eq!(traffic(&cluster), (traffic_to.into(), values.into()));
         // The leader is lost in the middle of the step, and its successor finishes it.
         cluster.elect();
-        for (node, region) in [(1, BLUE), (1, GREEN), (2, BLUE), (2, GREEN), (3, BLUE), (3, GREEN)] {
+        for (node, region) in [
+            (1, BLUE),
+            (1, GREEN),
+            (2, BLUE),
+            (2, GREEN),
+            (3, BLUE),
+            (3, GREEN),
+        ] {
             cluster.sees(node, region, Pass, 2);
         }
         assert_eq!(cluster.step(), [], "a step is under way");
@@ -94,7 +162,10 @@ fn each_step_is_taken_once_whoever_leads() {
     assert_eq!(cluster.step(), [], "the old region may go");
     let name: ServiceName = "app".parse().unwrap();
     assert_eq!(cluster.state.finished_rollouts(), [name]);
-    assert_eq!(cluster.apply(change(RolloutChange::Complete)), Response::Done);
+    assert_eq!(
+        cluster.apply(change(RolloutChange::Complete)),
+        Response::Done
+    );
     assert_eq!(ends(&cluster), RolloutStatus::Complete);
     assert_eq!(cluster.state.finished_rollouts(), []);
     assert_eq!(cluster.service("app").epoch, Epoch(4));
@@ -123,7 +194,11 @@ fn a_dead_region_loses_its_share_and_a_dead_old_region_all_of_it() {
     for node in 1..=2 {
         cluster.sees(node, BLUE, Fail, 3);
     }
-    assert!(next(&mut cluster).unwrap().starts_with("failover app: blue -> green"));
+    assert!(
+        next(&mut cluster)
+            .unwrap()
+            .starts_with("failover app: blue -> green")
+    );
     assert_eq!(traffic(&cluster), ("green".into(), "192.0.2.1".into()));
     assert_eq!(cluster.step(), [], "the rollout is over");
 }
@@ -134,8 +209,14 @@ fn a_change_outside_quorate_ends_a_rollout() {
     let mut cluster = rolling(vec![]);
     assert!(next(&mut cluster).is_some());
     let blue = "blue".parse().unwrap();
-    let follow = cluster.state.answer_outside_change(cluster.service("app"), &[&blue]).unwrap();
-    assert!(matches!(cluster.apply(Action::Authorise(follow)), Response::Authorised(_)));
+    let follow = cluster
+        .state
+        .answer_outside_change(cluster.service("app"), &[&blue])
+        .unwrap();
+    assert!(matches!(
+        cluster.apply(Action::Authorise(follow)),
+        Response::Authorised(_)
+    ));
     cluster.settle("app");
     assert_eq!(traffic(&cluster), ("blue".into(), "192.0.2.0".into()));
     assert!(matches!(ends(&cluster), RolloutStatus::Ended(_)));
@@ -145,7 +226,11 @@ fn a_change_outside_quorate_ends_a_rollout() {
 fn a_guard_returns_the_traffic_and_names_value_and_site() {
     for outcome in [RuleOutcome::Fail, RuleOutcome::Unknown] {
         let mut cluster = rolling(vec![guard(true)]);
-        assert_eq!(next(&mut cluster), None, "no traffic moves before the guards have looked");
+        assert_eq!(
+            next(&mut cluster),
+            None,
+            "no traffic moves before the guards have looked"
+        );
         look(&mut cluster, RuleOutcome::Unknown);
         assert_eq!(next(&mut cluster), None);
         look(&mut cluster, RuleOutcome::Pass);
@@ -165,7 +250,10 @@ fn a_rollout_waits_for_unknown_guards_a_pause_and_a_freeze() {
     let before_the_step = found(&cluster, RuleOutcome::Pass);
     next(&mut cluster);
     cluster.pass_time(MINUTE);
-    assert!(matches!(cluster.apply(before_the_step), Response::Refused(Refusal::NoRollout(_))));
+    assert!(matches!(
+        cluster.apply(before_the_step),
+        Response::Refused(Refusal::NoRollout(_))
+    ));
     let waits = |cluster: &Cluster| cluster.state.next_step(cluster.service("app")).unwrap_err();
     assert_eq!(waits(&cluster), "guard errors: no result yet");
     assert_eq!(
@@ -175,13 +263,23 @@ fn a_rollout_waits_for_unknown_guards_a_pause_and_a_freeze() {
     look(&mut cluster, RuleOutcome::Pass);
     assert!(cluster.state.next_step(cluster.service("app")).is_ok());
     cluster.pass_time(MINUTE);
-    assert_eq!(waits(&cluster), "guard errors: 7, at most 1 allowed", "an old result does not count");
+    assert_eq!(
+        waits(&cluster),
+        "guard errors: 7, at most 1 allowed",
+        "an old result does not count"
+    );
     look(&mut cluster, RuleOutcome::Pass);
     cluster.apply(change(RolloutChange::Pause));
     assert_eq!(waits(&cluster), "paused: `quoratectl rollout resume app`");
     cluster.apply(change(RolloutChange::Resume));
-    let freeze = Freeze { by: "ann".into(), reason: "lunch".into() };
-    cluster.apply(Action::Freeze { service: None, freeze });
+    let freeze = Freeze {
+        by: "ann".into(),
+        reason: "lunch".into(),
+    };
+    cluster.apply(Action::Freeze {
+        service: None,
+        freeze,
+    });
     assert_eq!(waits(&cluster), "rule frozen: cluster frozen by ann: lunch");
     look(&mut cluster, RuleOutcome::Fail);
     let kept = "errors of green is 7, at most 1 allowed, as a sees it, but traffic cannot return: cluster frozen by ann: lunch";
@@ -194,10 +292,19 @@ fn what_would_surprise_during_a_rollout_is_refused() {
     let mut cluster = rolling(vec![]);
     let under_way = Response::Refused(Refusal::RolloutUnderWay("green".parse().unwrap()));
     assert_eq!(cluster.apply(start("100")), under_way);
-    assert_eq!(cluster.apply(Action::RemoveService { service: "app".parse().unwrap() }), under_way);
+    assert_eq!(
+        cluster.apply(Action::RemoveService {
+            service: "app".parse().unwrap()
+        }),
+        under_way
+    );
     let mut moved = service("app", &["blue", "green"]);
     moved.records[0].ttl = 30;
-    assert_eq!(cluster.apply_service(&moved), Response::Done, "nothing has moved yet");
+    assert_eq!(
+        cluster.apply_service(&moved),
+        Response::Done,
+        "nothing has moved yet"
+    );
     cluster.settle("app");
     next(&mut cluster).unwrap();
     moved.records[0].ttl = 60;
@@ -205,8 +312,15 @@ fn what_would_surprise_during_a_rollout_is_refused() {
     let mut patient = service("app", &["blue", "green"]);
     patient.records[0].ttl = 30;
     patient.policy.fall = 9;
-    assert_eq!(cluster.apply_service(&patient), Response::Done, "what DNS answers stays the same");
-    assert!(matches!(cluster.apply(cluster.abort("app", "blue")), Response::Authorised(_)));
+    assert_eq!(
+        cluster.apply_service(&patient),
+        Response::Done,
+        "what DNS answers stays the same"
+    );
+    assert!(matches!(
+        cluster.apply(cluster.abort("app", "blue")),
+        Response::Authorised(_)
+    ));
     assert_eq!(traffic(&cluster), ("blue".into(), "192.0.2.0".into()));
     cluster.settle("app");
 
@@ -225,25 +339,45 @@ fn a_failover_during_a_rollout_goes_to_the_new_region() {
     let mut returning = cluster.service("app").service.clone();
     returning.policy.failback = Failback::Automatic;
     let would_return = Refusal::WouldFailBack("blue".parse().unwrap());
-    assert_eq!(cluster.apply_service(&returning), Response::Refused(would_return));
+    assert_eq!(
+        cluster.apply_service(&returning),
+        Response::Refused(would_return)
+    );
     for node in 1..=3 {
         cluster.sees(node, BLUE, Fail, 3);
     }
-    assert!(next(&mut cluster).unwrap().starts_with("failover app: blue -> green"));
+    assert!(
+        next(&mut cluster)
+            .unwrap()
+            .starts_with("failover app: blue -> green")
+    );
     assert_eq!(ends(&cluster), RolloutStatus::Ended(Epoch(3)));
 }
 
 #[test]
 fn practice_moves_traffic_there_and_back_once_a_window() {
     let mut app = service("app", &["eu", "us"]);
-    app.policy.practice = Some(Practice { window: "Sat 02:00-04:00".parse().unwrap(), by: "ann".into() });
+    app.policy.practice = Some(Practice {
+        window: "Sat 02:00-04:00".parse().unwrap(),
+        by: "ann".into(),
+    });
     let mut cluster = Cluster::serving(&[app]);
     // 26 December 2026 is a Saturday.
     let two = 1_798_250_400_000;
     let at = |cluster: &mut Cluster, wall: u64| {
         cluster.index += 1;
-        let command = Command { at: LogTime(cluster.now), wall, action: Action::Tick };
-        cluster.state.apply(Position { term: cluster.term, index: cluster.index }, &command);
+        let command = Command {
+            at: LogTime(cluster.now),
+            wall,
+            action: Action::Tick,
+        };
+        cluster.state.apply(
+            Position {
+                term: cluster.term,
+                index: cluster.index,
+            },
+            &command,
+        );
     };
     at(&mut cluster, two - 60_000);
     assert_eq!(cluster.step(), [], "not yet");
@@ -251,18 +385,49 @@ fn practice_moves_traffic_there_and_back_once_a_window() {
     edited.policy.fall = 4;
     let confirmed = String::new();
     let (service, source, by) = (Box::new(edited), String::new(), "ann".into());
-    let apply = Action::ApplyService { service, source, by, confirmed };
+    let apply = Action::ApplyService {
+        service,
+        source,
+        by,
+        confirmed,
+    };
     cluster.index += 1;
-    let last_week = Command { at: LogTime(cluster.now), wall: two - 7 * 86_400_000, action: apply };
-    cluster.state.apply(Position { term: cluster.term, index: cluster.index }, &last_week);
+    let last_week = Command {
+        at: LogTime(cluster.now),
+        wall: two - 7 * 86_400_000,
+        action: apply,
+    };
+    cluster.state.apply(
+        Position {
+            term: cluster.term,
+            index: cluster.index,
+        },
+        &last_week,
+    );
     at(&mut cluster, two - 7 * 86_400_000);
-    assert_eq!(cluster.step(), [], "a file that somebody writes in the window moves nothing");
+    assert_eq!(
+        cluster.step(),
+        [],
+        "a file that somebody writes in the window moves nothing"
+    );
     at(&mut cluster, two);
-    let [out] = &cluster.state.due()[..] else { panic!("it begins") };
+    let [out] = &cluster.state.due()[..] else {
+        panic!("it begins")
+    };
     assert_eq!((out.to.as_str(), out.cause.word()), ("us", "practice"));
     cluster.index += 1;
-    let command = Command { at: LogTime(cluster.now), wall: two, action: Action::Authorise(out.clone()) };
-    cluster.state.apply(Position { term: 1, index: cluster.index }, &command);
+    let command = Command {
+        at: LogTime(cluster.now),
+        wall: two,
+        action: Action::Authorise(out.clone()),
+    };
+    cluster.state.apply(
+        Position {
+            term: 1,
+            index: cluster.index,
+        },
+        &command,
+    );
     cluster.settle("app");
     at(&mut cluster, two);
     assert_eq!(cluster.step(), [], "traffic stays for a minute");
@@ -275,14 +440,31 @@ fn practice_moves_traffic_there_and_back_once_a_window() {
         }
         interrupted.pass_time(2 * MINUTE);
     }
-    assert_eq!(interrupted.step(), [], "after an outage, the policy for failbacks decides");
+    assert_eq!(
+        interrupted.step(),
+        [],
+        "after an outage, the policy for failbacks decides"
+    );
     let mut without = cluster.service("app").service.clone();
     without.policy.practice = None;
-    assert_eq!(cluster.apply_service(&without), Response::Done, "traffic still returns");
-    assert!(conclusion.ends_with("This is practice: traffic returns to eu after a minute."), "{conclusion}");
+    assert_eq!(
+        cluster.apply_service(&without),
+        Response::Done,
+        "traffic still returns"
+    );
+    assert!(
+        conclusion.ends_with("This is practice: traffic returns to eu after a minute."),
+        "{conclusion}"
+    );
     cluster.pass_time(MINUTE);
-    assert_eq!(next(&mut cluster).as_deref(), Some("practice app: us -> eu (the way back)"));
-    without.policy.practice = Some(Practice { window: "Sat 02:00-04:00".parse().unwrap(), by: "ann".into() });
+    assert_eq!(
+        next(&mut cluster).as_deref(),
+        Some("practice app: us -> eu (the way back)")
+    );
+    without.policy.practice = Some(Practice {
+        window: "Sat 02:00-04:00".parse().unwrap(),
+        by: "ann".into(),
+    });
     cluster.apply_service(&without);
     at(&mut cluster, two + 600_000);
     assert_eq!(cluster.step(), [], "once a window");

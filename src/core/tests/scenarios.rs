@@ -18,7 +18,11 @@ fn refused(response: &Response) -> Option<Rule> {
 }
 
 fn conclusion(cluster: &Cluster) -> String {
-    cluster.state.explain(&"app".parse().unwrap(), None).unwrap().conclusion
+    cluster
+        .state
+        .explain(&"app".parse().unwrap(), None)
+        .unwrap()
+        .conclusion
 }
 
 #[test]
@@ -33,15 +37,32 @@ fn a_quorum_of_sites_moves_the_service_once() {
     assert_eq!(cluster.step(), [], "two failures are too few");
     cluster.sees(2, EU, Fail, 3);
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(2))]);
-    assert_eq!(cluster.step(), [], "the intent is open: nothing more is due");
+    assert_eq!(
+        cluster.step(),
+        [],
+        "the intent is open: nothing more is due"
+    );
     let open = cluster.service("app").open.clone().unwrap();
-    assert_eq!((open.from.unwrap().as_str(), open.to.as_str(), open.epoch), ("eu", "us", Epoch(2)));
+    assert_eq!(
+        (open.from.unwrap().as_str(), open.to.as_str(), open.epoch),
+        ("eu", "us", Epoch(2))
+    );
     assert_eq!(open.evidence.regions["eu"].tally.down, 2);
     cluster.settle("app");
     cluster.sees(3, EU, Fail, 3);
     assert_eq!(cluster.step(), [], "one outage, one switch (invariant 11)");
-    assert_eq!(cluster.service("app").active.as_ref().unwrap().as_str(), "us");
-    assert_eq!(cluster.service("app").switches().map(|s| s.epoch.0).collect::<Vec<_>>(), [2, 1]);
+    assert_eq!(
+        cluster.service("app").active.as_ref().unwrap().as_str(),
+        "us"
+    );
+    assert_eq!(
+        cluster
+            .service("app")
+            .switches()
+            .map(|s| s.epoch.0)
+            .collect::<Vec<_>>(),
+        [2, 1]
+    );
 }
 
 #[test]
@@ -64,7 +85,11 @@ fn a_blind_silent_expired_or_old_report_is_never_down() {
         cluster.sees(2, US, Pass, 2);
         cluster.sees(2, EU, Fail, 3);
         assert_eq!(cluster.step(), [], "{spoil}: only site 2 counts");
-        assert_eq!(cluster.service("app").verdict(&"eu".parse().unwrap()), Verdict::Undecided, "{spoil}");
+        assert_eq!(
+            cluster.service("app").verdict(&"eu".parse().unwrap()),
+            Verdict::Undecided,
+            "{spoil}"
+        );
     }
 }
 
@@ -80,11 +105,29 @@ fn the_log_refuses_a_leader_that_is_wrong_or_late() {
     assert_eq!(refused(&cluster.apply(due.clone())), Some(Rule::ActiveDown));
     cluster.sees(2, EU, Fail, 3);
     assert_eq!(cluster.apply(due.clone()), Response::Authorised(Epoch(2)));
-    assert!(matches!(cluster.apply(due), Response::Refused(Refusal::Epoch { .. })), "the same intent twice");
-    let early = Action::Observed { service: "app".parse().unwrap(), epoch: Epoch(2), answers: vec![] };
-    assert_eq!(cluster.apply(early), Response::Refused(Refusal::NotOpen(Epoch(2))), "not yet written");
-    let wrong = Action::Written { service: "app".parse().unwrap(), epoch: Epoch(1), receipts: BTreeMap::new() };
-    assert_eq!(cluster.apply(wrong), Response::Refused(Refusal::NotOpen(Epoch(1))));
+    assert!(
+        matches!(cluster.apply(due), Response::Refused(Refusal::Epoch { .. })),
+        "the same intent twice"
+    );
+    let early = Action::Observed {
+        service: "app".parse().unwrap(),
+        epoch: Epoch(2),
+        answers: vec![],
+    };
+    assert_eq!(
+        cluster.apply(early),
+        Response::Refused(Refusal::NotOpen(Epoch(2))),
+        "not yet written"
+    );
+    let wrong = Action::Written {
+        service: "app".parse().unwrap(),
+        epoch: Epoch(1),
+        receipts: BTreeMap::new(),
+    };
+    assert_eq!(
+        cluster.apply(wrong),
+        Response::Refused(Refusal::NotOpen(Epoch(1)))
+    );
 }
 
 #[test]
@@ -93,9 +136,21 @@ fn rules_block_an_automatic_switch_and_say_why() {
     let cases: [(&str, Hold, Rule); 5] = [
         ("frozen", |c| freeze(c, Some("app")), Rule::Frozen),
         ("cluster frozen", |c| freeze(c, None), Rule::Frozen),
-        ("candidate down", |c| drop((c.sees(1, US, Fail, 3), c.sees(2, US, Fail, 3))), Rule::CandidateUp),
-        ("active region coming back", |c| drop((c.sees(1, EU, Pass, 1), c.sees(2, EU, Pass, 1))), Rule::ActiveDown),
-        ("candidate begins to fail", |c| drop((c.sees(1, US, Fail, 1), c.sees(2, US, Fail, 1))), Rule::CandidateUp),
+        (
+            "candidate down",
+            |c| drop((c.sees(1, US, Fail, 3), c.sees(2, US, Fail, 3))),
+            Rule::CandidateUp,
+        ),
+        (
+            "active region coming back",
+            |c| drop((c.sees(1, EU, Pass, 1), c.sees(2, EU, Pass, 1))),
+            Rule::ActiveDown,
+        ),
+        (
+            "candidate begins to fail",
+            |c| drop((c.sees(1, US, Fail, 1), c.sees(2, US, Fail, 1))),
+            Rule::CandidateUp,
+        ),
     ];
     for (name, hold, rule) in cases {
         let mut cluster = app();
@@ -106,15 +161,28 @@ fn rules_block_an_automatic_switch_and_say_why() {
         let intent = Action::Authorise(cluster.state.due().remove(0));
         hold(&mut cluster);
         assert_eq!(cluster.step(), [], "{name}");
-        assert_eq!(refused(&cluster.apply(intent)), Some(rule), "{name}: the log refuses it as well");
+        assert_eq!(
+            refused(&cluster.apply(intent)),
+            Some(rule),
+            "{name}: the log refuses it as well"
+        );
         let explained = conclusion(&cluster);
-        assert!(explained.contains(&format!("Blocked by {rule}: ")) || rule == Rule::ActiveDown, "{name}: {explained}");
+        assert!(
+            explained.contains(&format!("Blocked by {rule}: ")) || rule == Rule::ActiveDown,
+            "{name}: {explained}"
+        );
     }
 }
 
 fn freeze(cluster: &mut Cluster, service: Option<&str>) {
-    let freeze = Freeze { by: "ann".into(), reason: "release".into() };
-    cluster.apply(Action::Freeze { service: service.map(|name| name.parse().unwrap()), freeze });
+    let freeze = Freeze {
+        by: "ann".into(),
+        reason: "release".into(),
+    };
+    cluster.apply(Action::Freeze {
+        service: service.map(|name| name.parse().unwrap()),
+        freeze,
+    });
 }
 
 /// A majority of the nodes agrees.
@@ -137,7 +205,11 @@ fn the_new_region_dies_soon_after_a_failover() {
     cluster.pass_time(Duration::from_secs(10));
     two_see(&mut cluster, US, Fail);
     assert_eq!(cluster.step(), [], "eu is up for 10 s only");
-    assert!(conclusion(&cluster).contains("Blocked by steady: 20 s left"), "{}", conclusion(&cluster));
+    assert!(
+        conclusion(&cluster).contains("Blocked by steady: 20 s left"),
+        "{}",
+        conclusion(&cluster)
+    );
     // An election must not restart the wait.
     cluster.elect();
     for node in [1, 2, 3] {
@@ -184,7 +256,10 @@ fn a_target_that_dies_during_the_switch_is_left_at_once() {
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
     let app = cluster.service("app");
     assert_eq!(app.open.as_ref().unwrap().to.as_str(), "ap");
-    assert_eq!(app.history.back().unwrap().status(), SwitchStatus::Superseded);
+    assert_eq!(
+        app.history.back().unwrap().status(),
+        SwitchStatus::Superseded
+    );
 }
 
 /// The provider did not answer during the outage. When it returns, the reason of the switch is gone.
@@ -195,16 +270,32 @@ fn a_switch_without_a_reason_is_withdrawn() {
     two_see(&mut cluster, EU, Fail);
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(2))]);
     let (service, to, epoch) = ("app".parse().unwrap(), "eu".parse().unwrap(), Epoch(3));
-    let withdrawal = Action::Authorise(Intent { service, to, epoch, cause: Cause::Withdraw });
-    assert_eq!(cluster.apply(withdrawal), Response::Refused(Refusal::SwitchOpen(Epoch(2))), "eu is still down");
+    let withdrawal = Action::Authorise(Intent {
+        service,
+        to,
+        epoch,
+        cause: Cause::Withdraw,
+    });
+    assert_eq!(
+        cluster.apply(withdrawal),
+        Response::Refused(Refusal::SwitchOpen(Epoch(2))),
+        "eu is still down"
+    );
     two_see(&mut cluster, EU, Pass);
-    assert_eq!(cluster.step(), [], "both are up: a write that may have been sent is completed");
+    assert_eq!(
+        cluster.step(),
+        [],
+        "both are up: a write that may have been sent is completed"
+    );
     two_see(&mut cluster, US, Fail);
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
     let open = cluster.service("app").open.clone().unwrap();
     assert_eq!((open.to.as_str(), open.cause), ("eu", Cause::Withdraw));
     cluster.settle("app");
-    assert_eq!(cluster.service("app").active.as_ref().unwrap().as_str(), "eu");
+    assert_eq!(
+        cluster.service("app").active.as_ref().unwrap().as_str(),
+        "eu"
+    );
 }
 
 #[test]
@@ -231,14 +322,33 @@ fn an_open_switch_blocks_no_person() {
     let mut app = service("app", &["eu", "us"]);
     app.policy.fall = 4;
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    assert_eq!(cluster.service("app").epoch, Epoch(2), "the switch goes on: the file changes none of its values");
+    assert_eq!(
+        cluster.service("app").epoch,
+        Epoch(2),
+        "the switch goes on: the file changes none of its values"
+    );
     app.records[0].ttl = 30;
     assert_eq!(cluster.apply_service(&app), Response::Done);
     let open = cluster.service("app").open.clone().unwrap();
-    assert_eq!((open.epoch, open.to.as_str()), (Epoch(3), "us"), "the switch goes on with the new values");
-    assert_eq!(cluster.apply(cluster.abort("app", "eu")), Response::Authorised(Epoch(4)));
-    assert_eq!(cluster.apply(cluster.manual("app", "us", &[])), Response::Authorised(Epoch(5)));
-    assert_eq!(cluster.apply(Action::RemoveService { service: "app".parse().unwrap() }), Response::Done);
+    assert_eq!(
+        (open.epoch, open.to.as_str()),
+        (Epoch(3), "us"),
+        "the switch goes on with the new values"
+    );
+    assert_eq!(
+        cluster.apply(cluster.abort("app", "eu")),
+        Response::Authorised(Epoch(4))
+    );
+    assert_eq!(
+        cluster.apply(cluster.manual("app", "us", &[])),
+        Response::Authorised(Epoch(5))
+    );
+    assert_eq!(
+        cluster.apply(Action::RemoveService {
+            service: "app".parse().unwrap()
+        }),
+        Response::Done
+    );
 }
 
 #[test]
@@ -246,26 +356,46 @@ fn a_manual_switch_overrides_a_rule_only_by_its_name() {
     let mut cluster = app();
     freeze(&mut cluster, Some("app"));
     let response = cluster.apply(cluster.manual("app", "us", &[]));
-    assert_eq!(response, Response::Authorised(Epoch(2)), "a freeze blocks only automatic switches");
+    assert_eq!(
+        response,
+        Response::Authorised(Epoch(2)),
+        "a freeze blocks only automatic switches"
+    );
     // A switch back takes a new epoch, and a region that is down must be named.
     for node in [1, 2] {
         cluster.sees(node, EU, Fail, 3);
     }
-    assert_eq!(refused(&cluster.apply(cluster.manual("app", "eu", &[]))), Some(Rule::CandidateUp));
+    assert_eq!(
+        refused(&cluster.apply(cluster.manual("app", "eu", &[]))),
+        Some(Rule::CandidateUp)
+    );
     let response = cluster.apply(cluster.manual("app", "eu", &["candidate-up"]));
     assert_eq!(response, Response::Authorised(Epoch(3)));
     let app = cluster.service("app");
     let rules = &app.open.as_ref().unwrap().evidence.rules;
-    assert!(rules.iter().any(|result| result.rule == Rule::CandidateUp && result.overridden), "the evidence names it");
+    assert!(
+        rules
+            .iter()
+            .any(|result| result.rule == Rule::CandidateUp && result.overridden),
+        "the evidence names it"
+    );
     assert_eq!(
         app.frozen.as_ref().unwrap().reason.to_string(),
         "switched to eu, which was down",
         "nothing undoes it at once"
     );
     let explained = |cluster: &Cluster| {
-        let explanation = cluster.state.explain(&"app".parse().unwrap(), Some(&"eu".parse().unwrap())).unwrap();
+        let explanation = cluster
+            .state
+            .explain(&"app".parse().unwrap(), Some(&"eu".parse().unwrap()))
+            .unwrap();
         assert_eq!(
-            (explanation.intent, explanation.rules.len(), explanation.due, explanation.forecast),
+            (
+                explanation.intent,
+                explanation.rules.len(),
+                explanation.due,
+                explanation.forecast
+            ),
             (None, 0, false, None),
             "no switch to speak of"
         );
@@ -275,7 +405,11 @@ fn a_manual_switch_overrides_a_rule_only_by_its_name() {
     cluster.settle("app");
     assert_eq!(explained(&cluster), "`eu` is the active region already");
     let response = cluster.apply(cluster.manual("app", "eu", &["candidate-up"]));
-    assert_eq!(response, Response::Authorised(Epoch(4)), "an operator may have the record written again");
+    assert_eq!(
+        response,
+        Response::Authorised(Epoch(4)),
+        "an operator may have the record written again"
+    );
 }
 
 #[test]
@@ -286,7 +420,10 @@ fn a_stalled_switch_is_explained_by_what_users_get() {
     }
     cluster.step();
     let text = Some("the DNS server refuses the key".to_owned());
-    cluster.apply(Action::Stalled { service: "app".parse().unwrap(), text });
+    cluster.apply(Action::Stalled {
+        service: "app".parse().unwrap(),
+        text,
+    });
     assert_eq!(
         conclusion(&cluster),
         "DNS still answers eu, which is down. us is up at 3 of 3 sites. Epoch 2 is under way to us, but it is stalled: the DNS \
@@ -297,12 +434,21 @@ fn a_stalled_switch_is_explained_by_what_users_get() {
     }
     let text = conclusion(&cluster);
     assert!(
-        text.ends_with("refuses the key. eu is up. To call off the switch: `quoratectl switch abort app`."),
+        text.ends_with(
+            "refuses the key. eu is up. To call off the switch: `quoratectl switch abort app`."
+        ),
         "{text}"
     );
-    cluster.apply(Action::Authorise(cluster.state.withdrawal(cluster.service("app")).unwrap()));
+    cluster.apply(Action::Authorise(
+        cluster.state.withdrawal(cluster.service("app")).unwrap(),
+    ));
     let text = conclusion(&cluster);
-    assert!(text.starts_with("eu is up at 3 of 3 sites. The switch was called off. Epoch 3 returns to eu"), "{text}");
+    assert!(
+        text.starts_with(
+            "eu is up at 3 of 3 sites. The switch was called off. Epoch 3 returns to eu"
+        ),
+        "{text}"
+    );
 }
 
 #[test]
@@ -328,7 +474,10 @@ fn a_failback_waits_until_the_region_is_up_for_long() {
     );
     cluster.pass_time(Duration::from_secs(1));
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
-    assert_eq!(cluster.service("app").open.as_ref().unwrap().cause, Cause::Failback);
+    assert_eq!(
+        cluster.service("app").open.as_ref().unwrap().cause,
+        Cause::Failback
+    );
 }
 
 #[test]
@@ -347,7 +496,11 @@ fn two_nodes_on_one_site_are_one_vote() {
     cluster.sees(3, EU, Fail, 3);
     assert_eq!(cluster.service("app").verdict(&eu), Verdict::Down);
     cluster.sees(2, EU, Pass, 2);
-    assert_eq!(cluster.service("app").verdict(&eu), Verdict::Undecided, "the nodes of site a disagree");
+    assert_eq!(
+        cluster.service("app").verdict(&eu),
+        Verdict::Undecided,
+        "the nodes of site a disagree"
+    );
 }
 
 /// Two services would write their own epochs into one fence.
@@ -358,14 +511,25 @@ fn a_record_belongs_to_one_service() {
     let taken = |record: &Record| {
         let (service, owner) = ("shop".parse().unwrap(), "app".parse().unwrap());
         let (record, owner_record) = (record.clone().into(), owner_record.clone().into());
-        Response::Refused(Refusal::RecordConflict { service, record, owner, owner_record })
+        Response::Refused(Refusal::RecordConflict {
+            service,
+            record,
+            owner,
+            owner_record,
+        })
     };
     let mut shop = service("shop", &["eu", "us"]);
     let own = shop.records[0].clone();
     // Another type of the same name has the same fence, and so has another zone.
     let same = service("app", &["eu", "us"]).records.remove(0);
-    let typed = Record { rtype: RecordType::Aaaa, ..same.clone() };
-    let deeper = Record { zone: "app.example.com".parse().unwrap(), ..same.clone() };
+    let typed = Record {
+        rtype: RecordType::Aaaa,
+        ..same.clone()
+    };
+    let deeper = Record {
+        zone: "app.example.com".parse().unwrap(),
+        ..same.clone()
+    };
     for record in [&same, &typed, &deeper] {
         shop.records = vec![own.clone(), record.clone()];
         let before = cluster.state.clone();
@@ -373,13 +537,21 @@ fn a_record_belongs_to_one_service() {
         assert_eq!(cluster.state.services, before.services, "{record}");
     }
     // The same name at another provider is another record.
-    shop.records = vec![own.clone(), Record { provider: "inside".parse().unwrap(), ..same.clone() }];
+    shop.records = vec![
+        own.clone(),
+        Record {
+            provider: "inside".parse().unwrap(),
+            ..same.clone()
+        },
+    ];
     assert_eq!(cluster.apply_service(&shop), Response::Done);
     // Its owner may change it. Once the owner is removed, another service may have it.
     let mut app = service("app", &["eu", "us"]);
     app.policy.fall = 5;
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    cluster.apply(Action::RemoveService { service: "app".parse().unwrap() });
+    cluster.apply(Action::RemoveService {
+        service: "app".parse().unwrap(),
+    });
     shop.records = vec![own, same];
     assert_eq!(cluster.apply_service(&shop), Response::Done);
 }
@@ -401,14 +573,23 @@ fn only_a_file_that_changes_dns_takes_a_new_epoch() {
     app.records[0].ttl = 30;
     assert_eq!(cluster.apply_service(&app), Response::Done);
     let open = cluster.service("app").open.clone().unwrap();
-    assert_eq!((open.epoch, open.cause), (Epoch(2), Cause::Revise { by: "bob".into() }));
+    assert_eq!(
+        (open.epoch, open.cause),
+        (Epoch(2), Cause::Revise { by: "bob".into() })
+    );
     cluster.settle("app");
     app.regions.remove(0);
-    app.regions.push(service("x", &["b", "c", "ap"]).regions.remove(2));
+    app.regions
+        .push(service("x", &["b", "c", "ap"]).regions.remove(2));
     let removed = Response::Refused(Refusal::ActiveRegionRemoved("eu".parse().unwrap()));
     assert_eq!(cluster.apply_service(&app), removed);
     // A removed service continues its epochs when it returns.
-    assert_eq!(cluster.apply(Action::RemoveService { service: "app".parse().unwrap() }), Response::Done);
+    assert_eq!(
+        cluster.apply(Action::RemoveService {
+            service: "app".parse().unwrap()
+        }),
+        Response::Done
+    );
     assert_eq!(cluster.apply_service(&app), Response::Done);
     assert_eq!(cluster.service("app").epoch, Epoch(2));
 }
@@ -418,21 +599,31 @@ fn an_open_switch_can_be_aborted_at_every_step() {
     for written in [false, true] {
         let mut cluster = app();
         cluster.pass_time(Duration::from_secs(601));
-        assert_eq!(cluster.apply(cluster.abort("app", "eu")), Response::Refused(Refusal::NothingToAbort(Epoch(1))));
+        assert_eq!(
+            cluster.apply(cluster.abort("app", "eu")),
+            Response::Refused(Refusal::NothingToAbort(Epoch(1)))
+        );
         for node in [1, 2] {
             cluster.sees(node, EU, Fail, 3);
         }
         assert_eq!(cluster.step(), [Response::Authorised(Epoch(2))]);
         if written {
             let service = "app".parse().unwrap();
-            cluster.apply(Action::Written { service, epoch: Epoch(2), receipts: BTreeMap::new() });
+            cluster.apply(Action::Written {
+                service,
+                epoch: Epoch(2),
+                receipts: BTreeMap::new(),
+            });
         }
         // Compare and set: the epoch must be the one that follows, and the region the one that was active.
         let mut late = cluster.abort("app", "eu");
         if let Action::Authorise(intent) = &mut late {
             intent.epoch = Epoch(2);
         }
-        assert!(matches!(cluster.apply(late), Response::Refused(Refusal::Epoch { .. })));
+        assert!(matches!(
+            cluster.apply(late),
+            Response::Refused(Refusal::Epoch { .. })
+        ));
         let elsewhere = Response::Refused(Refusal::NothingToGoBackTo(Epoch(2)));
         assert_eq!(cluster.apply(cluster.abort("app", "us")), elsewhere);
 
@@ -441,21 +632,62 @@ fn an_open_switch_can_be_aborted_at_every_step() {
         assert_eq!(cluster.apply(abort.clone()), Response::Authorised(Epoch(3)));
         let app = cluster.service("app");
         let open = app.open.clone().unwrap();
-        assert_eq!((open.from.unwrap().as_str(), open.to.as_str(), open.cause.by()), ("us", "eu", "ann"));
-        let up = open.evidence.rules.iter().find(|result| result.rule == Rule::CandidateUp).unwrap();
-        assert!(up.overridden && up.detail.to_string().starts_with("1 of 3"), "{up:?}");
-        assert_eq!(app.history.back().unwrap().status(), SwitchStatus::Superseded);
-        assert!(matches!(cluster.apply(abort), Response::Refused(Refusal::Epoch { .. })), "the same abort twice");
+        assert_eq!(
+            (
+                open.from.unwrap().as_str(),
+                open.to.as_str(),
+                open.cause.by()
+            ),
+            ("us", "eu", "ann")
+        );
+        let up = open
+            .evidence
+            .rules
+            .iter()
+            .find(|result| result.rule == Rule::CandidateUp)
+            .unwrap();
+        assert!(
+            up.overridden && up.detail.to_string().starts_with("1 of 3"),
+            "{up:?}"
+        );
+        assert_eq!(
+            app.history.back().unwrap().status(),
+            SwitchStatus::Superseded
+        );
+        assert!(
+            matches!(
+                cluster.apply(abort),
+                Response::Refused(Refusal::Epoch { .. })
+            ),
+            "the same abort twice"
+        );
         let again = Response::Refused(Refusal::NothingToGoBackTo(Epoch(3)));
-        assert_eq!(cluster.apply(cluster.abort("app", "us")), again, "an abort is not aborted");
-        let late = Action::Written { service: "app".parse().unwrap(), epoch: Epoch(2), receipts: BTreeMap::new() };
-        assert_eq!(cluster.apply(late), Response::Refused(Refusal::NotOpen(Epoch(2))), "the aborted one is over");
+        assert_eq!(
+            cluster.apply(cluster.abort("app", "us")),
+            again,
+            "an abort is not aborted"
+        );
+        let late = Action::Written {
+            service: "app".parse().unwrap(),
+            epoch: Epoch(2),
+            receipts: BTreeMap::new(),
+        };
+        assert_eq!(
+            cluster.apply(late),
+            Response::Refused(Refusal::NotOpen(Epoch(2))),
+            "the aborted one is over"
+        );
         cluster.settle("app");
-        assert_eq!(cluster.service("app").active.as_ref().unwrap().as_str(), "eu");
+        assert_eq!(
+            cluster.service("app").active.as_ref().unwrap().as_str(),
+            "eu"
+        );
         assert_eq!(cluster.step(), [], "the cluster does not undo the abort");
         let explained = conclusion(&cluster);
         assert!(
-            explained.contains("Blocked by frozen: service frozen by ann: switched to eu, which was down"),
+            explained.contains(
+                "Blocked by frozen: service frozen by ann: switched to eu, which was down"
+            ),
             "{explained}"
         );
     }
@@ -467,14 +699,31 @@ fn a_switch_that_left_no_region_cannot_be_aborted() {
     let mut app = service("app", &["eu", "us"]);
     cluster.apply_service(&app);
     let to = "eu".parse().unwrap();
-    cluster.apply(Action::Authorise(Intent { service: app.name.clone(), epoch: Epoch(1), to, cause: Cause::Adopt }));
+    cluster.apply(Action::Authorise(Intent {
+        service: app.name.clone(),
+        epoch: Epoch(1),
+        to,
+        cause: Cause::Adopt,
+    }));
     let nothing = |epoch| Response::Refused(Refusal::NothingToGoBackTo(Epoch(epoch)));
-    assert_eq!(cluster.apply(cluster.abort("app", "eu")), nothing(1), "an adoption");
+    assert_eq!(
+        cluster.apply(cluster.abort("app", "eu")),
+        nothing(1),
+        "an adoption"
+    );
     cluster.settle("app");
     app.records[0].ttl = 30;
     cluster.apply_service(&app);
-    assert_eq!(cluster.apply(cluster.abort("app", "eu")), nothing(2), "a revision");
+    assert_eq!(
+        cluster.apply(cluster.abort("app", "eu")),
+        nothing(2),
+        "a revision"
+    );
     let unknown = cluster.abort("app", "eu");
     cluster.settle("app");
-    assert_eq!(cluster.apply(unknown), Response::Refused(Refusal::NothingToAbort(Epoch(2))), "observed meanwhile");
+    assert_eq!(
+        cluster.apply(unknown),
+        Response::Refused(Refusal::NothingToAbort(Epoch(2))),
+        "observed meanwhile"
+    );
 }

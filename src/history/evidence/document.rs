@@ -7,7 +7,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{FORMAT, VERSION};
-use crate::core::{Epoch, Hash, NodeId, Sealed, ServiceName, ServiceState, State, Switch, array_sum, hash, sums};
+use crate::core::{
+    Epoch, Hash, NodeId, Sealed, ServiceName, ServiceState, State, Switch, array_sum, hash, sums,
+};
 use crate::upgrade::EARLIER_FORMAT;
 
 /// Where and when an export was made.
@@ -36,8 +38,11 @@ pub fn export(
     epoch: Option<Epoch>,
     out: &mut impl Write,
 ) -> io::Result<()> {
-    let selected: Vec<_> =
-        state.services.iter().filter(|(name, _)| service.is_none_or(|wanted| wanted == *name)).collect();
+    let selected: Vec<_> = state
+        .services
+        .iter()
+        .filter(|(name, _)| service.is_none_or(|wanted| wanted == *name))
+        .collect();
     let mut files: BTreeMap<&Hash, &str> = BTreeMap::new();
     let (mut document_sums, mut heads) = (BTreeMap::new(), vec![]);
     for (name, service) in &selected {
@@ -58,7 +63,11 @@ pub fn export(
         document_sums.extend(sums(&json!({ "services": {} })));
     }
     // Until the conversion, every switch is an earlier release's, and its programs must be able to read the file.
-    let version = if state.is_provisional { EARLIER_FORMAT } else { VERSION };
+    let version = if state.is_provisional {
+        EARLIER_FORMAT
+    } else {
+        VERSION
+    };
     let first = json!({ "exported": info, "files": files, "format": FORMAT });
     document_sums.extend(sums(&first));
     document_sums.extend(sums(&json!({ "version": version })));
@@ -67,30 +76,55 @@ pub fn export(
     first["hash"] = json!(hash(&document_sums));
     let last = json!({ "sums": document_sums, "version": version });
     let (first, last) = (format!("{first:#}"), format!("{last:#}"));
-    write!(out, "{},\n  \"services\": {{", first.trim_end_matches(['\n', '}']))?;
+    write!(
+        out,
+        "{},\n  \"services\": {{",
+        first.trim_end_matches(['\n', '}'])
+    )?;
     for (i, ((name, service), rest)) in selected.iter().zip(heads).enumerate() {
-        write!(out, "{}\n    \"{name}\": {{\n      \"bundles\": [", if i == 0 { "" } else { "," })?;
+        write!(
+            out,
+            "{}\n    \"{name}\": {{\n      \"bundles\": [",
+            if i == 0 { "" } else { "," }
+        )?;
         let mut end = "]";
         for (i, (_, bundle, _)) in bundles(service, epoch).enumerate() {
             let bundle = format!("\n{bundle:#}").replace('\n', "\n        ");
             write!(out, "{}{bundle}", if i == 0 { "" } else { "," })?;
             end = "\n      ]";
         }
-        write!(out, "{end},\n      \"head\": {},\n      \"open\": {}\n    }}", rest["head"], rest["open"])?;
+        write!(
+            out,
+            "{end},\n      \"head\": {},\n      \"open\": {}\n    }}",
+            rest["head"], rest["open"]
+        )?;
     }
     let end = if selected.is_empty() { "" } else { "\n  " };
     writeln!(out, "{end}}},{}", last.trim_start_matches('{'))
 }
 
 /// The ended switches of a service with their hashes, one after the other.
-fn bundles(service: &ServiceState, epoch: Option<Epoch>) -> impl Iterator<Item = (&Switch, Value, Hash)> {
+fn bundles(
+    service: &ServiceState,
+    epoch: Option<Epoch>,
+) -> impl Iterator<Item = (&Switch, Value, Hash)> {
     let sealed = service.history.iter().zip(service.chain());
-    let selected = sealed.filter(move |(switch, _)| epoch.is_none_or(|wanted| wanted == switch.epoch));
-    selected.map(|(switch, Sealed { mut bundle, sums, hash })| {
-        bundle["hash"] = json!(hash);
-        bundle["sums"] = json!(sums);
-        (switch, bundle, hash)
-    })
+    let selected =
+        sealed.filter(move |(switch, _)| epoch.is_none_or(|wanted| wanted == switch.epoch));
+    selected.map(
+        |(
+            switch,
+            Sealed {
+                mut bundle,
+                sums,
+                hash,
+            },
+        )| {
+            bundle["hash"] = json!(hash);
+            bundle["sums"] = json!(sums);
+            (switch, bundle, hash)
+        },
+    )
 }
 
 /// The document's bytes: the only form that verifies.

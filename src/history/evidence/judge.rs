@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use super::Fault;
 use crate::core::{
-    Cause, GateUnknown, Opinion, Outcome, Region, RegionEvidence, RegionName, Rule, RuleOutcome, RuleResult,
-    RunEvidence, Service, Site, Stamp, Switch, Tally, Verdict, Vote,
+    Cause, GateUnknown, Opinion, Outcome, Region, RegionEvidence, RegionName, Rule, RuleOutcome,
+    RuleResult, RunEvidence, Service, Site, Stamp, Switch, Tally, Verdict, Vote,
 };
 
 /// The rules that every automatic switch must pass.
@@ -22,7 +22,11 @@ struct Judge<'a> {
 
 /// Everything in a switch that contradicts the rest of it, or the switch before it; by JSON pointer.
 pub(super) fn judge(service: &Service, before: Option<&Switch>, switch: &Switch) -> Vec<Fault> {
-    let mut judge = Judge { service, switch, faults: vec![] };
+    let mut judge = Judge {
+        service,
+        switch,
+        faults: vec![],
+    };
     judge.stamps();
     judge.regions();
     judge.rules();
@@ -42,39 +46,88 @@ impl Judge<'_> {
 
     /// Authorised, then written, then observed or superseded, each later in the log.
     fn stamps(&mut self) {
-        let Switch { authorised, written, observed, superseded, simulated, .. } = self.switch;
+        let Switch {
+            authorised,
+            written,
+            observed,
+            superseded,
+            simulated,
+            ..
+        } = self.switch;
         // A restored cluster only follows the records at first, whatever the file says.
         let follows_record = matches!(self.switch.cause, Cause::Adopt | Cause::Outside);
         let was_ended_at_once = written.is_none() && observed.as_ref() == Some(authorised);
         if self.service.observe_only || follows_record && was_ended_at_once {
-            let is_unwritten = written.is_none() && superseded.is_none() && *simulated == observed.is_none();
-            return self.expect(is_unwritten, "/written", "the service is only observed, so nothing can be written");
+            let is_unwritten =
+                written.is_none() && superseded.is_none() && *simulated == observed.is_none();
+            return self.expect(
+                is_unwritten,
+                "/written",
+                "the service is only observed, so nothing can be written",
+            );
         }
-        self.expect(!simulated, "/simulated", "the service is not only observed, so its switches are real");
+        self.expect(
+            !simulated,
+            "/simulated",
+            "the service is not only observed, so its switches are real",
+        );
         let has_one_end = observed.is_some() != superseded.is_some();
-        self.expect(has_one_end, "/observed", "a sealed switch was either observed or superseded");
-        self.expect(observed.is_none() || written.is_some(), "/written", "it was observed, but never written");
+        self.expect(
+            has_one_end,
+            "/observed",
+            "a sealed switch was either observed or superseded",
+        );
+        self.expect(
+            observed.is_none() || written.is_some(),
+            "/written",
+            "it was observed, but never written",
+        );
         let mut last = authorised;
-        for (at, stamp) in [("/written", written), ("/observed", observed), ("/superseded", superseded)] {
+        for (at, stamp) in [
+            ("/written", written),
+            ("/observed", observed),
+            ("/superseded", superseded),
+        ] {
             let Some(stamp) = stamp else { continue };
             self.expect(is_later(stamp, last), at, "earlier than the step before it");
             last = stamp;
         }
         let has_receipt = written.is_none() || !self.switch.evidence.receipts.is_empty();
-        self.expect(has_receipt, "/evidence/receipts", "it was written, but there is no receipt");
+        self.expect(
+            has_receipt,
+            "/evidence/receipts",
+            "it was written, but there is no receipt",
+        );
     }
 
     /// Counts each region's votes again.
     fn regions(&mut self) {
         let Switch { to, evidence, .. } = self.switch;
-        self.expect(self.service.region(to).is_some(), "/to", "the service file has no such region");
-        let in_file = self.service.regions.iter().all(|region| evidence.regions.contains_key(&region.name));
+        self.expect(
+            self.service.region(to).is_some(),
+            "/to",
+            "the service file has no such region",
+        );
+        let in_file = self
+            .service
+            .regions
+            .iter()
+            .all(|region| evidence.regions.contains_key(&region.name));
         let same = in_file && self.service.regions.len() == evidence.regions.len();
-        self.expect(same, "/evidence/regions", "not the regions of the service file");
+        self.expect(
+            same,
+            "/evidence/regions",
+            "not the regions of the service file",
+        );
         for (name, counted) in &evidence.regions {
             let at = format!("/evidence/regions/{name}");
-            let Some(region) = self.service.region(name) else { continue };
-            let voters = counted.votes.iter().map(|vote| (vote.node, vote.site.clone()));
+            let Some(region) = self.service.region(name) else {
+                continue;
+            };
+            let voters = counted
+                .votes
+                .iter()
+                .map(|vote| (vote.node, vote.site.clone()));
             self.expect(
                 voters.eq(evidence.electorate.clone()),
                 at.clone(),
@@ -82,10 +135,16 @@ impl Judge<'_> {
             );
             for vote in &counted.votes {
                 if let Some(what) = self.vote_fault(region, vote) {
-                    self.expect(false, at.clone(), format!("node {}'s vote: {what}", vote.node));
+                    self.expect(
+                        false,
+                        at.clone(),
+                        format!("node {}'s vote: {what}", vote.node),
+                    );
                 }
             }
-            let Tally { up, down, needed, .. } = self.count(counted);
+            let Tally {
+                up, down, needed, ..
+            } = self.count(counted);
             let what = format!("the votes make {up} up and {down} down, with {needed} needed");
             self.expect(self.count(counted) == counted.tally, at, what);
         }
@@ -97,20 +156,35 @@ impl Judge<'_> {
         for vote in &region.votes {
             by_site.entry(&vote.site).or_default().push(vote.opinion);
         }
-        let opinions = by_site.into_iter().map(|(site, opinions)| (site, Opinion::from_nodes(opinions))).collect();
+        let opinions = by_site
+            .into_iter()
+            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+            .collect();
         Tally::count(&opinions, self.service.policy.quorum)
     }
 
     /// Why a node cannot have had this opinion (invariants 3 and 4).
     fn vote_fault(&self, region: &Region, vote: &Vote) -> Option<&'static str> {
-        let Switch { authorised, evidence, .. } = self.switch;
-        if vote.runs.iter().any(|run| run.index >= authorised.index || run.probe >= region.probes.len()) {
+        let Switch {
+            authorised,
+            evidence,
+            ..
+        } = self.switch;
+        if vote
+            .runs
+            .iter()
+            .any(|run| run.index >= authorised.index || run.probe >= region.probes.len())
+        {
             return Some("a run belongs to no probe, or was reported after the switch");
         }
         if vote.opinion == Opinion::Unknown {
             return None;
         }
-        if evidence.self_checks.get(&vote.node).is_some_and(|check| check.blind.is_some()) {
+        if evidence
+            .self_checks
+            .get(&vote.node)
+            .is_some_and(|check| check.blind.is_some())
+        {
             return Some("a blind node has no opinion");
         }
         if vote.runs.iter().any(|run| run.term != authorised.term) {
@@ -121,18 +195,34 @@ impl Judge<'_> {
         let fails = |run: &RunEvidence| run.outcome == Outcome::Fail && run.count >= policy.fall;
         let is_complete = vote.runs.len() == region.probes.len();
         match vote.opinion {
-            Opinion::Up if vote.runs.len() < region.probes.len() => Some("up without a run of each probe"),
-            Opinion::Up if vote.runs.iter().any(fails) => Some("up with enough failures to be down"),
+            Opinion::Up if vote.runs.len() < region.probes.len() => {
+                Some("up without a run of each probe")
+            }
+            Opinion::Up if vote.runs.iter().any(fails) => {
+                Some("up with enough failures to be down")
+            }
             Opinion::Down if vote.runs.is_empty() => Some("down without a run"),
-            Opinion::Down if is_complete && vote.runs.iter().all(passes) => Some("down with enough successes to be up"),
+            Opinion::Down if is_complete && vote.runs.iter().all(passes) => {
+                Some("down with enough successes to be up")
+            }
             _ => None,
         }
     }
 
     /// Every rule was checked and permits the switch, and the rules that depend on votes agree with them.
     fn rules(&mut self) {
-        let Switch { from, to, cause, evidence, .. } = self.switch;
-        let mut needed = if cause.is_automatic() { AUTOMATIC.to_vec() } else { vec![] };
+        let Switch {
+            from,
+            to,
+            cause,
+            evidence,
+            ..
+        } = self.switch;
+        let mut needed = if cause.is_automatic() {
+            AUTOMATIC.to_vec()
+        } else {
+            vec![]
+        };
         match cause {
             Cause::Failover => needed.push(Rule::ActiveDown),
             Cause::Failback => needed.push(Rule::Failback),
@@ -143,62 +233,126 @@ impl Judge<'_> {
                 needed.extend([Rule::CandidateUp, Rule::Frozen, Rule::Window, Rule::Drift]);
             }
             Cause::Rollout { .. } => needed.extend([Rule::CandidateUp, Rule::Frozen, Rule::Drift]),
-            Cause::Adopt | Cause::Revise { .. } | Cause::Withdraw | Cause::TakeBack { .. } | Cause::Outside => {}
+            Cause::Adopt
+            | Cause::Revise { .. }
+            | Cause::Withdraw
+            | Cause::TakeBack { .. }
+            | Cause::Outside => {}
         }
         // The first steps of a rollout leave the old region active.
         let to = self.switch.share.as_ref().map_or(to, |share| &share.region);
-        let has_table = self.service.region(to).is_some_and(|region| region.dynamodb.is_some());
+        let has_table = self
+            .service
+            .region(to)
+            .is_some_and(|region| region.dynamodb.is_some());
         if has_table && !needed.is_empty() {
             needed.extend([Rule::GateReplica, Rule::GateLag]);
         }
         for rule in needed {
             let was_checked = evidence.rules.iter().any(|result| result.rule == rule);
-            self.expect(was_checked, "/evidence/rules", format!("`{rule}` was not checked"));
+            self.expect(
+                was_checked,
+                "/evidence/rules",
+                format!("`{rule}` was not checked"),
+            );
         }
         for (i, result) in evidence.rules.iter().enumerate() {
             let at = format!("/evidence/rules/{i}");
             let rule = result.rule;
-            self.expect(result.permits(), at.clone(), format!("`{rule}` does not permit the switch"));
-            self.expect(self.may_override(result), at.clone(), format!("nobody had the right to override `{rule}`"));
+            self.expect(
+                result.permits(),
+                at.clone(),
+                format!("`{rule}` does not permit the switch"),
+            );
+            self.expect(
+                self.may_override(result),
+                at.clone(),
+                format!("nobody had the right to override `{rule}`"),
+            );
             let (region, wanted) = match rule {
                 Rule::ActiveDown => (from.as_ref(), Verdict::Down),
                 Rule::CandidateUp => (Some(to), Verdict::Up),
                 _ => continue,
             };
-            let verdict =
-                region.and_then(|region| evidence.regions.get(region)).map(|votes| self.count(votes).verdict());
+            let verdict = region
+                .and_then(|region| evidence.regions.get(region))
+                .map(|votes| self.count(votes).verdict());
             let agrees = (verdict == Some(wanted)) == (result.outcome == RuleOutcome::Pass);
             self.expect(agrees, at, format!("`{rule}` contradicts the votes"));
         }
     }
 
     fn may_override(&self, result: &RuleResult) -> bool {
-        let waived = result.outcome == RuleOutcome::Unknown && self.service.policy.gate_unknown == GateUnknown::Pass;
+        let waived = result.outcome == RuleOutcome::Unknown
+            && self.service.policy.gate_unknown == GateUnknown::Pass;
         let is_failover = self.switch.cause == Cause::Failover;
-        let has_hold_limit = is_failover && result.rule.is_gate() && self.service.policy.max_gate_hold.is_some();
+        let has_hold_limit =
+            is_failover && result.rule.is_gate() && self.service.policy.max_gate_hold.is_some();
         !result.overridden || waived || has_hold_limit || self.switch.cause.overrides(result.rule)
     }
 
     /// The next epoch, from the region that the last one led to (invariant 1), and not back too soon (invariant 11).
     fn succession(&mut self, before: &Switch) {
-        let Switch { epoch, from, to, cause, authorised, .. } = self.switch;
+        let Switch {
+            epoch,
+            from,
+            to,
+            cause,
+            authorised,
+            ..
+        } = self.switch;
         let adopts = *cause == Cause::Adopt;
-        let is_next = if adopts { *epoch > before.epoch } else { *epoch == before.epoch.next() };
-        self.expect(is_next, "/epoch", format!("does not follow epoch {}", before.epoch));
-        let led_to = if before.simulated { before.from.as_ref() } else { Some(&before.to) };
-        let is_from_there = if adopts { from.is_none() } else { from.as_ref() == led_to };
+        let is_next = if adopts {
+            *epoch > before.epoch
+        } else {
+            *epoch == before.epoch.next()
+        };
+        self.expect(
+            is_next,
+            "/epoch",
+            format!("does not follow epoch {}", before.epoch),
+        );
+        let led_to = if before.simulated {
+            before.from.as_ref()
+        } else {
+            Some(&before.to)
+        };
+        let is_from_there = if adopts {
+            from.is_none()
+        } else {
+            from.as_ref() == led_to
+        };
         let led_to = led_to.map_or("nowhere", RegionName::as_str);
-        self.expect(is_from_there, "/from", format!("epoch {} led to {led_to}", before.epoch));
-        let ended = before.superseded.or(before.observed).unwrap_or(before.authorised);
+        self.expect(
+            is_from_there,
+            "/from",
+            format!("epoch {} led to {led_to}", before.epoch),
+        );
+        let ended = before
+            .superseded
+            .or(before.observed)
+            .unwrap_or(before.authorised);
         let is_after = match before.superseded {
             // After a restoration, or with a new service file, the records are adopted later.
-            Some(superseded) => superseded == *authorised || adopts && is_later(authorised, &superseded),
+            Some(superseded) => {
+                superseded == *authorised || adopts && is_later(authorised, &superseded)
+            }
             None => is_later(authorised, &ended),
         };
-        self.expect(is_after, "/authorised", format!("earlier than the end of epoch {}", before.epoch));
-        let returns = cause.is_automatic() && before.cause == Cause::Failover && before.from.as_ref() == Some(to);
+        self.expect(
+            is_after,
+            "/authorised",
+            format!("earlier than the end of epoch {}", before.epoch),
+        );
+        let returns = cause.is_automatic()
+            && before.cause == Cause::Failover
+            && before.from.as_ref() == Some(to);
         let is_steady = authorised.at >= before.authorised.at.after(self.service.policy.steady);
-        self.expect(!returns || is_steady, "/authorised", format!("{to} had failed less than `steady` ago"));
+        self.expect(
+            !returns || is_steady,
+            "/authorised",
+            format!("{to} had failed less than `steady` ago"),
+        );
     }
 }
 

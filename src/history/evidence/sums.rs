@@ -10,13 +10,21 @@ use crate::core::{Hash, hash, sums};
 
 /// The fields of a document without its sums and its hash.
 pub(super) fn content(document: &Map<String, Value>) -> Value {
-    let fields = document.iter().filter(|(name, _)| !["sums", "hash"].contains(&name.as_str()));
-    Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect())
+    let fields = document
+        .iter()
+        .filter(|(name, _)| !["sums", "hash"].contains(&name.as_str()));
+    Value::Object(
+        fields
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect(),
+    )
 }
 
 /// Everything that changed since the document was sealed, by JSON pointer.
 pub(super) fn check(document: &Map<String, Value>) -> Vec<Fault> {
-    let Ok(stored) = BTreeMap::<String, Hash>::deserialize(document.get("sums").unwrap_or(&Value::Null)) else {
+    let Ok(stored) =
+        BTreeMap::<String, Hash>::deserialize(document.get("sums").unwrap_or(&Value::Null))
+    else {
         return vec![Fault::new("/sums", "not a table of sums")];
     };
     let computed = sums(&content(document));

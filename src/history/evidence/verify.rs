@@ -79,14 +79,24 @@ pub fn verify(bytes: &[u8]) -> Result<Summary, Vec<Fault>> {
         vec![Fault::new(at, format!("not JSON: {error}"))]
     })?;
     // Nothing else is known about a later version, so nothing else can be a fault.
-    if let Some(version) = document["version"].as_u64().filter(|version| *version > u64::from(VERSION)) {
-        return Err(vec![Fault::new("/version", NewerFormat::version(version).to_string())]);
+    if let Some(version) = document["version"]
+        .as_u64()
+        .filter(|version| *version > u64::from(VERSION))
+    {
+        return Err(vec![Fault::new(
+            "/version",
+            NewerFormat::version(version).to_string(),
+        )]);
     }
     let mut faults = vec![];
     let summary = check_document(&document, &mut faults);
     let canonical = canonical_text(&document);
     if text != canonical {
-        let same = text.bytes().zip(canonical.bytes()).take_while(|(a, b)| a == b).count();
+        let same = text
+            .bytes()
+            .zip(canonical.bytes())
+            .take_while(|(a, b)| a == b)
+            .count();
         let what = "not as it was exported: every byte counts, also blanks and the order of keys";
         faults.push(Fault::new(end_of(&bytes[..same]), what));
     }
@@ -105,17 +115,36 @@ fn end_of(text: &[u8]) -> String {
 }
 
 fn check_document(document: &Value, faults: &mut Vec<Fault>) -> Option<Summary> {
-    let Value::Object(fields) = document else { return None };
+    let Value::Object(fields) = document else {
+        return None;
+    };
     if document["format"] != FORMAT {
-        faults.push(Fault::new("/format", format!("this program reads `{FORMAT}`")));
+        faults.push(Fault::new(
+            "/format",
+            format!("this program reads `{FORMAT}`"),
+        ));
     }
-    if document["version"].as_u64().is_none_or(|version| version == 0) {
-        faults.push(Fault::new("/version", format!("this program reads versions 1 to {VERSION}")));
+    if document["version"]
+        .as_u64()
+        .is_none_or(|version| version == 0)
+    {
+        faults.push(Fault::new(
+            "/version",
+            format!("this program reads versions 1 to {VERSION}"),
+        ));
     }
-    let files = fields.get("files").map(|files| check_files(files, faults)).unwrap_or_default();
+    let files = fields
+        .get("files")
+        .map(|files| check_files(files, faults))
+        .unwrap_or_default();
     let mut services = BTreeMap::new();
     let mut with_faults = vec![];
-    for (name, chain) in fields.get("services").and_then(Value::as_object).into_iter().flatten() {
+    for (name, chain) in fields
+        .get("services")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten()
+    {
         match Chain::deserialize(chain) {
             Ok(chain) => {
                 let before = faults.len();
@@ -129,12 +158,25 @@ fn check_document(document: &Value, faults: &mut Vec<Fault>) -> Option<Summary> 
         }
     }
     // The faults in the bundles have more exact places than the sums of the whole document.
-    let is_known = |fault: &Fault| with_faults.iter().any(|service| fault.at.starts_with(service));
-    faults.extend(sums::check(fields).into_iter().filter(|fault| !is_known(fault)));
+    let is_known = |fault: &Fault| {
+        with_faults
+            .iter()
+            .any(|service| fault.at.starts_with(service))
+    };
+    faults.extend(
+        sums::check(fields)
+            .into_iter()
+            .filter(|fault| !is_known(fault)),
+    );
     let header = Header::deserialize(fields.get("exported")?).ok()?;
     let hash = fields.get("hash")?.as_str()?.to_owned();
     fields.get("services")?.as_object()?;
-    Some(Summary { hash, cluster: header.cluster, node: header.node, services })
+    Some(Summary {
+        hash,
+        cluster: header.cluster,
+        node: header.node,
+        services,
+    })
 }
 
 /// The service files by their hash.
@@ -149,33 +191,56 @@ fn check_files(files: &Value, faults: &mut Vec<Fault>) -> Files {
         if digest(text.as_bytes()) != *hash {
             faults.push(Fault::new(&at, "the service file does not have this hash"));
         }
-        services.insert(hash.clone(), service_file::parse(text).ok().map(|(service, _)| service));
+        services.insert(
+            hash.clone(),
+            service_file::parse(text).ok().map(|(service, _)| service),
+        );
     }
     services
 }
 
-fn check_chain(name: &str, chain: &Chain, files: &Files, faults: &mut Vec<Fault>) -> ServiceSummary {
-    let mut summary = ServiceSummary { open: chain.open, ..ServiceSummary::default() };
+fn check_chain(
+    name: &str,
+    chain: &Chain,
+    files: &Files,
+    faults: &mut Vec<Fault>,
+) -> ServiceSummary {
+    let mut summary = ServiceSummary {
+        open: chain.open,
+        ..ServiceSummary::default()
+    };
     let mut before: Option<Switch> = None;
     let mut last_rules_version = None;
     for (i, bundle) in chain.bundles.iter().enumerate() {
-        let epoch = bundle.get("epoch").map_or_else(|| "without a number".into(), ToString::to_string);
-        let locate = |fault: Fault| Fault::new(format!("{name}, epoch {epoch}, {}", fault.at), fault.what);
+        let epoch = bundle
+            .get("epoch")
+            .map_or_else(|| "without a number".into(), ToString::to_string);
+        let locate =
+            |fault: Fault| Fault::new(format!("{name}, epoch {epoch}, {}", fault.at), fault.what);
         faults.extend(sums::check(bundle).into_iter().map(locate));
         let link = match Link::deserialize(Value::Object(bundle.clone())) {
             Ok(link) => link,
             Err(error) => {
-                faults.push(Fault::new(format!("{name}, bundle {i}"), format!("not a bundle: {error}")));
+                faults.push(Fault::new(
+                    format!("{name}, bundle {i}"),
+                    format!("not a bundle: {error}"),
+                ));
                 before = None;
                 continue;
             }
         };
         if link.service != name {
-            faults.push(locate(Fault::new("/service", format!("the bundle belongs to `{}`", link.service))));
+            faults.push(locate(Fault::new(
+                "/service",
+                format!("the bundle belongs to `{}`", link.service),
+            )));
         }
         match summary.hashes.last() {
             Some(last) if link.previous.as_ref() != Some(last) => {
-                faults.push(locate(Fault::new("/previous", "not the hash of the bundle before it")));
+                faults.push(locate(Fault::new(
+                    "/previous",
+                    "not the hash of the bundle before it",
+                )));
             }
             Some(_) => {}
             None => summary.anchor = link.previous,
@@ -185,11 +250,18 @@ fn check_chain(name: &str, chain: &Chain, files: &Files, faults: &mut Vec<Fault>
 
         // Rules never go back. Otherwise a forged switch could escape the judge by calling itself old.
         if link.rules_version < last_rules_version {
-            faults.push(locate(Fault::new("/rules_version", "earlier than that of the bundle before it")));
+            faults.push(locate(Fault::new(
+                "/rules_version",
+                "earlier than that of the bundle before it",
+            )));
         }
         last_rules_version = link.rules_version;
-        let file = bundle.get("evidence").and_then(|evidence| evidence["file"].as_str());
-        let has_earlier_file = file.and_then(|file| files.get(file)).is_some_and(Option::is_none);
+        let file = bundle
+            .get("evidence")
+            .and_then(|evidence| evidence["file"].as_str());
+        let has_earlier_file = file
+            .and_then(|file| files.get(file))
+            .is_some_and(Option::is_none);
         if link.rules_version != Some(RULES_VERSION) || has_earlier_file {
             summary.not_judged.push(link.epoch);
             before = None;
@@ -215,7 +287,10 @@ fn check_chain_head(name: &str, chain: &Chain, head: Option<&Hash>, faults: &mut
     // A service whose switches were all forgotten still has the hash of the last one.
     let is_forgotten = chain.bundles.is_empty() && chain.head.is_some();
     if chain.head.as_ref() != head && !is_forgotten {
-        faults.push(Fault::new(format!("{name}, /head"), "not the hash of the last bundle"));
+        faults.push(Fault::new(
+            format!("{name}, /head"),
+            "not the hash of the last bundle",
+        ));
     }
 }
 
@@ -235,7 +310,10 @@ fn check_switch(
     };
     match files.get(&switch.evidence.file).and_then(Option::as_ref) {
         Some(service) => faults.extend(judge(service, before, &switch)),
-        None => faults.push(Fault::new("/evidence/file", "the export has no service file with this hash")),
+        None => faults.push(Fault::new(
+            "/evidence/file",
+            "the export has no service file with this hash",
+        )),
     }
     Some(switch)
 }
@@ -245,18 +323,27 @@ fn check_switch(
 /// # Errors
 /// Where it ends instead.
 pub fn check_head(summary: &Summary, service: Option<&str>, wanted: &str) -> Result<(), Fault> {
-    let mut services = summary.services.iter().filter(|(name, _)| service.is_none_or(|wanted| *name == wanted));
+    let mut services = summary
+        .services
+        .iter()
+        .filter(|(name, _)| service.is_none_or(|wanted| *name == wanted));
     let Some((name, found)) = services.next() else {
         return Err(Fault::new("/services", "the export has no such service"));
     };
     if services.next().is_some() {
-        return Err(Fault::new("/services", "the export has several services: say SERVICE=HASH"));
+        return Err(Fault::new(
+            "/services",
+            "the export has several services: say SERVICE=HASH",
+        ));
     }
     if found.head.as_deref() == Some(wanted) {
         return Ok(());
     }
     let head = found.head.as_deref().unwrap_or("nothing");
-    Err(Fault::new(format!("{name}, /head"), format!("the chain ends in {head}, not in {wanted}")))
+    Err(Fault::new(
+        format!("{name}, /head"),
+        format!("the chain ends in {head}, not in {wanted}"),
+    ))
 }
 
 /// Checks that each chain continues the one of an earlier export.
@@ -266,12 +353,18 @@ pub fn check_head(summary: &Summary, service: Option<&str>, wanted: &str) -> Res
 pub fn check_continuation(summary: &Summary, earlier: &Summary) -> Result<(), Vec<Fault>> {
     let mut faults = vec![];
     if summary.cluster != earlier.cluster {
-        faults.push(Fault::new("/exported/cluster", format!("the earlier export is of `{}`", earlier.cluster)));
+        faults.push(Fault::new(
+            "/exported/cluster",
+            format!("the earlier export is of `{}`", earlier.cluster),
+        ));
     }
     for (name, old) in &earlier.services {
         let Some(head) = &old.head else { continue };
         let Some(new) = summary.services.get(name) else {
-            faults.push(Fault::new("/services", format!("`{name}` is not in this export")));
+            faults.push(Fault::new(
+                "/services",
+                format!("`{name}` is not in this export"),
+            ));
             continue;
         };
         if !new.hashes.contains(head) && new.anchor.as_ref() != Some(head) {
@@ -282,5 +375,9 @@ pub fn check_continuation(summary: &Summary, earlier: &Summary) -> Result<(), Ve
             faults.push(Fault::new(format!("{name}, /head"), what));
         }
     }
-    if faults.is_empty() { Ok(()) } else { Err(faults) }
+    if faults.is_empty() {
+        Ok(())
+    } else {
+        Err(faults)
+    }
 }

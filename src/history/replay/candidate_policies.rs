@@ -46,7 +46,11 @@ fn list(services: &[ServiceName]) -> String {
     if services.is_empty() {
         "none".into()
     } else {
-        services.iter().map(ServiceName::as_str).collect::<Vec<_>>().join(", ")
+        services
+            .iter()
+            .map(ServiceName::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -55,7 +59,13 @@ impl CandidatePolicies {
     /// services in `only`, or for every service if `only` is empty.
     #[must_use]
     pub fn new(files: Vec<(String, String)>, only: Vec<ServiceName>) -> Self {
-        Self { files: files.into_iter().map(|(name, text)| PolicyFile { name, text }).collect(), only }
+        Self {
+            files: files
+                .into_iter()
+                .map(|(name, text)| PolicyFile { name, text })
+                .collect(),
+            only,
+        }
     }
 
     /// The candidate policy of each service that has one.
@@ -65,22 +75,36 @@ impl CandidatePolicies {
     ) -> Result<BTreeMap<ServiceName, Policy>, CandidateError> {
         let find = |name: &ServiceName| {
             let known = || services.keys().cloned().collect();
-            services.get(name).ok_or_else(|| CandidateError::NoService { wanted: name.clone(), known: known() })
+            services.get(name).ok_or_else(|| CandidateError::NoService {
+                wanted: name.clone(),
+                known: known(),
+            })
         };
         let mut policies = BTreeMap::new();
         for file in &self.files {
-            let wrong = |problems: Problems| CandidateError::Wrong(problems.in_file(file.name.clone()));
+            let wrong =
+                |problems: Problems| CandidateError::Wrong(problems.in_file(file.name.clone()));
             if service_file::is_policy_alone(&file.text) {
-                let names = if self.only.is_empty() { services.keys().cloned().collect() } else { self.only.clone() };
+                let names = if self.only.is_empty() {
+                    services.keys().cloned().collect()
+                } else {
+                    self.only.clone()
+                };
                 for name in names {
-                    let policy = service_file::parse_policy(&file.text, &find(&name)?.regions).map_err(wrong)?;
+                    let policy = service_file::parse_policy(&file.text, &find(&name)?.regions)
+                        .map_err(wrong)?;
                     policies.insert(name, policy);
                 }
                 continue;
             }
             let (service, _) = service_file::parse(&file.text).map_err(wrong)?;
-            if let Some(difference) = probe_difference(&find(&service.name)?.regions, &service.regions) {
-                return Err(CandidateError::OtherProbes { service: service.name, difference });
+            if let Some(difference) =
+                probe_difference(&find(&service.name)?.regions, &service.regions)
+            {
+                return Err(CandidateError::OtherProbes {
+                    service: service.name,
+                    difference,
+                });
             }
             policies.insert(service.name, service.policy);
         }
@@ -90,9 +114,19 @@ impl CandidatePolicies {
 
 /// The first difference in what is probed, or how.
 fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String> {
-    let names = |regions: &[Region]| regions.iter().map(|r| r.name.as_str()).collect::<Vec<_>>().join(", ");
+    let names = |regions: &[Region]| {
+        regions
+            .iter()
+            .map(|r| r.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     if names(recorded) != names(candidate) {
-        return Some(format!("its regions are {}, recorded were {}", names(candidate), names(recorded)));
+        return Some(format!(
+            "its regions are {}, recorded were {}",
+            names(candidate),
+            names(recorded)
+        ));
     }
     for (old, new) in recorded.iter().zip(candidate) {
         let region = &old.name;
@@ -105,7 +139,11 @@ fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String>
         }
         for (i, (old, new)) in old.probes.iter().zip(&new.probes).enumerate() {
             let other = |what: &str, old: Duration, new: Duration| {
-                format!("has {what} of {}, recorded was {}", human_duration(new), human_duration(old))
+                format!(
+                    "has {what} of {}, recorded was {}",
+                    human_duration(new),
+                    human_duration(old)
+                )
             };
             let difference = if old.interval != new.interval {
                 other("an interval", old.interval, new.interval)
@@ -119,7 +157,9 @@ fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String>
             return Some(format!("probe {} of region {region} {difference}", i + 1));
         }
         if old.dynamodb != new.dynamodb {
-            return Some(format!("the table of region {region} is not the recorded one"));
+            return Some(format!(
+                "the table of region {region} is not the recorded one"
+            ));
         }
     }
     None
@@ -130,7 +170,11 @@ type Setting = (&'static str, String);
 
 /// The settings in which two policies differ, in pairs.
 pub(super) fn differences(old: &Policy, new: &Policy) -> Vec<(Setting, Setting)> {
-    settings(old).into_iter().zip(settings(new)).filter(|(old, new)| old != new).collect()
+    settings(old)
+        .into_iter()
+        .zip(settings(new))
+        .filter(|(old, new)| old != new)
+        .collect()
 }
 
 fn settings(policy: &Policy) -> [Setting; 14] {
@@ -157,7 +201,9 @@ fn settings(policy: &Policy) -> [Setting; 14] {
         Quorum::All => "all".to_owned(),
     };
     let windows: Vec<_> = windows.iter().map(ToString::to_string).collect();
-    let or = |span: &Option<Duration>, otherwise: &str| span.map_or_else(|| otherwise.to_owned(), human_duration);
+    let or = |span: &Option<Duration>, otherwise: &str| {
+        span.map_or_else(|| otherwise.to_owned(), human_duration)
+    };
     [
         ("fall", fall.to_string()),
         ("confirm", or(confirm, "from the probes")),
@@ -171,7 +217,19 @@ fn settings(policy: &Policy) -> [Setting; 14] {
         ("max_gate_hold", or(max_gate_hold, "none")),
         ("drift", format!("{drift:?}").to_lowercase()),
         ("reconcile", human_duration(*reconcile)),
-        ("practice", practice.as_ref().map_or_else(|| "none".to_owned(), |practice| practice.window.to_string())),
-        ("windows", if windows.is_empty() { "none".to_owned() } else { windows.join("; ") }),
+        (
+            "practice",
+            practice
+                .as_ref()
+                .map_or_else(|| "none".to_owned(), |practice| practice.window.to_string()),
+        ),
+        (
+            "windows",
+            if windows.is_empty() {
+                "none".to_owned()
+            } else {
+                windows.join("; ")
+            },
+        ),
     ]
 }

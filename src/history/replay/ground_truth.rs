@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::{stamp, steps::Step};
 use crate::core::{
-    Action, EndpointId, LogTime, NodeId, Opinion, Outcome, RegionName, Report, ServiceName, Site, Stamp, State, millis,
+    Action, EndpointId, LogTime, NodeId, Opinion, Outcome, RegionName, Report, ServiceName, Site,
+    Stamp, State, millis,
 };
 
 /// What the last observations of most sites say about a region.
@@ -89,15 +90,35 @@ impl GroundTruth {
     }
 
     /// When the outage began for the nodes that now consider the region down: their earliest failing observation.
-    pub(super) fn failing_since(&self, state: &State, service: &ServiceName, region: &RegionName) -> Option<LogTime> {
+    pub(super) fn failing_since(
+        &self,
+        state: &State,
+        service: &ServiceName,
+        region: &RegionName,
+    ) -> Option<LogTime> {
         let service = state.services.get(service)?;
-        let place = service.service.regions.iter().position(|r| r.name == *region)?;
+        let place = service
+            .service
+            .regions
+            .iter()
+            .position(|r| r.name == *region)?;
         let mut earliest = None;
-        for node in state.voters.keys().filter(|node| state.node_opinion(**node, service, region) == Opinion::Down) {
-            let Some(runs) = self.runs.get(node) else { continue };
-            for run in service.endpoints[place].iter().filter_map(|endpoint| runs.get(endpoint)) {
+        for node in state
+            .voters
+            .keys()
+            .filter(|node| state.node_opinion(**node, service, region) == Opinion::Down)
+        {
+            let Some(runs) = self.runs.get(node) else {
+                continue;
+            };
+            for run in service.endpoints[place]
+                .iter()
+                .filter_map(|endpoint| runs.get(endpoint))
+            {
                 if run.outcome == Outcome::Fail {
-                    earliest = Some(earliest.map_or(run.since, |earliest: LogTime| earliest.min(run.since)));
+                    earliest = Some(
+                        earliest.map_or(run.since, |earliest: LogTime| earliest.min(run.since)),
+                    );
                 }
             }
         }
@@ -111,7 +132,14 @@ impl GroundTruth {
         for (node, view) in &state.observations {
             let runs = view.runs.iter().map(|(endpoint, run)| {
                 let since = self.first_observation(*endpoint, run.at, run.count);
-                (*endpoint, CurrentRun { number: run.number, outcome: run.outcome, since })
+                (
+                    *endpoint,
+                    CurrentRun {
+                        number: run.number,
+                        outcome: run.outcome,
+                        since,
+                    },
+                )
             });
             let runs = runs.collect();
             self.runs.insert(*node, runs);
@@ -123,13 +151,18 @@ impl GroundTruth {
         self.endpoints.clear();
         for endpoint in state.catalogue().endpoints {
             let region = (endpoint.service, endpoint.region);
-            self.endpoints.insert(endpoint.id, (region, endpoint.probe.interval));
+            self.endpoints
+                .insert(endpoint.id, (region, endpoint.probe.interval));
         }
     }
 
     /// When the first of `count` observations was made, the last of which was reported at `last`.
     fn first_observation(&self, endpoint: EndpointId, last: LogTime, count: u32) -> LogTime {
-        let interval = self.endpoints.get(&endpoint).map(|(_, interval)| *interval).unwrap_or_default();
+        let interval = self
+            .endpoints
+            .get(&endpoint)
+            .map(|(_, interval)| *interval)
+            .unwrap_or_default();
         let before = interval.saturating_mul(count.saturating_sub(1));
         LogTime(last.0.saturating_sub(millis(before)))
     }
@@ -137,12 +170,15 @@ impl GroundTruth {
     /// Updates a node's runs; `touched` collects the regions whose health may have changed.
     fn apply_report(&mut self, report: &Report, now: LogTime, touched: &mut BTreeSet<RegionKey>) {
         let mut runs = self.runs.remove(&report.node).unwrap_or_default();
-        let mut touch = |id: EndpointId| touched.extend(self.endpoints.get(&id).map(|(region, _)| region.clone()));
+        let mut touch = |id: EndpointId| {
+            touched.extend(self.endpoints.get(&id).map(|(region, _)| region.clone()))
+        };
         let named: BTreeSet<EndpointId> = report.runs.iter().map(|run| run.endpoint).collect();
         runs.retain(|id, _| {
             // A report without a base is complete, so runs that it omits are dropped.
-            let is_kept =
-                report.blind.is_none() && !report.lost.contains(id) && (report.base.is_some() || named.contains(id));
+            let is_kept = report.blind.is_none()
+                && !report.lost.contains(id)
+                && (report.base.is_some() || named.contains(id));
             if !is_kept {
                 touch(*id);
             }
@@ -151,11 +187,20 @@ impl GroundTruth {
         for run in report.runs.iter().filter(|_| report.blind.is_none()) {
             touch(run.endpoint);
             let known = runs.get(&run.endpoint);
-            let since = match known.filter(|known| known.number == run.number && known.outcome == run.outcome) {
+            let since = match known
+                .filter(|known| known.number == run.number && known.outcome == run.outcome)
+            {
                 Some(known) => known.since,
                 None => self.first_observation(run.endpoint, now, run.count),
             };
-            runs.insert(run.endpoint, CurrentRun { number: run.number, outcome: run.outcome, since });
+            runs.insert(
+                run.endpoint,
+                CurrentRun {
+                    number: run.number,
+                    outcome: run.outcome,
+                    since,
+                },
+            );
         }
         self.runs.insert(report.node, runs);
     }
@@ -180,10 +225,16 @@ impl GroundTruth {
     fn majority(&self, state: &State, endpoints: &[EndpointId]) -> RegionHealth {
         let mut sites: BTreeMap<&Site, Vec<RegionHealth>> = BTreeMap::new();
         for (node, site) in &state.voters {
-            sites.entry(site).or_default().push(self.health_at(*node, endpoints));
+            sites
+                .entry(site)
+                .or_default()
+                .push(self.health_at(*node, endpoints));
         }
         for health in [RegionHealth::Failing, RegionHealth::Passing] {
-            let agreeing = sites.values().filter(|nodes| nodes.iter().all(|node| *node == health)).count();
+            let agreeing = sites
+                .values()
+                .filter(|nodes| nodes.iter().all(|node| *node == health))
+                .count();
             if agreeing * 2 > sites.len() {
                 return health;
             }
@@ -195,7 +246,10 @@ impl GroundTruth {
     fn health_at(&self, node: NodeId, endpoints: &[EndpointId]) -> RegionHealth {
         let runs = self.runs.get(&node);
         let outcome = |id| runs.and_then(|runs| runs.get(id)).map(|run| run.outcome);
-        if endpoints.iter().any(|id| outcome(id) == Some(Outcome::Fail)) {
+        if endpoints
+            .iter()
+            .any(|id| outcome(id) == Some(Outcome::Fail))
+        {
             RegionHealth::Failing
         } else if endpoints.iter().all(|id| outcome(id).is_some()) {
             RegionHealth::Passing
@@ -206,5 +260,8 @@ impl GroundTruth {
 }
 
 fn was_accepted(state: &State, report: &Report) -> bool {
-    state.observations.get(&report.node).is_some_and(|view| view.seq >= report.seq && view.term == state.position.term)
+    state
+        .observations
+        .get(&report.node)
+        .is_some_and(|view| view.seq >= report.seq && view.term == state.position.term)
 }

@@ -35,7 +35,8 @@ impl RealOutage {
     }
 
     fn overlaps(&self, from: Stamp, to: Stamp) -> bool {
-        self.time(self.start) <= self.time(to) && self.end.is_none_or(|end| self.time(from) <= self.time(end))
+        self.time(self.start) <= self.time(to)
+            && self.end.is_none_or(|end| self.time(from) <= self.time(end))
     }
 
     fn covers(&self, stamp: Stamp) -> bool {
@@ -44,21 +45,38 @@ impl RealOutage {
 
     /// How long it lasted up to `last`.
     fn duration(&self, last: Stamp) -> Duration {
-        Duration::from_millis(self.time(self.end.unwrap_or(last)).saturating_sub(self.time(self.start)))
+        Duration::from_millis(
+            self.time(self.end.unwrap_or(last))
+                .saturating_sub(self.time(self.start)),
+        )
     }
 }
 
 /// The outages: those given, else each stretch from most sites failing to most sites passing again.
-pub(super) fn outages(truth: &GroundTruth, last: Stamp, given: Option<&[Outage]>) -> Vec<RealOutage> {
+pub(super) fn outages(
+    truth: &GroundTruth,
+    last: Stamp,
+    given: Option<&[Outage]>,
+) -> Vec<RealOutage> {
     let mut outages = vec![];
     for ((service, region), changes) in &truth.changes {
-        let outage =
-            |start, end, given| RealOutage { service: service.clone(), region: region.clone(), start, end, given };
+        let outage = |start, end, given| RealOutage {
+            service: service.clone(),
+            region: region.clone(),
+            start,
+            end,
+            given,
+        };
         if let Some(given) = given {
-            let stamp = |wall| Stamp { at: LogTime(0), wall, term: 0, index: 0 };
-            let here = given
-                .iter()
-                .filter(|of| of.region == *region && of.service.as_ref().is_none_or(|named| named == service));
+            let stamp = |wall| Stamp {
+                at: LogTime(0),
+                wall,
+                term: 0,
+                index: 0,
+            };
+            let here = given.iter().filter(|of| {
+                of.region == *region && of.service.as_ref().is_none_or(|named| named == service)
+            });
             outages.extend(here.map(|of| outage(stamp(of.from), of.to.map(stamp), true)));
             continue;
         }
@@ -73,23 +91,42 @@ pub(super) fn outages(truth: &GroundTruth, last: Stamp, given: Option<&[Outage]>
                 _ => {}
             }
         }
-        outages.extend(start.filter(|start| start.at < last.at).map(|start| outage(start, None, false)));
+        outages.extend(
+            start
+                .filter(|start| start.at < last.at)
+                .map(|start| outage(start, None, false)),
+        );
     }
     outages
 }
 
 /// Why an operator would call a failover false; `None` if it was right.
-pub(super) fn why_false(switch: &AuthorisedSwitch, outages: &[RealOutage], within: Duration) -> Option<String> {
+pub(super) fn why_false(
+    switch: &AuthorisedSwitch,
+    outages: &[RealOutage],
+    within: Duration,
+) -> Option<String> {
     let from = switch.from.as_ref()?;
-    let mut here = outages.iter().filter(|outage| outage.service == switch.service && outage.region == *from);
+    let mut here = outages
+        .iter()
+        .filter(|outage| outage.service == switch.service && outage.region == *from);
     let Some(outage) = here.find(|outage| outage.covers(switch.authorised)) else {
         let given = outages.iter().any(|outage| outage.given);
-        let why = if given { "no given outage covers it" } else { "most sites did not see the region fail" };
+        let why = if given {
+            "no given outage covers it"
+        } else {
+            "most sites did not see the region fail"
+        };
         return Some(why.to_owned());
     };
     let end = outage.end.filter(|_| !outage.given)?;
     let after = end.at.since(switch.authorised.at);
-    (after <= within).then(|| format!("most sites saw the region pass again {} later", human_duration(after)))
+    (after <= within).then(|| {
+        format!(
+            "most sites saw the region pass again {} later",
+            human_duration(after)
+        )
+    })
 }
 
 /// The outages through which a service stayed in the failed region; `course` is where it was, since when. An outage that was
@@ -105,9 +142,16 @@ pub(super) fn missed<'o>(
         let ends = course.iter().skip(1).map(|(since, _)| *since).chain([last]);
         course.iter().zip(ends).any(|((since, region), until)| {
             let left_in_time = until.index < last.index && outage.covers(until);
-            region.as_ref() == Some(&outage.region) && outage.overlaps(*since, until) && !left_in_time
+            region.as_ref() == Some(&outage.region)
+                && outage.overlaps(*since, until)
+                && !left_in_time
         })
     };
     let counts = |outage: &&RealOutage| outage.given || outage.duration(last) > within;
-    outages.iter().filter(|outage| outage.service == *service).filter(counts).filter(stayed).collect()
+    outages
+        .iter()
+        .filter(|outage| outage.service == *service)
+        .filter(counts)
+        .filter(stayed)
+        .collect()
 }

@@ -108,10 +108,22 @@ pub fn run(source: &Source, options: &Options) -> Result<Report, ReplayError> {
         candidate.decide(&history, &truth, Some(&recorded));
     })?;
     truth.end(history.last());
-    Ok(report::make(&history, &truth, &recorded, &candidate, &candidates, options))
+    Ok(report::make(
+        &history,
+        &truth,
+        &recorded,
+        &candidate,
+        &candidates,
+        options,
+    ))
 }
 
 /// The place of the last entry in `state`.
 fn stamp(state: &State, wall: u64) -> Stamp {
-    Stamp { at: state.log_time, wall, term: state.position.term, index: state.position.index }
+    Stamp {
+        at: state.log_time,
+        wall,
+        term: state.position.term,
+        index: state.position.index,
+    }
 }

@@ -8,8 +8,8 @@ use super::run_interpolator::RunInterpolator;
 use super::stamp;
 use super::steps::Step;
 use crate::core::{
-    Action, Cause, Command, Epoch, Intent, LogTime, Policy, Position, RegionName, Response, Service, ServiceName,
-    ServiceState, Stamp, State,
+    Action, Cause, Command, Epoch, Intent, LogTime, Policy, Position, RegionName, Response,
+    Service, ServiceName, ServiceState, Stamp, State,
 };
 
 /// How long after a switch became due the log may have its authorisation: proposing and committing take a while.
@@ -33,7 +33,10 @@ struct Due {
 
 impl From<Stamp> for Due {
     fn from(stamp: Stamp) -> Self {
-        Self { at: stamp.at, index: Some(stamp.index) }
+        Self {
+            at: stamp.at,
+            index: Some(stamp.index),
+        }
     }
 }
 
@@ -69,7 +72,11 @@ pub(super) struct PolicyRun {
 impl PolicyRun {
     /// Runs each service under its candidate policy, or under the recorded one if it has no candidate.
     pub(super) fn new(candidates: Option<&BTreeMap<ServiceName, Policy>>, pace: Pace) -> Self {
-        Self { candidates: candidates.cloned().unwrap_or_default(), pace, ..Self::default() }
+        Self {
+            candidates: candidates.cloned().unwrap_or_default(),
+            pace,
+            ..Self::default()
+        }
     }
 
     pub(super) fn state(&self) -> &State {
@@ -80,26 +87,47 @@ impl PolicyRun {
     pub(super) fn take(&mut self, step: &Step, history: &RecordedHistory) {
         match step {
             Step::State { wall, state } => self.restart(state, *wall),
-            Step::Entry { position, command, .. } => self.apply_entry(*position, command, history),
+            Step::Entry {
+                position, command, ..
+            } => self.apply_entry(*position, command, history),
             Step::Term(position) => self.state.enter_term(*position),
             Step::Voters { position, voters } => self.state.set_voters(*position, voters.clone()),
             Step::Checkpoint(_) | Step::Gap { .. } | Step::Damage(_) => return,
         }
         if self.catalogue_at != Some(self.state.catalogue_at) {
             self.catalogue_at = Some(self.state.catalogue_at);
-            self.interpolator.set_endpoints(&self.state, &self.reported_counts);
+            self.interpolator
+                .set_endpoints(&self.state, &self.reported_counts);
         }
     }
 
     /// Does what is due, as a leader would. `recorded` is the run of the recorded policy; `None` if this is that run.
-    pub(super) fn decide(&mut self, history: &RecordedHistory, truth: &GroundTruth, recorded: Option<&Self>) {
+    pub(super) fn decide(
+        &mut self,
+        history: &RecordedHistory,
+        truth: &GroundTruth,
+        recorded: Option<&Self>,
+    ) {
         let Some(now) = self.last else { return };
         // Whether a switch can be withdrawn depends on what was sent, so the recorded withdrawals are repeated.
-        for intent in self.state.due().into_iter().filter(|intent| intent.cause.is_automatic()) {
+        for intent in self
+            .state
+            .due()
+            .into_iter()
+            .filter(|intent| intent.cause.is_automatic())
+        {
             self.decide_switch(now, intent, history, recorded);
         }
-        let made_now = self.switches.iter_mut().rev().take_while(|of| of.switch.authorised.index == now.index);
-        for SimulatedSwitch { switch, failing_since } in made_now {
+        let made_now = self
+            .switches
+            .iter_mut()
+            .rev()
+            .take_while(|of| of.switch.authorised.index == now.index);
+        for SimulatedSwitch {
+            switch,
+            failing_since,
+        } in made_now
+        {
             if let (None, Some(from)) = (&failing_since, &switch.from) {
                 *failing_since = truth.failing_since(&self.state, &switch.service, from);
             }
@@ -108,14 +136,27 @@ impl PolicyRun {
 
     /// Authorises a switch that became due. The cluster needed a moment to commit it. If it became due at the same
     /// entry in the recording, the replay authorises it at the recorded entry too.
-    fn decide_switch(&mut self, now: Stamp, intent: Intent, history: &RecordedHistory, recorded: Option<&Self>) {
-        if self.scheduled_switch(|waiting| waiting.service == intent.service).is_some() {
+    fn decide_switch(
+        &mut self,
+        now: Stamp,
+        intent: Intent,
+        history: &RecordedHistory,
+        recorded: Option<&Self>,
+    ) {
+        if self
+            .scheduled_switch(|waiting| waiting.service == intent.service)
+            .is_some()
+        {
             return;
         }
         let due = match recorded {
-            None => history.matching(&intent, now, COMMIT).map(|switch| Due::from(switch.authorised)),
+            None => history
+                .matching(&intent, now, COMMIT)
+                .map(|switch| Due::from(switch.authorised)),
             Some(recorded) => recorded
-                .scheduled_switch(|of| (&of.service, &of.to, &of.cause) == (&intent.service, &intent.to, &intent.cause))
+                .scheduled_switch(|of| {
+                    (&of.service, &of.to, &of.cause) == (&intent.service, &intent.to, &intent.cause)
+                })
                 .filter(|scheduled| scheduled.scheduled_at == now.index)
                 .map(|scheduled| scheduled.due),
         };
@@ -126,7 +167,9 @@ impl PolicyRun {
     }
 
     fn scheduled_switch(&self, is_wanted: impl Fn(&Intent) -> bool) -> Option<&ScheduledAction> {
-        self.scheduled.iter().find(|of| matches!(&of.action, Action::Authorise(intent) if is_wanted(intent)))
+        self.scheduled
+            .iter()
+            .find(|of| matches!(&of.action, Action::Authorise(intent) if is_wanted(intent)))
     }
 
     /// Begins with a recorded state. After a gap, this run's own decisions stay in force.
@@ -134,7 +177,12 @@ impl PolicyRun {
         let mut state = recorded.clone();
         for (name, service) in &mut state.services {
             self.replace_policy(&mut service.service);
-            if let Some(before) = self.state.services.remove(name).filter(|_| self.last.is_some()) {
+            if let Some(before) = self
+                .state
+                .services
+                .remove(name)
+                .filter(|_| self.last.is_some())
+            {
                 carry_over(service, before);
             }
         }
@@ -149,7 +197,10 @@ impl PolicyRun {
     }
 
     fn replace_policy(&mut self, service: &mut Service) {
-        self.reported_counts.insert(service.name.clone(), service.policy.fall.max(service.policy.rise));
+        self.reported_counts.insert(
+            service.name.clone(),
+            service.policy.fall.max(service.policy.rise),
+        );
         if let Some(policy) = self.candidates.get(&service.name) {
             service.policy = policy.clone();
         }
@@ -157,39 +208,77 @@ impl PolicyRun {
 
     fn apply_entry(&mut self, position: Position, command: &Command, history: &RecordedHistory) {
         let at = self.state.log_time.max(command.at);
-        let stamp = Stamp { at, wall: command.wall, term: position.term, index: position.index };
+        let stamp = Stamp {
+            at,
+            wall: command.wall,
+            term: position.term,
+            index: position.index,
+        };
         self.run_scheduled(stamp, history);
-        let opened = history.switch_at(position.index).map(|recorded| recorded.switch.epoch);
+        let opened = history
+            .switch_at(position.index)
+            .map(|recorded| recorded.switch.epoch);
         match command.action.inner() {
             Action::Reports(reports) if !self.interpolator.is_idle() => {
-                let fill_in = |report| self.interpolator.fill_in(report, at, position.index, history);
+                let fill_in = |report| {
+                    self.interpolator
+                        .fill_in(report, at, position.index, history)
+                };
                 let reports = reports.iter().map(fill_in).collect();
                 self.apply(stamp, Action::Reports(reports));
             }
             Action::Authorise(intent) if !intent.cause.is_automatic() && opened.is_some() => {
                 self.repeat_switch(stamp, intent, history);
             }
-            Action::ApplyService { service, source, by, .. } => {
+            Action::ApplyService {
+                service,
+                source,
+                by,
+                ..
+            } => {
                 self.finish_open_switch(stamp, &service.name, history);
                 let mut service = service.clone();
                 self.replace_policy(&mut service);
                 let name = service.name.clone();
                 // Another region may be active here, so the file may change something else.
-                let (source, by, confirmed) = (source.clone(), by.clone(), self.state.effect(&service).digest());
-                let response = self.apply(stamp, Action::ApplyService { service, source, by, confirmed });
+                let (source, by, confirmed) = (
+                    source.clone(),
+                    by.clone(),
+                    self.state.effect(&service).digest(),
+                );
+                let response = self.apply(
+                    stamp,
+                    Action::ApplyService {
+                        service,
+                        source,
+                        by,
+                        confirmed,
+                    },
+                );
                 if let Response::Refused(why) = response {
-                    self.note(stamp, &format!("the change of service {name} is refused here: {why}"));
+                    self.note(
+                        stamp,
+                        &format!("the change of service {name} is refused here: {why}"),
+                    );
                 }
                 self.note_revision(stamp, &name, opened);
             }
             Action::RemoveService { service } => {
                 self.finish_open_switch(stamp, service, history);
-                self.apply(stamp, Action::RemoveService { service: service.clone() });
+                self.apply(
+                    stamp,
+                    Action::RemoveService {
+                        service: service.clone(),
+                    },
+                );
             }
             Action::Written { service, epoch, .. } | Action::Observed { service, epoch, .. } => {
                 let mut action = command.action.inner().clone();
                 match (&mut action, self.epoch_here(service, *epoch)) {
-                    (Action::Written { epoch, .. } | Action::Observed { epoch, .. }, Some(here)) => *epoch = here,
+                    (
+                        Action::Written { epoch, .. } | Action::Observed { epoch, .. },
+                        Some(here),
+                    ) => *epoch = here,
                     _ => action = Action::Tick,
                 }
                 self.apply(stamp, action);
@@ -203,8 +292,18 @@ impl PolicyRun {
     }
 
     fn apply(&mut self, stamp: Stamp, action: Action) -> Response {
-        let position = Position { term: stamp.term, index: stamp.index };
-        self.state.apply(position, &Command { at: stamp.at, wall: stamp.wall, action })
+        let position = Position {
+            term: stamp.term,
+            index: stamp.index,
+        };
+        self.state.apply(
+            position,
+            &Command {
+                at: stamp.at,
+                wall: stamp.wall,
+                action,
+            },
+        )
     }
 
     fn tick(&mut self, stamp: Stamp) {
@@ -213,7 +312,11 @@ impl PolicyRun {
 
     fn schedule(&mut self, due: Due, action: Action) {
         let scheduled_at = self.last.map_or(0, |last| last.index);
-        self.scheduled.push(ScheduledAction { due, scheduled_at, action });
+        self.scheduled.push(ScheduledAction {
+            due,
+            scheduled_at,
+            action,
+        });
         self.scheduled.sort_by_key(|scheduled| scheduled.due.at);
     }
 
@@ -227,9 +330,16 @@ impl PolicyRun {
             let ScheduledAction { due, action, .. } = self.scheduled.remove(i);
             let last = self.state.position;
             let early = u64::try_from(entry.at.since(due.at).as_millis()).unwrap_or(0);
-            let (term, index) = due.index.map_or((last.term, last.index), |index| (entry.term, index));
+            let (term, index) = due
+                .index
+                .map_or((last.term, last.index), |index| (entry.term, index));
             let at = due.at.max(self.state.log_time);
-            let stamp = Stamp { at, wall: entry.wall.saturating_sub(early), term, index };
+            let stamp = Stamp {
+                at,
+                wall: entry.wall.saturating_sub(early),
+                term,
+                index,
+            };
             match action {
                 Action::Authorise(intent) => self.authorise(stamp, intent, history),
                 other => drop(self.apply(stamp, other)),
@@ -239,10 +349,13 @@ impl PolicyRun {
 
     /// Authorises a switch and schedules its writes. The state may refuse it, as it may refuse a leader.
     fn authorise(&mut self, stamp: Stamp, intent: Intent, history: &RecordedHistory) {
-        let is_same = |of: &&RecordedSwitch| of.switch.service == intent.service && of.switch.to == intent.to;
+        let is_same =
+            |of: &&RecordedSwitch| of.switch.service == intent.service && of.switch.to == intent.to;
         let recorded = history.switch_at(stamp.index).filter(is_same);
         let service = intent.service.clone();
-        let Response::Authorised(epoch) = self.apply(stamp, Action::Authorise(intent)) else { return };
+        let Response::Authorised(epoch) = self.apply(stamp, Action::Authorise(intent)) else {
+            return;
+        };
         self.note_switch(stamp, &service);
         match recorded {
             Some(recorded) => self.schedule_as_recorded(recorded, epoch, history),
@@ -253,9 +366,19 @@ impl PolicyRun {
     /// Writes and observes a switch at the recorded entries. If a successor superseded it in the recording, it finishes
     /// at the successor's authorisation, because the replay may refuse the successor. An unfinished switch without a
     /// successor stays open.
-    fn schedule_as_recorded(&mut self, recorded: &RecordedSwitch, epoch: Epoch, history: &RecordedHistory) {
-        let successor = history.successor(&recorded.switch).map(|successor| successor.authorised);
-        let ended = successor.map(|authorised| Due { at: authorised.at, index: Some(authorised.index + 1) });
+    fn schedule_as_recorded(
+        &mut self,
+        recorded: &RecordedSwitch,
+        epoch: Epoch,
+        history: &RecordedHistory,
+    ) {
+        let successor = history
+            .successor(&recorded.switch)
+            .map(|successor| successor.authorised);
+        let ended = successor.map(|authorised| Due {
+            at: authorised.at,
+            index: Some(authorised.index + 1),
+        });
         let due = |stamp: Option<Stamp>| stamp.map(Due::from).or(ended);
         if let (Some(written), Some(observed)) = (due(recorded.written), due(recorded.observed)) {
             self.schedule_writes(&recorded.switch.service, epoch, written, observed);
@@ -265,13 +388,44 @@ impl PolicyRun {
     fn schedule_at_pace(&mut self, stamp: Stamp, service: &ServiceName, epoch: Epoch) {
         let written = stamp.at.after(self.pace.write);
         let observed = written.after(self.pace.observe);
-        self.schedule_writes(service, epoch, Due { at: written, index: None }, Due { at: observed, index: None });
+        self.schedule_writes(
+            service,
+            epoch,
+            Due {
+                at: written,
+                index: None,
+            },
+            Due {
+                at: observed,
+                index: None,
+            },
+        );
     }
 
-    fn schedule_writes(&mut self, service: &ServiceName, epoch: Epoch, written: Due, observed: Due) {
+    fn schedule_writes(
+        &mut self,
+        service: &ServiceName,
+        epoch: Epoch,
+        written: Due,
+        observed: Due,
+    ) {
         let service = service.clone();
-        self.schedule(written, Action::Written { service: service.clone(), epoch, receipts: BTreeMap::new() });
-        self.schedule(observed, Action::Observed { service, epoch, answers: vec![] });
+        self.schedule(
+            written,
+            Action::Written {
+                service: service.clone(),
+                epoch,
+                receipts: BTreeMap::new(),
+            },
+        );
+        self.schedule(
+            observed,
+            Action::Observed {
+                service,
+                epoch,
+                answers: vec![],
+            },
+        );
     }
 
     /// Notes the switch that was opened at `stamp`, if one was.
@@ -279,24 +433,40 @@ impl PolicyRun {
         self.targets.update(&self.state, stamp);
         let switch = AuthorisedSwitch::authorised_at(stamp, &self.state, service)?;
         let epoch = switch.epoch;
-        self.switches.push(SimulatedSwitch { switch, failing_since: None });
+        self.switches.push(SimulatedSwitch {
+            switch,
+            failing_since: None,
+        });
         Some(epoch)
     }
 
     /// Repeats a switch that does not follow from the policy, under the epoch that is next here. It moves traffic only if it did so
     /// in the recording.
     fn repeat_switch(&mut self, stamp: Stamp, intent: &Intent, history: &RecordedHistory) {
-        let Some(recorded) = history.switch_at(stamp.index) else { return };
+        let Some(recorded) = history.switch_at(stamp.index) else {
+            return;
+        };
         let service = self.state.services.get(&intent.service);
         let moves_here = service.and_then(ServiceState::target) != Some(&intent.to);
         if moves_here != (recorded.switch.from.as_ref() != Some(&intent.to)) {
             return self.tick(stamp);
         }
         let next = service.map_or(intent.epoch, |service| service.epoch.next());
-        let epoch = if intent.cause == Cause::Adopt { intent.epoch.max(next) } else { next };
-        match self.apply(stamp, Action::Authorise(Intent { epoch, ..intent.clone() })) {
+        let epoch = if intent.cause == Cause::Adopt {
+            intent.epoch.max(next)
+        } else {
+            next
+        };
+        match self.apply(
+            stamp,
+            Action::Authorise(Intent {
+                epoch,
+                ..intent.clone()
+            }),
+        ) {
             Response::Authorised(epoch) => {
-                self.epochs.insert((intent.service.clone(), intent.epoch), epoch);
+                self.epochs
+                    .insert((intent.service.clone(), intent.epoch), epoch);
                 self.note_switch(stamp, &intent.service);
                 // Its writes are recorded, unless a successor ended it there.
                 if recorded.observed.is_none() {
@@ -306,8 +476,16 @@ impl PolicyRun {
             // This policy may not have made the switch that was withdrawn.
             Response::Refused(_) if intent.cause == Cause::Withdraw => {}
             Response::Refused(why) => {
-                let Intent { service, to, cause, .. } = intent;
-                self.note(stamp, &format!("the switch of {service} to {to} ({}) is refused here: {why}", cause.word()));
+                let Intent {
+                    service, to, cause, ..
+                } = intent;
+                self.note(
+                    stamp,
+                    &format!(
+                        "the switch of {service} to {to} ({}) is refused here: {why}",
+                        cause.word()
+                    ),
+                );
             }
             _ => {}
         }
@@ -316,7 +494,9 @@ impl PolicyRun {
     /// A changed service file may open a switch here, in the recording (`recorded`), or in both.
     fn note_revision(&mut self, stamp: Stamp, service: &ServiceName, recorded: Option<Epoch>) {
         match (self.note_switch(stamp, service), recorded) {
-            (Some(epoch), Some(recorded)) => drop(self.epochs.insert((service.clone(), recorded), epoch)),
+            (Some(epoch), Some(recorded)) => {
+                drop(self.epochs.insert((service.clone(), recorded), epoch))
+            }
             (Some(epoch), None) => self.schedule_at_pace(stamp, service, epoch),
             (None, _) => {}
         }
@@ -328,18 +508,29 @@ impl PolicyRun {
             return Some(*here);
         }
         let open = self.state.services.get(service)?.open.as_ref()?;
-        let is_simulated =
-            self.switches.iter().any(|of| of.switch.service == *service && of.switch.epoch == open.epoch);
+        let is_simulated = self
+            .switches
+            .iter()
+            .any(|of| of.switch.service == *service && of.switch.epoch == open.epoch);
         (open.epoch == epoch && !is_simulated).then_some(epoch)
     }
 
     /// Writes and observes the open switch at once: what follows was done after it.
-    fn finish_open_switch(&mut self, stamp: Stamp, service: &ServiceName, history: &RecordedHistory) {
+    fn finish_open_switch(
+        &mut self,
+        stamp: Stamp,
+        service: &ServiceName,
+        history: &RecordedHistory,
+    ) {
         for scheduled in &mut self.scheduled {
-            if let Action::Written { service: of, .. } | Action::Observed { service: of, .. } = &scheduled.action
+            if let Action::Written { service: of, .. } | Action::Observed { service: of, .. } =
+                &scheduled.action
                 && of == service
             {
-                scheduled.due = Due { at: stamp.at, index: None };
+                scheduled.due = Due {
+                    at: stamp.at,
+                    index: None,
+                };
             }
         }
         self.run_scheduled(stamp, history);
@@ -353,7 +544,9 @@ impl PolicyRun {
 /// Keeps what a run decided `before` a gap, as long as the regions are still there.
 fn carry_over(service: &mut ServiceState, before: ServiceState) {
     let is_gone = |region: &RegionName| service.service.region(region).is_none();
-    if before.active.as_ref().is_some_and(is_gone) || before.open.as_ref().is_some_and(|open| is_gone(&open.to)) {
+    if before.active.as_ref().is_some_and(is_gone)
+        || before.open.as_ref().is_some_and(|open| is_gone(&open.to))
+    {
         return;
     }
     service.epoch = before.epoch;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::{WRITE, report::GapLine, stamp, steps::Step};
 use crate::core::{
-    Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Position, RegionName, Report, Response,
-    Service, ServiceName, Stamp, State,
+    Action, Cause, Command, EndpointId, Epoch, Intent, LogTime, NodeId, Position, RegionName,
+    Report, Response, Service, ServiceName, Stamp, State,
 };
 use crate::recording::Damage;
 
@@ -23,7 +23,11 @@ pub(super) struct AuthorisedSwitch {
 
 impl AuthorisedSwitch {
     /// The switch that the entry at `stamp` authorised, if it did.
-    pub(super) fn authorised_at(stamp: Stamp, state: &State, service: &ServiceName) -> Option<Self> {
+    pub(super) fn authorised_at(
+        stamp: Stamp,
+        state: &State,
+        service: &ServiceName,
+    ) -> Option<Self> {
         let newest = state.services.get(service)?.switches().next()?;
         (newest.authorised.index == stamp.index).then(|| Self {
             service: service.clone(),
@@ -52,7 +56,10 @@ impl Targets {
     pub(super) fn update(&mut self, state: &State, stamp: Stamp) {
         for (name, service) in &state.services {
             let (target, course) = (service.target(), self.0.entry(name.clone()).or_default());
-            if course.last().is_none_or(|(_, last)| last.as_ref() != target) {
+            if course
+                .last()
+                .is_none_or(|(_, last)| last.as_ref() != target)
+            {
                 course.push((stamp, target.cloned()));
             }
         }
@@ -115,7 +122,12 @@ impl RecordedHistory {
     }
 
     pub(super) fn last(&self) -> Stamp {
-        self.last.unwrap_or(Stamp { at: LogTime(0), wall: 0, term: 0, index: 0 })
+        self.last.unwrap_or(Stamp {
+            at: LogTime(0),
+            wall: 0,
+            term: 0,
+            index: 0,
+        })
     }
 
     pub(super) fn take(&mut self, step: Step) {
@@ -123,7 +135,12 @@ impl RecordedHistory {
             (Step::Damage(damage), _) => self.damage.push(damage),
             (Step::Gap { after }, _) => {
                 let (after_index, after_wall_ms) = (after.index, self.last().wall);
-                self.gaps.push(GapLine { after_index, after_wall_ms, until_index: None, until_wall_ms: None });
+                self.gaps.push(GapLine {
+                    after_index,
+                    after_wall_ms,
+                    until_index: None,
+                    until_wall_ms: None,
+                });
             }
             (Step::State { wall, state }, _) => self.restart(wall, *state),
             (_, None) => {}
@@ -136,7 +153,14 @@ impl RecordedHistory {
                 self.has_earlier_rules |= recorded.is_provisional;
                 *state = *recorded;
             }
-            (Step::Entry { position, command, outcome }, Some(state)) => {
+            (
+                Step::Entry {
+                    position,
+                    command,
+                    outcome,
+                },
+                Some(state),
+            ) => {
                 let response = match outcome {
                     None => state.apply(position, &command),
                     Some(outcome) => {
@@ -189,7 +213,9 @@ impl RecordedHistory {
                     self.note_run_ends(stamp.index, report);
                 }
             }
-            (Action::Authorise(intent), Response::Authorised(_)) => self.note_switch(stamp, &intent.service),
+            (Action::Authorise(intent), Response::Authorised(_)) => {
+                self.note_switch(stamp, &intent.service)
+            }
             (Action::ApplyService { service, .. }, Response::Done) => {
                 self.note_switch(stamp, &service.name);
                 self.services.insert(service.name.clone(), *service);
@@ -210,14 +236,19 @@ impl RecordedHistory {
 
     fn find(&mut self, service: &ServiceName, epoch: Epoch) -> Option<&mut RecordedSwitch> {
         let mut newest_first = self.switches.iter_mut().rev();
-        newest_first.find(|recorded| recorded.switch.service == *service && recorded.switch.epoch == epoch)
+        newest_first
+            .find(|recorded| recorded.switch.service == *service && recorded.switch.epoch == epoch)
     }
 
     /// Notes the switch that the entry may have opened.
     fn note_switch(&mut self, stamp: Stamp, service: &ServiceName) {
         let Some(state) = &self.state else { return };
         if let Some(switch) = AuthorisedSwitch::authorised_at(stamp, state, service) {
-            self.switches.push(RecordedSwitch { switch, written: None, observed: None });
+            self.switches.push(RecordedSwitch {
+                switch,
+                written: None,
+                observed: None,
+            });
         }
         self.targets.update(state, stamp);
     }
@@ -225,14 +256,27 @@ impl RecordedHistory {
     fn note_run_ends(&mut self, index: u64, report: &Report) {
         for run in &report.runs {
             if let Some(count) = run.before {
-                let ended = RunEnd { index, number: run.number.saturating_sub(1), count };
-                self.run_ends.entry((report.node, run.endpoint)).or_default().push(ended);
+                let ended = RunEnd {
+                    index,
+                    number: run.number.saturating_sub(1),
+                    count,
+                };
+                self.run_ends
+                    .entry((report.node, run.endpoint))
+                    .or_default()
+                    .push(ended);
             }
         }
     }
 
     /// The final count of a run that is still going on at the entry `index`, if its end was recorded.
-    pub(super) fn final_count(&self, node: NodeId, endpoint: EndpointId, number: u32, index: u64) -> Option<u32> {
+    pub(super) fn final_count(
+        &self,
+        node: NodeId,
+        endpoint: EndpointId,
+        number: u32,
+        index: u64,
+    ) -> Option<u32> {
         let ends = self.run_ends.get(&(node, endpoint))?;
         let next = ends.get(ends.partition_point(|end| end.index <= index))?;
         (next.number == number).then_some(next.count)
@@ -240,34 +284,58 @@ impl RecordedHistory {
 
     /// The switch that an entry opened.
     pub(super) fn switch_at(&self, index: u64) -> Option<&RecordedSwitch> {
-        let found = self.switches.binary_search_by_key(&index, |recorded| recorded.switch.authorised.index);
+        let found = self
+            .switches
+            .binary_search_by_key(&index, |recorded| recorded.switch.authorised.index);
         found.ok().map(|i| &self.switches[i])
     }
 
     fn switches_after(&self, index: u64) -> &[RecordedSwitch] {
-        &self.switches[self.switches.partition_point(|recorded| recorded.switch.authorised.index <= index)..]
+        &self.switches[self
+            .switches
+            .partition_point(|recorded| recorded.switch.authorised.index <= index)..]
     }
 
     /// The next switch of the same service.
     pub(super) fn successor(&self, of: &AuthorisedSwitch) -> Option<&AuthorisedSwitch> {
-        let mut later = self.switches_after(of.authorised.index).iter().map(|recorded| &recorded.switch);
+        let mut later = self
+            .switches_after(of.authorised.index)
+            .iter()
+            .map(|recorded| &recorded.switch);
         later.find(|switch| switch.service == of.service)
     }
 
     /// The automatic switch that the cluster made of the same intent, if it did within `span` after the entry `now`.
-    pub(super) fn matching(&self, intent: &Intent, now: Stamp, span: Duration) -> Option<&AuthorisedSwitch> {
+    pub(super) fn matching(
+        &self,
+        intent: &Intent,
+        now: Stamp,
+        span: Duration,
+    ) -> Option<&AuthorisedSwitch> {
         let until = now.at.after(span);
-        let later = self.switches_after(now.index).iter().map(|recorded| &recorded.switch);
+        let later = self
+            .switches_after(now.index)
+            .iter()
+            .map(|recorded| &recorded.switch);
         later
             .take_while(|switch| switch.authorised.at <= until)
-            .find(|switch| switch.service == intent.service && switch.to == intent.to && switch.cause == intent.cause)
+            .find(|switch| {
+                switch.service == intent.service
+                    && switch.to == intent.to
+                    && switch.cause == intent.cause
+            })
     }
 
     /// How long writes take: as given, else the medians of what was recorded, else [`WRITE`].
     pub(super) fn pace(&self, given: Option<Duration>) -> Pace {
         let mut writes = vec![];
         let mut observations = vec![];
-        for RecordedSwitch { switch, written, observed } in &self.switches {
+        for RecordedSwitch {
+            switch,
+            written,
+            observed,
+        } in &self.switches
+        {
             let Some(written) = written else { continue };
             writes.push(written.at.since(switch.authorised.at));
             observations.extend(observed.map(|observed| observed.at.since(written.at)));
@@ -276,7 +344,10 @@ impl RecordedHistory {
             (None, Some(write), Some(observe)) => Pace { write, observe },
             (given, ..) => {
                 let both = given.unwrap_or(WRITE);
-                Pace { write: both / 2, observe: both.saturating_sub(both / 2) }
+                Pace {
+                    write: both / 2,
+                    observe: both.saturating_sub(both / 2),
+                }
             }
         }
     }

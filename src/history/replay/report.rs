@@ -173,33 +173,70 @@ pub(super) fn make(
     let pace = history.pace(options.write_time);
     Report {
         recording: recording(history),
-        policy: policies.iter().flat_map(|(name, policy)| policy_lines(history, name, policy)).collect(),
+        policy: policies
+            .iter()
+            .flat_map(|(name, policy)| policy_lines(history, name, policy))
+            .collect(),
         reproduces_recording: reproduces(history, recorded),
-        actual: history.switches.iter().map(|recorded| switch_line(&recorded.switch)).collect(),
+        actual: history
+            .switches
+            .iter()
+            .map(|recorded| switch_line(&recorded.switch))
+            .collect(),
         recorded: outcome(recorded, &outages, history, options),
         candidate: outcome(candidate, &outages, history, options),
         outages: outages.iter().map(outage_line).collect(),
         false_within_ms: ms(options.false_within.unwrap_or(FALSE_WITHIN)),
         write_ms: ms(pace.write),
         observe_ms: ms(pace.observe),
-        timeline: history.services().keys().map(|name| timeline(name, history, truth, recorded, candidate)).collect(),
+        timeline: history
+            .services()
+            .keys()
+            .map(|name| timeline(name, history, truth, recorded, candidate))
+            .collect(),
     }
 }
 
-fn policy_lines(history: &RecordedHistory, name: &ServiceName, candidate: &Policy) -> Vec<PolicyLine> {
-    let Some(recorded) = history.services().get(name) else { return vec![] };
-    let differences = super::candidate_policies::differences(&recorded.policy, candidate).into_iter();
+fn policy_lines(
+    history: &RecordedHistory,
+    name: &ServiceName,
+    candidate: &Policy,
+) -> Vec<PolicyLine> {
+    let Some(recorded) = history.services().get(name) else {
+        return vec![];
+    };
+    let differences =
+        super::candidate_policies::differences(&recorded.policy, candidate).into_iter();
     differences
-        .map(|((key, recorded), (_, candidate))| PolicyLine { service: name.to_string(), key, recorded, candidate })
+        .map(|((key, recorded), (_, candidate))| PolicyLine {
+            service: name.to_string(),
+            key,
+            recorded,
+            candidate,
+        })
         .collect()
 }
 
 fn reproduces(history: &RecordedHistory, run: &PolicyRun) -> bool {
     fn identity(of: &AuthorisedSwitch) -> (&ServiceName, u64, &str, u64, u64) {
-        (&of.service, of.epoch.0, of.to.as_str(), of.authorised.index, of.authorised.at.0)
+        (
+            &of.service,
+            of.epoch.0,
+            of.to.as_str(),
+            of.authorised.index,
+            of.authorised.at.0,
+        )
     }
-    let actual = history.switches.iter().map(|of| &of.switch).filter(|of| of.cause.is_automatic());
-    let simulated = run.switches.iter().map(|of| &of.switch).filter(|of| of.cause.is_automatic());
+    let actual = history
+        .switches
+        .iter()
+        .map(|of| &of.switch)
+        .filter(|of| of.cause.is_automatic());
+    let simulated = run
+        .switches
+        .iter()
+        .map(|of| &of.switch)
+        .filter(|of| of.cause.is_automatic());
     actual.map(identity).eq(simulated.map(identity))
 }
 
@@ -238,7 +275,12 @@ fn switch_line(switch: &AuthorisedSwitch) -> SwitchLine {
     }
 }
 
-fn outcome(run: &PolicyRun, outages: &[RealOutage], history: &RecordedHistory, options: &Options) -> PolicyOutcome {
+fn outcome(
+    run: &PolicyRun,
+    outages: &[RealOutage],
+    history: &RecordedHistory,
+    options: &Options,
+) -> PolicyOutcome {
     let within = options.false_within.unwrap_or(FALSE_WITHIN);
     let mut switches = vec![];
     let mut detection_times = vec![];
@@ -246,20 +288,34 @@ fn outcome(run: &PolicyRun, outages: &[RealOutage], history: &RecordedHistory, o
         let switch = &simulated.switch;
         let mut line = switch_line(switch);
         if switch.cause == Cause::Failover {
-            let detection = simulated.failing_since.map(|since| switch.authorised.at.since(since));
+            let detection = simulated
+                .failing_since
+                .map(|since| switch.authorised.at.since(since));
             line.detection_ms = detection.map(ms);
             line.false_because = judge::why_false(switch, outages, within);
             detection_times.extend(detection.filter(|_| line.false_because.is_none()));
         }
         switches.push(line);
     }
-    let missed = run
-        .targets
-        .services()
-        .flat_map(|service| judge::missed(outages, service, run.targets.of(service), within, history.last()));
+    let missed = run.targets.services().flat_map(|service| {
+        judge::missed(
+            outages,
+            service,
+            run.targets.of(service),
+            within,
+            history.last(),
+        )
+    });
     PolicyOutcome {
-        automatic: run.switches.iter().filter(|simulated| simulated.switch.cause.is_automatic()).count(),
-        false_switches: switches.iter().filter(|line| line.false_because.is_some()).count(),
+        automatic: run
+            .switches
+            .iter()
+            .filter(|simulated| simulated.switch.cause.is_automatic())
+            .count(),
+        false_switches: switches
+            .iter()
+            .filter(|line| line.false_because.is_some())
+            .count(),
         switches,
         missed: missed.map(outage_line).collect(),
         detection_max_ms: detection_times.iter().max().copied().map(ms),
@@ -286,17 +342,31 @@ fn timeline(
     candidate: &PolicyRun,
 ) -> Timeline {
     let region = |region: &crate::core::Region| {
-        let changes = truth.changes.get(&(name.clone(), region.name.clone())).into_iter().flatten();
-        (region.name.to_string(), changes.map(|(stamp, health)| (stamp.wall, health.word())).collect())
+        let changes = truth
+            .changes
+            .get(&(name.clone(), region.name.clone()))
+            .into_iter()
+            .flatten();
+        (
+            region.name.to_string(),
+            changes
+                .map(|(stamp, health)| (stamp.wall, health.word()))
+                .collect(),
+        )
     };
     let course = |targets: &Targets| {
-        let wall_and_name =
-            |(stamp, region): &(Stamp, Option<_>)| (stamp.wall, region.as_ref().map(ToString::to_string));
+        let wall_and_name = |(stamp, region): &(Stamp, Option<_>)| {
+            (stamp.wall, region.as_ref().map(ToString::to_string))
+        };
         targets.of(name).iter().map(wall_and_name).collect()
     };
     Timeline {
         service: name.to_string(),
-        regions: history.services()[name].regions.iter().map(region).collect(),
+        regions: history.services()[name]
+            .regions
+            .iter()
+            .map(region)
+            .collect(),
         actual: course(&history.targets),
         recorded: course(&recorded.targets),
         candidate: course(&candidate.targets),

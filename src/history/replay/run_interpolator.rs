@@ -39,12 +39,24 @@ impl RunInterpolator {
         self.thresholds.clear();
         for endpoint in state.catalogue().endpoints {
             let needed = endpoint.report_threshold;
-            if let Some(recorded) = recorded.get(&endpoint.service).copied().filter(|recorded| *recorded < needed) {
+            if let Some(recorded) = recorded
+                .get(&endpoint.service)
+                .copied()
+                .filter(|recorded| *recorded < needed)
+            {
                 let interval = endpoint.probe.interval.max(Duration::from_millis(1));
-                self.thresholds.insert(endpoint.id, Thresholds { recorded, needed, interval });
+                self.thresholds.insert(
+                    endpoint.id,
+                    Thresholds {
+                        recorded,
+                        needed,
+                        interval,
+                    },
+                );
             }
         }
-        self.growing.retain(|(_, endpoint), _| self.thresholds.contains_key(endpoint));
+        self.growing
+            .retain(|(_, endpoint), _| self.thresholds.contains_key(endpoint));
     }
 
     /// Whether the recorded reports have every count that is needed.
@@ -58,7 +70,13 @@ impl RunInterpolator {
     }
 
     /// The report that the node would have sent under the candidate policy.
-    pub(super) fn fill_in(&mut self, report: &Report, now: LogTime, index: u64, history: &RecordedHistory) -> Report {
+    pub(super) fn fill_in(
+        &mut self,
+        report: &Report,
+        now: LogTime,
+        index: u64,
+        history: &RecordedHistory,
+    ) -> Report {
         let mut report = report.clone();
         let node = report.node;
         if report.base.is_none() || report.blind.is_some() {
@@ -73,21 +91,38 @@ impl RunInterpolator {
         let all_of_node = (node, EndpointId(0))..=(node, EndpointId(u32::MAX));
         let mut filled_in = vec![];
         for ((_, endpoint), growing) in self.growing.range_mut(all_of_node) {
-            let Some(thresholds) = self.thresholds.get(endpoint) else { continue };
-            let intervals = now.since(growing.reported_at).as_millis() / thresholds.interval.as_millis();
-            let grown = growing.run.count.saturating_add(u32::try_from(intervals).unwrap_or(u32::MAX));
-            let last = history.final_count(node, *endpoint, growing.run.number, index).unwrap_or(u32::MAX);
+            let Some(thresholds) = self.thresholds.get(endpoint) else {
+                continue;
+            };
+            let intervals =
+                now.since(growing.reported_at).as_millis() / thresholds.interval.as_millis();
+            let grown = growing
+                .run
+                .count
+                .saturating_add(u32::try_from(intervals).unwrap_or(u32::MAX));
+            let last = history
+                .final_count(node, *endpoint, growing.run.number, index)
+                .unwrap_or(u32::MAX);
             let count = grown.min(thresholds.needed).min(last);
             if count > growing.count {
                 growing.count = count;
-                filled_in.push(Run { count, ..growing.run.clone() });
+                filled_in.push(Run {
+                    count,
+                    ..growing.run.clone()
+                });
             }
         }
         for run in &report.runs {
             let thresholds = self.thresholds.get(&run.endpoint);
             if thresholds.is_some_and(|of| (of.recorded..of.needed).contains(&run.count)) {
-                let growing =
-                    GrowingRun { run: Run { before: None, ..run.clone() }, reported_at: now, count: run.count };
+                let growing = GrowingRun {
+                    run: Run {
+                        before: None,
+                        ..run.clone()
+                    },
+                    reported_at: now,
+                    count: run.count,
+                };
                 self.growing.insert((node, run.endpoint), growing);
             }
         }

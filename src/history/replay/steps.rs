@@ -39,7 +39,11 @@ pub(super) enum Step {
 }
 
 /// Reads a recording from its beginning to the end of what `options` ask for.
-pub(super) fn read(source: &Source, options: &Options, take: &mut dyn FnMut(Step)) -> Result<(), ReplayError> {
+pub(super) fn read(
+    source: &Source,
+    options: &Options,
+    take: &mut dyn FnMut(Step),
+) -> Result<(), ReplayError> {
     let mut input: Box<dyn Read + '_> = match source {
         Source::Bytes(bytes) => Box::new(bytes.as_slice()),
         Source::File(path) => Box::new(File::open(path)?),
@@ -82,10 +86,26 @@ impl Sequencer {
         let (position, step) = match record {
             Record::Header(_) => return,
             Record::State { wall, state } => return self.push_state(wall, state, take),
-            Record::Entry { position, command } => (position, Step::Entry { position, command, outcome: None }),
-            Record::Decided { position, command, state } => {
-                (position, Step::Entry { position, command, outcome: Some(state) })
-            }
+            Record::Entry { position, command } => (
+                position,
+                Step::Entry {
+                    position,
+                    command,
+                    outcome: None,
+                },
+            ),
+            Record::Decided {
+                position,
+                command,
+                state,
+            } => (
+                position,
+                Step::Entry {
+                    position,
+                    command,
+                    outcome: Some(state),
+                },
+            ),
             Record::Term { position } => (position, Step::Term(position)),
             Record::Voters { position, voters } => (position, Step::Voters { position, voters }),
         };

@@ -16,7 +16,9 @@ const ROW: u64 = BAR + 5;
 const BETWEEN_SERVICES: u64 = 18;
 const SERVICES_LIMIT: usize = 24;
 /// One colour per region, in order of preference; more regions reuse them. They also differ in lightness.
-const REGION_COLOURS: [&str; 6] = ["#1f6fb2", "#e08a1e", "#6b4fa0", "#2f9e8f", "#b0446f", "#7a7a2a"];
+const REGION_COLOURS: [&str; 6] = [
+    "#1f6fb2", "#e08a1e", "#6b4fa0", "#2f9e8f", "#b0446f", "#7a7a2a",
+];
 const PASSING: &str = "#bfe3c4";
 const FAILING: &str = "#d64545";
 const UNCLEAR: &str = "#dddddd";
@@ -26,22 +28,66 @@ const BLACK: &str = "#111111";
 pub fn svg(report: &Report) -> String {
     let (from, to) = (report.recording.from_wall_ms, report.recording.to_wall_ms);
     let services = eventful_services(report);
-    let height = TOP + services.iter().map(|service| height_of(service)).sum::<u64>() + 56;
-    let mut plot = Plot { from, span: to.saturating_sub(from).max(1), svg: String::new() };
+    let height = TOP
+        + services
+            .iter()
+            .map(|service| height_of(service))
+            .sum::<u64>()
+        + 56;
+    let mut plot = Plot {
+        from,
+        span: to.saturating_sub(from).max(1),
+        svg: String::new(),
+    };
     plot.line(&format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" \
          height=\"{height}\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\">\n\
          <title>Quorate: a replay under another policy</title>\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>"
     ));
-    plot.text(LEFT, 20, "start", 14, &format!("{} {} to {} {} UTC", date(from), clock(from), date(to), clock(to)));
+    plot.text(
+        LEFT,
+        20,
+        "start",
+        14,
+        &format!(
+            "{} {} to {} {} UTC",
+            date(from),
+            clock(from),
+            date(to),
+            clock(to)
+        ),
+    );
     let summary = |name: &str, of: &PolicyOutcome| {
-        format!("{name}: {} automatic, {} false, {} missed", of.automatic, of.false_switches, of.missed.len())
+        format!(
+            "{name}: {} automatic, {} false, {} missed",
+            of.automatic,
+            of.false_switches,
+            of.missed.len()
+        )
     };
-    plot.text(LEFT, 38, "start", 11, &summary("recorded policy", &report.recorded));
-    plot.text(LEFT, 54, "start", 11, &summary("candidate policy", &report.candidate));
+    plot.text(
+        LEFT,
+        38,
+        "start",
+        11,
+        &summary("recorded policy", &report.recorded),
+    );
+    plot.text(
+        LEFT,
+        54,
+        "start",
+        11,
+        &summary("candidate policy", &report.candidate),
+    );
     let left_out = report.timeline.len() - services.len();
     if left_out > 0 {
-        plot.text(WIDTH - RIGHT, 20, "end", 11, &format!("{left_out} more services are not drawn"));
+        plot.text(
+            WIDTH - RIGHT,
+            20,
+            "end",
+            11,
+            &format!("{left_out} more services are not drawn"),
+        );
     }
     let mut y = TOP;
     for service in services {
@@ -57,8 +103,14 @@ pub fn svg(report: &Report) -> String {
 /// Services with a switch or an outage; all if there are none.
 fn eventful_services(report: &Report) -> Vec<&Timeline> {
     let is_eventful = |of: &&Timeline| {
-        let moves = [&of.actual, &of.recorded, &of.candidate].into_iter().any(|course| course.len() > 1);
-        moves || report.outages.iter().any(|outage| outage.service == of.service)
+        let moves = [&of.actual, &of.recorded, &of.candidate]
+            .into_iter()
+            .any(|course| course.len() > 1);
+        moves
+            || report
+                .outages
+                .iter()
+                .any(|outage| outage.service == of.service)
     };
     let mut services: Vec<_> = report.timeline.iter().filter(is_eventful).collect();
     if services.is_empty() {
@@ -87,12 +139,15 @@ impl Plot {
 
     fn text(&mut self, x: u64, y: u64, anchor: &str, size: u64, text: &str) {
         let text = escaped(text);
-        self.line(&format!("<text x=\"{x}\" y=\"{y}\" text-anchor=\"{anchor}\" font-size=\"{size}\">{text}</text>"));
+        self.line(&format!(
+            "<text x=\"{x}\" y=\"{y}\" text-anchor=\"{anchor}\" font-size=\"{size}\">{text}</text>"
+        ));
     }
 
     fn x(&self, wall: u64) -> u64 {
         let inside = u128::from(wall.saturating_sub(self.from).min(self.span));
-        LEFT + u64::try_from(inside * u128::from(WIDTH - LEFT - RIGHT) / u128::from(self.span)).unwrap_or(0)
+        LEFT + u64::try_from(inside * u128::from(WIDTH - LEFT - RIGHT) / u128::from(self.span))
+            .unwrap_or(0)
     }
 
     fn service(&mut self, report: &Report, service: &Timeline, mut y: u64) {
@@ -107,22 +162,46 @@ impl Plot {
                     _ => UNCLEAR,
                 };
                 let until = changes.get(i + 1).map(|(until, _)| *until);
-                self.bar("seen", (*since, until), y, fill, &format!("{region}: {health} from {}", clock(*since)));
+                self.bar(
+                    "seen",
+                    (*since, until),
+                    y,
+                    fill,
+                    &format!("{region}: {health} from {}", clock(*since)),
+                );
             }
             y += ROW;
         }
         for (name, course, switches) in [
             ("actual", &service.actual, &report.actual),
-            ("recorded policy", &service.recorded, &report.recorded.switches),
-            ("candidate policy", &service.candidate, &report.candidate.switches),
+            (
+                "recorded policy",
+                &service.recorded,
+                &report.recorded.switches,
+            ),
+            (
+                "candidate policy",
+                &service.candidate,
+                &report.candidate.switches,
+            ),
         ] {
             self.text(LEFT - 8, y + 12, "end", 11, name);
             for (i, (since, target)) in course.iter().enumerate() {
                 let Some(target) = target else { continue };
-                let place = service.regions.iter().position(|(region, _)| region == target).unwrap_or(0);
+                let place = service
+                    .regions
+                    .iter()
+                    .position(|(region, _)| region == target)
+                    .unwrap_or(0);
                 let fill = REGION_COLOURS[place % REGION_COLOURS.len()];
                 let until = course.get(i + 1).map(|(until, _)| *until);
-                self.bar("active", (*since, until), y, fill, &format!("{target} from {}", clock(*since)));
+                self.bar(
+                    "active",
+                    (*since, until),
+                    y,
+                    fill,
+                    &format!("{target} from {}", clock(*since)),
+                );
                 let x = self.x(*since);
                 if self.x(until.unwrap_or(u64::MAX)) > x + 10 * target.len() as u64 {
                     self.line("<g fill=\"#ffffff\">");
@@ -130,7 +209,10 @@ impl Plot {
                     self.line("</g>");
                 }
             }
-            for switch in switches.iter().filter(|switch| switch.service == service.service && switch.from.is_some()) {
+            for switch in switches
+                .iter()
+                .filter(|switch| switch.service == service.service && switch.from.is_some())
+            {
                 self.switch(switch, y);
             }
             y += ROW;
@@ -138,7 +220,14 @@ impl Plot {
         self.line("</g>");
     }
 
-    fn bar(&mut self, class: &str, (since, until): (u64, Option<u64>), y: u64, fill: &str, title: &str) {
+    fn bar(
+        &mut self,
+        class: &str,
+        (since, until): (u64, Option<u64>),
+        y: u64,
+        fill: &str,
+        title: &str,
+    ) {
         let x = self.x(since);
         // At least a pixel, so that short ones are visible.
         let width = self.x(until.unwrap_or(u64::MAX)).saturating_sub(x).max(1);
@@ -150,10 +239,19 @@ impl Plot {
 
     /// A line across the row, and a cross if the switch was false.
     fn switch(&mut self, switch: &SwitchLine, y: u64) {
-        let SwitchLine { epoch, cause, to, .. } = switch;
-        let mut title = format!("epoch {epoch}: {cause} to {to} at {}", clock(switch.wall_ms));
+        let SwitchLine {
+            epoch, cause, to, ..
+        } = switch;
+        let mut title = format!(
+            "epoch {epoch}: {cause} to {to} at {}",
+            clock(switch.wall_ms)
+        );
         if let Some(detection) = switch.detection_ms {
-            let _ = write!(title, ", {} after the first failure", human_duration(Duration::from_millis(detection)));
+            let _ = write!(
+                title,
+                ", {} after the first failure",
+                human_duration(Duration::from_millis(detection))
+            );
         }
         let x = self.x(switch.wall_ms);
         let (mut class, mut colour, mut cross) = ("switch", BLACK, String::new());
@@ -162,7 +260,9 @@ impl Plot {
             (class, colour) = ("switch false", FAILING);
             let path = cross_at(x - 5, y + BAR / 2 - 5);
             // A white edge, so that it is visible on any colour.
-            cross = format!("<path d=\"{path}\" stroke=\"#ffffff\" stroke-width=\"6\"/><path d=\"{path}\"/>");
+            cross = format!(
+                "<path d=\"{path}\" stroke=\"#ffffff\" stroke-width=\"6\"/><path d=\"{path}\"/>"
+            );
         }
         let (top, bottom, title) = (y - 3, y + BAR + 3, escaped(&title));
         self.line(&format!(
@@ -173,15 +273,25 @@ impl Plot {
 
     /// At most ten marks, whole seconds, minutes, hours or days apart.
     fn axis(&mut self, y: u64) {
-        const STEPS: [u64; 14] = [1, 5, 15, 30, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 604_800];
-        let step = STEPS.iter().map(|s| s * 1000).find(|step| self.span / step <= 9).unwrap_or(604_800_000);
+        const STEPS: [u64; 14] = [
+            1, 5, 15, 30, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 604_800,
+        ];
+        let step = STEPS
+            .iter()
+            .map(|s| s * 1000)
+            .find(|step| self.span / step <= 9)
+            .unwrap_or(604_800_000);
         let mut at = self.from.div_ceil(step) * step;
         while at <= self.from + self.span {
             let x = self.x(at);
             self.line(&format!(
                 "<line x1=\"{x}\" y1=\"{TOP}\" x2=\"{x}\" y2=\"{y}\" stroke=\"#999999\" stroke-dasharray=\"1 3\"/>"
             ));
-            let label = if step >= 86_400_000 { date(at) } else { clock(at) };
+            let label = if step >= 86_400_000 {
+                date(at)
+            } else {
+                clock(at)
+            };
             self.text(x, y + 12, "middle", 10, &label);
             at += step;
         }
@@ -197,11 +307,17 @@ impl Plot {
         let mut x = LEFT;
         for (fill, text) in entries {
             let width = if fill == BLACK { 2 } else { 12 };
-            self.line(&format!("<rect x=\"{x}\" y=\"{}\" width=\"{width}\" height=\"12\" fill=\"{fill}\"/>", y - 10));
+            self.line(&format!(
+                "<rect x=\"{x}\" y=\"{}\" width=\"{width}\" height=\"12\" fill=\"{fill}\"/>",
+                y - 10
+            ));
             self.text(x + 18, y, "start", 11, text);
             x += 180;
         }
-        self.line(&format!("<path d=\"{}\" stroke=\"{FAILING}\" stroke-width=\"2\"/>", cross_at(x, y - 9)));
+        self.line(&format!(
+            "<path d=\"{}\" stroke=\"{FAILING}\" stroke-width=\"2\"/>",
+            cross_at(x, y - 9)
+        ));
         self.text(x + 18, y, "start", 11, "false switch");
     }
 }
@@ -228,7 +344,9 @@ fn escaped(text: &str) -> String {
 
 fn utc(wall: u64) -> OffsetDateTime {
     let nanos = i128::from(wall) * 1_000_000;
-    OffsetDateTime::from_unix_timestamp_nanos(nanos).unwrap_or(OffsetDateTime::UNIX_EPOCH).to_offset(UtcOffset::UTC)
+    OffsetDateTime::from_unix_timestamp_nanos(nanos)
+        .unwrap_or(OffsetDateTime::UNIX_EPOCH)
+        .to_offset(UtcOffset::UTC)
 }
 
 /// `14:02:09`

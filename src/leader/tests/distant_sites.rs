@@ -14,8 +14,17 @@ impl DistantLog {
 
     async fn lead_for_ten_leases(self: Arc<Self>, world: &World) {
         let (context, mut tenure) = (World::context(world.provider.clone()), None);
-        let leader = Leader::run(self, context, 1, &mut tenure, watch::channel(None).0, CancellationToken::new());
-        timeout(LEASE * 10, leader).await.expect_err("it goes on leading");
+        let leader = Leader::run(
+            self,
+            context,
+            1,
+            &mut tenure,
+            watch::channel(None).0,
+            CancellationToken::new(),
+        );
+        timeout(LEASE * 10, leader)
+            .await
+            .expect_err("it goes on leading");
     }
 }
 
@@ -28,7 +37,11 @@ impl Log for DistantLog {
         self.0.applied()
     }
 
-    async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), LeadershipLost> {
+    async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), LeadershipLost> {
         self.0.propose(term, command).await
     }
 
@@ -53,7 +66,9 @@ async fn a_read_that_ends_just_after_the_lease_leads_to_no_write() {
     let mut world = World::switching(u32::MAX, Fault::Before);
     Arc::get_mut(&mut world.provider).unwrap().read_takes = LEASE + lease::LONGEST_GAP / 2;
     world.log.later.lock().unwrap().0 = Later::Silence;
-    timeout(LEASE * 10, world.lead(|app| app.open.is_none())).await.expect_err("the switch stays open");
+    timeout(LEASE * 10, world.lead(|app| app.open.is_none()))
+        .await
+        .expect_err("the switch stays open");
     assert_eq!(world.writes(), []);
 }
 
@@ -68,7 +83,10 @@ async fn leases_that_arrive_too_late_keep_no_write_alive() {
         sleep(LEASE).await;
         *log.1.lock().unwrap() = LEASE * 11 / 10;
         sleep(LEASE * 2).await;
-        assert!(world.provider.dropped.lock().unwrap().is_some(), "the write goes on without a lease");
+        assert!(
+            world.provider.dropped.lock().unwrap().is_some(),
+            "the write goes on without a lease"
+        );
     };
     tokio::join!(log.clone().lead_for_ten_leases(&world), slow_network);
 }
@@ -80,10 +98,19 @@ async fn a_freeze_that_arrives_with_the_read_withdraws_the_failover() {
     Arc::get_mut(&mut world.provider).unwrap().read_takes = LEASE / 2;
     let operator = async {
         sleep(LEASE / 4).await;
-        assert_eq!(world.log.with_state(|state| state.services["app"].epoch), Epoch(2));
+        assert_eq!(
+            world.log.with_state(|state| state.services["app"].epoch),
+            Epoch(2)
+        );
         // The read is answered, but the leader has not run since.
         tokio::time::advance(LEASE / 2).await;
-        world.commit(Action::Freeze { service: None, freeze: Freeze { by: "ann".into(), reason: "works".into() } });
+        world.commit(Action::Freeze {
+            service: None,
+            freeze: Freeze {
+                by: "ann".into(),
+                reason: "works".into(),
+            },
+        });
     };
     tokio::join!(biased; operator, world.lead(|app| app.open.is_none() && app.epoch > Epoch(1)));
     assert_eq!(world.writes(), [(3, rrset(0))]);

@@ -24,8 +24,16 @@ impl Provider for CountingProvider {
 
     async fn read(&self, _: &Record) -> Result<Reading, ProviderError> {
         self.reads.lock().unwrap().push(Instant::now());
-        let values = service("app", &["eu", "us"]).regions[0].values.values().next().unwrap().clone();
-        Ok(Reading { rrset: Some(RrSet { ttl: 60, values }), fence: FenceReading::Present(fence("prod", 1)) })
+        let values = service("app", &["eu", "us"]).regions[0]
+            .values
+            .values()
+            .next()
+            .unwrap()
+            .clone();
+        Ok(Reading {
+            rrset: Some(RrSet { ttl: 60, values }),
+            fence: FenceReading::Present(fence("prod", 1)),
+        })
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt, ProviderError> {
@@ -35,16 +43,28 @@ impl Provider for CountingProvider {
 
 /// Leads this many services for just under two of their intervals.
 async fn lead_idly(count: u32) -> Arc<CountingProvider> {
-    let services: Vec<_> = (0..count).map(|i| service(&format!("app-{i}"), &["eu", "us"])).collect();
+    let services: Vec<_> = (0..count)
+        .map(|i| service(&format!("app-{i}"), &["eu", "us"]))
+        .collect();
     let cluster = Cluster::serving(&services);
     let log = World::new(None, FenceReading::Absent, u32::MAX, Fault::Before).log;
     *log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
 
     let provider = Arc::new(CountingProvider::default());
-    let (mut tenure, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
-    let leader = Leader::run(log, World::context(provider.clone()), cluster.term, &mut tenure, local_leader, cancel);
+    let (mut tenure, local_leader, cancel) =
+        (None, watch::channel(None).0, CancellationToken::new());
+    let leader = Leader::run(
+        log,
+        World::context(provider.clone()),
+        cluster.term,
+        &mut tenure,
+        local_leader,
+        cancel,
+    );
     let two_intervals = (services[0].policy.reconcile * 2).saturating_sub(Duration::from_millis(1));
-    tokio::time::timeout(two_intervals, leader).await.expect_err("it leads no more");
+    tokio::time::timeout(two_intervals, leader)
+        .await
+        .expect_err("it leads no more");
     provider
 }
 
@@ -61,5 +81,8 @@ async fn reads_of_many_services_begin_in_small_groups() {
     let provider = lead_idly(250).await;
     let reads = provider.reads.lock().unwrap();
     let groups: Vec<usize> = reads.chunk_by(|a, b| a == b).map(<[_]>::len).collect();
-    assert!(groups.len() * 2 <= reads.len() && groups.iter().all(|size| *size <= 5), "{groups:?}");
+    assert!(
+        groups.len() * 2 <= reads.len() && groups.iter().all(|size| *size <= 5),
+        "{groups:?}"
+    );
 }

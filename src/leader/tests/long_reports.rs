@@ -15,11 +15,18 @@ impl Log for ShortLog {
         self.0.applied()
     }
 
-    async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), LeadershipLost> {
+    async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), LeadershipLost> {
         if let Action::Reports(reports) = &command.action {
             let (length, limit) = (reports.iter().map(Report::length).sum(), REPORTS_LIMIT);
             if length > limit {
-                return Ok((Position::default(), Response::Refused(Refusal::TooLong { length, limit })));
+                return Ok((
+                    Position::default(),
+                    Response::Refused(Refusal::TooLong { length, limit }),
+                ));
             }
         }
         self.0.propose(term, command).await
@@ -40,19 +47,35 @@ fn report(node: u64, length: usize) -> Report {
         reason: "x".repeat(length),
         dependencies: vec![],
     };
-    Report { node, seq: 1, runs: vec![run], ..Report::default() }
+    Report {
+        node,
+        seq: 1,
+        runs: vec![run],
+        ..Report::default()
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn long_reports_do_not_end_the_leadership() {
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
-    let (log, context) = (Arc::new(ShortLog(world.log.clone())), World::context(world.provider.clone()));
+    let (log, context) = (
+        Arc::new(ShortLog(world.log.clone())),
+        World::context(world.provider.clone()),
+    );
     let (local_leader, mut leading) = watch::channel(None);
     let (mut tenure, cancel) = (None, CancellationToken::new());
     let calls = async {
-        let leader: Arc<Leader<ShortLog>> = leading.wait_for(Option::is_some).await.unwrap().clone().unwrap();
+        let leader: Arc<Leader<ShortLog>> = leading
+            .wait_for(Option::is_some)
+            .await
+            .unwrap()
+            .clone()
+            .unwrap();
         let reports = (1..=9).map(|node| leader.report(report(node, REPORTS_LIMIT / 3)));
-        assert!(join_all(reports).await.iter().all(Result::is_ok), "three of them fit into an entry");
+        assert!(
+            join_all(reports).await.iter().all(Result::is_ok),
+            "three of them fit into an entry"
+        );
         assert!(leader.report(report(1, REPORTS_LIMIT * 2)).await.is_err());
         assert!(leader.report(report(2, 1)).await.is_ok(), "it still leads");
     };

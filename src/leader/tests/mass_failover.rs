@@ -18,7 +18,11 @@ impl Log for SlowLog {
         self.0.applied()
     }
 
-    async fn propose(&self, term: u64, command: Command) -> Result<(Position, Response), LeadershipLost> {
+    async fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> Result<(Position, Response), LeadershipLost> {
         sleep(ROUND).await;
         self.0.propose(term, command).await
     }
@@ -59,26 +63,53 @@ impl Provider for Records {
 /// The clock is paused, so the time that passes counts the rounds that follow each other, whatever the machine does.
 #[tokio::test(start_paused = true)]
 async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
-    let services: Vec<_> = (0..SERVICES).map(|i| service(&format!("app-{i}"), &["eu", "us"])).collect();
+    let services: Vec<_> = (0..SERVICES)
+        .map(|i| service(&format!("app-{i}"), &["eu", "us"]))
+        .collect();
     let mut cluster = Cluster::serving(&services);
     cluster.pass_time(Duration::from_mins(10));
-    for endpoint in cluster.state.catalogue().endpoints.iter().filter(|endpoint| endpoint.region.as_str() == "eu") {
+    for endpoint in cluster
+        .state
+        .catalogue()
+        .endpoints
+        .iter()
+        .filter(|endpoint| endpoint.region.as_str() == "eu")
+    {
         for node in 1..=3 {
             cluster.sees(node, endpoint.id.0, Outcome::Fail, 3);
         }
     }
     assert_eq!(cluster.state.due().len(), SERVICES);
 
-    let world = || World::new(Some(0), FenceReading::Present(fence("prod", 1)), u32::MAX, Fault::Before);
-    let records = services.iter().map(|service| (service.name.clone(), world().provider)).collect();
+    let world = || {
+        World::new(
+            Some(0),
+            FenceReading::Present(fence("prod", 1)),
+            u32::MAX,
+            Fault::Before,
+        )
+    };
+    let records = services
+        .iter()
+        .map(|service| (service.name.clone(), world().provider))
+        .collect();
     let log = world().log;
     *log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
 
-    let (slow_log, context) = (Arc::new(SlowLog(log.clone())), World::context(Arc::new(Records(records))));
-    let (mut tenure, local_leader, cancel) = (None, watch::channel(None).0, CancellationToken::new());
+    let (slow_log, context) = (
+        Arc::new(SlowLog(log.clone())),
+        World::context(Arc::new(Records(records))),
+    );
+    let (mut tenure, local_leader, cancel) =
+        (None, watch::channel(None).0, CancellationToken::new());
     let began = Instant::now();
     let mut applied = log.applied();
-    let is_moved = |service: &ServiceState| service.active.as_ref().is_some_and(|region| region.as_str() == "us");
+    let is_moved = |service: &ServiceState| {
+        service
+            .active
+            .as_ref()
+            .is_some_and(|region| region.as_str() == "us")
+    };
     tokio::select! {
         () = Leader::run(slow_log, context, cluster.term, &mut tenure, local_leader, cancel) => panic!("it leads no more"),
         _ = applied.wait_for(|_| log.with_state(|state| state.services.values().all(is_moved))) => {}

@@ -5,7 +5,10 @@ use super::*;
 /// Values of both regions, as between the first step and the last.
 fn between(fence: FenceReading) -> Reading {
     let values = rrset(0).values.union(&rrset(1).values).cloned().collect();
-    Reading { rrset: Some(RrSet { values, ..rrset(0) }), fence }
+    Reading {
+        rrset: Some(RrSet { values, ..rrset(0) }),
+        fence,
+    }
 }
 
 fn world(found: Reading, writes_atomically: bool) -> World {
@@ -29,15 +32,26 @@ async fn a_successor_completes_a_partial_write() {
 #[tokio::test(start_paused = true)]
 async fn a_mixture_that_our_writes_cannot_leave_is_a_conflict() {
     let ours = FenceReading::Present(fence("prod", 2));
-    let strange = RrSet { values: rrset(0).values.union(&rrset(9).values).cloned().collect(), ..rrset(0) };
+    let strange = RrSet {
+        values: rrset(0).values.union(&rrset(9).values).cloned().collect(),
+        ..rrset(0)
+    };
     for (found, writes_atomically) in [
         (between(ours.clone()), true),
         (between(FenceReading::Absent), false),
-        (Reading { rrset: Some(strange), fence: ours }, false),
+        (
+            Reading {
+                rrset: Some(strange),
+                fence: ours,
+            },
+            false,
+        ),
     ] {
         let world = world(found, writes_atomically);
         let held = |app: &ServiceState| {
-            app.stalled.as_ref().is_some_and(|why| why.to_string().contains("are not the values of one region"))
+            app.stalled
+                .as_ref()
+                .is_some_and(|why| why.to_string().contains("are not the values of one region"))
         };
         world.lead(held).await;
         assert_eq!(world.writes(), []);
@@ -47,11 +61,19 @@ async fn a_mixture_that_our_writes_cannot_leave_is_a_conflict() {
 /// A step of a superseded write that comes late is undone, as grade C promises: within one reconcile interval.
 #[tokio::test(start_paused = true)]
 async fn a_step_that_comes_late_is_undone() {
-    let world = world(Reading { rrset: Some(rrset(0)), fence: FenceReading::Present(fence("prod", 1)) }, false);
+    let world = world(
+        Reading {
+            rrset: Some(rrset(0)),
+            fence: FenceReading::Present(fence("prod", 1)),
+        },
+        false,
+    );
     world.lead(|app| app.open.is_none()).await;
     *world.provider.record.lock().unwrap() = between(FenceReading::Present(fence("prod", 2)));
     let provider = world.provider.clone();
-    world.lead(move |_| provider.writes.lock().unwrap().len() == 2).await;
+    world
+        .lead(move |_| provider.writes.lock().unwrap().len() == 2)
+        .await;
     assert_eq!(world.writes(), [(2, rrset(1)), (2, rrset(1))]);
 }
 
@@ -62,12 +84,21 @@ async fn a_provider_that_restarts_and_forgets_is_written_again() {
         let mut world = World::switching(u32::MAX, Fault::Before);
         Arc::get_mut(&mut world.provider).unwrap().forgets = forgets;
         world.lead(|app| app.open.is_none()).await;
-        let restarted = Reading { rrset: Some(rrset(0)), fence: FenceReading::Absent };
+        let restarted = Reading {
+            rrset: Some(rrset(0)),
+            fence: FenceReading::Absent,
+        };
         *world.provider.record.lock().unwrap() = restarted.clone();
         let provider = world.provider.clone();
         let is_written = move || *provider.record.lock().unwrap() != restarted;
-        world.lead(move |app| app.drift.is_some() || is_written()).await;
-        let expected = if forgets { vec![(2, rrset(1)); 2] } else { vec![(2, rrset(1))] };
+        world
+            .lead(move |app| app.drift.is_some() || is_written())
+            .await;
+        let expected = if forgets {
+            vec![(2, rrset(1)); 2]
+        } else {
+            vec![(2, rrset(1))]
+        };
         assert_eq!(world.writes(), expected);
     }
 }

@@ -92,7 +92,11 @@ impl Provider for TestProvider {
 }
 
 impl TestProvider {
-    fn take(&self, change: &ConditionalWrite, fate: Option<WriteFate>) -> Result<Receipt, ProviderError> {
+    fn take(
+        &self,
+        change: &ConditionalWrite,
+        fate: Option<WriteFate>,
+    ) -> Result<Receipt, ProviderError> {
         if let Some(WriteFate::Stale) = fate {
             return Err(ProviderError::Stale("somebody else wrote".into()));
         }
@@ -108,11 +112,20 @@ impl TestProvider {
         match fate {
             Some(WriteFate::Lost { applied: false }) => return Err(lost),
             Some(WriteFate::Forgotten) => return Ok(Receipt("forgotten".into())),
-            Some(WriteFate::PutOff { applied: false, seconds }) => return Err(put_off(seconds)),
+            Some(WriteFate::PutOff {
+                applied: false,
+                seconds,
+            }) => return Err(put_off(seconds)),
             _ => {}
         }
-        *record = Reading { rrset: Some(change.rrset.clone()), fence: FenceReading::Present(change.fence.clone()) };
-        self.writes.lock().unwrap().push((change.fence.epoch.0, change.rrset.clone()));
+        *record = Reading {
+            rrset: Some(change.rrset.clone()),
+            fence: FenceReading::Present(change.fence.clone()),
+        };
+        self.writes
+            .lock()
+            .unwrap()
+            .push((change.fence.epoch.0, change.rrset.clone()));
         match fate {
             Some(WriteFate::Lost { .. }) => return Err(lost),
             Some(WriteFate::PutOff { seconds, .. }) => return Err(put_off(seconds)),
@@ -128,5 +141,8 @@ impl TestProvider {
 
 fn put_off(seconds: u64) -> ProviderError {
     let message = "one step is done, the next was put off".into();
-    ProviderError::Unfinished { message, retry_after: Some(Duration::from_secs(seconds)) }
+    ProviderError::Unfinished {
+        message,
+        retry_after: Some(Duration::from_secs(seconds)),
+    }
 }

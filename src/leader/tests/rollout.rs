@@ -1,7 +1,10 @@
 //! A rollout through the leader: the guard looks, the log decides, and the provider gets one write.
 
 use super::*;
-use crate::core::{EndpointId, Guard, GuardResult, GuardSource, Region, RolloutChange, RolloutPlan, RuleOutcome, Run};
+use crate::core::{
+    EndpointId, Guard, GuardResult, GuardSource, Region, RolloutChange, RolloutPlan, RuleOutcome,
+    Run,
+};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -15,15 +18,33 @@ impl Guards for ErrorsAt25 {
         if guard.name.as_str() == "slow" {
             tokio::time::sleep(3 * INTERVAL).await;
             let (outcome, detail) = (RuleOutcome::Pass, String::new());
-            return GuardResult { guard: guard.name.clone(), site: "a".parse().unwrap(), outcome, detail };
+            return GuardResult {
+                guard: guard.name.clone(),
+                site: "a".parse().unwrap(),
+                outcome,
+                detail,
+            };
         }
-        let found = self.0.as_ref().map(|provider| provider.record.lock().unwrap().to_string()).unwrap_or_default();
+        let found = self
+            .0
+            .as_ref()
+            .map(|provider| provider.record.lock().unwrap().to_string())
+            .unwrap_or_default();
         let is_bad = found.starts_with("25% ");
         if is_bad {
             self.1.lock().unwrap().get_or_insert_with(Instant::now);
         }
-        let outcome = if is_bad { RuleOutcome::Fail } else { RuleOutcome::Pass };
-        GuardResult { guard: guard.name.clone(), site: "a".parse().unwrap(), outcome, detail: found }
+        let outcome = if is_bad {
+            RuleOutcome::Fail
+        } else {
+            RuleOutcome::Pass
+        };
+        GuardResult {
+            guard: guard.name.clone(),
+            site: "a".parse().unwrap(),
+            outcome,
+            detail: found,
+        }
     }
 }
 
@@ -34,7 +55,12 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
     app.policy.opinion_ttl = Some(Duration::from_hours(1));
     app.guards = guards;
     let (service, source, by) = (Box::new(app), String::new(), String::new());
-    world.commit(Action::ApplyService { service, source, by, confirmed: String::new() });
+    world.commit(Action::ApplyService {
+        service,
+        source,
+        by,
+        confirmed: String::new(),
+    });
     world.lead(|app| app.active.is_some()).await;
     let run = |endpoint| Run {
         endpoint: EndpointId(endpoint),
@@ -46,8 +72,17 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         dependencies: vec![],
     };
     let catalogue = world.log.with_state(State::catalogue);
-    let runs = catalogue.endpoints.iter().map(|endpoint| run(endpoint.id.0)).collect();
-    world.commit(Action::Reports(vec![Report { node: 1, seq: 1, runs, ..Report::default() }]));
+    let runs = catalogue
+        .endpoints
+        .iter()
+        .map(|endpoint| run(endpoint.id.0))
+        .collect();
+    world.commit(Action::Reports(vec![Report {
+        node: 1,
+        seq: 1,
+        runs,
+        ..Report::default()
+    }]));
     let plan = RolloutPlan {
         to: "us".parse().unwrap(),
         steps: "5,25,50,100".parse().unwrap(),
@@ -56,7 +91,13 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         reason: String::new(),
     };
     let change = RolloutChange::Start(plan);
-    assert_eq!(world.commit(Action::Rollout { service: "app".parse().unwrap(), change }), Response::Done);
+    assert_eq!(
+        world.commit(Action::Rollout {
+            service: "app".parse().unwrap(),
+            change
+        }),
+        Response::Done
+    );
     world
 }
 
@@ -64,13 +105,29 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
 async fn errors_at_25_percent_return_all_traffic_within_two_intervals() {
     let guard = |name: &str| {
         let (name, source) = (name.parse().unwrap(), GuardSource::Program);
-        Guard { name, source, interval: INTERVAL, unknown_returns: false }
+        Guard {
+            name,
+            source,
+            interval: INTERVAL,
+            unknown_returns: false,
+        }
     };
     let world = rolling(vec![guard("slow"), guard("errors")], Duration::from_mins(1)).await;
     let guards = Arc::new(ErrorsAt25(Some(world.provider.clone()), Mutex::default()));
-    let context = LeaderContext { guards: guards.clone(), ..World::context(world.provider.clone()) };
-    world.lead_in(context, |app| app.open.is_none() && app.running_rollout().is_none()).await;
-    let texts: Vec<_> = world.writes().iter().map(|(epoch, rrset)| format!("{epoch}: {rrset}")).collect();
+    let context = LeaderContext {
+        guards: guards.clone(),
+        ..World::context(world.provider.clone())
+    };
+    world
+        .lead_in(context, |app| {
+            app.open.is_none() && app.running_rollout().is_none()
+        })
+        .await;
+    let texts: Vec<_> = world
+        .writes()
+        .iter()
+        .map(|(epoch, rrset)| format!("{epoch}: {rrset}"))
+        .collect();
     assert_eq!(
         texts[1..],
         [
@@ -79,7 +136,12 @@ async fn errors_at_25_percent_return_all_traffic_within_two_intervals() {
             "4: 192.0.2.0 (TTL 60 s)"
         ]
     );
-    let took = guards.1.lock().unwrap().expect("the guard looked").elapsed();
+    let took = guards
+        .1
+        .lock()
+        .unwrap()
+        .expect("the guard looked")
+        .elapsed();
     assert!(took <= 2 * INTERVAL, "{took:?}");
 }
 
@@ -87,10 +149,17 @@ async fn errors_at_25_percent_return_all_traffic_within_two_intervals() {
 #[tokio::test(start_paused = true)]
 async fn who_gives_the_old_region_everything_back_ends_the_rollout() {
     let world = rolling(vec![], Duration::from_mins(30)).await;
-    world.lead(|app| app.open.is_none() && app.share.is_some()).await;
+    world
+        .lead(|app| app.open.is_none() && app.share.is_some())
+        .await;
     world.provider.record.lock().unwrap().rrset = Some(rrset(0));
-    world.lead(|app| app.open.is_none() && app.running_rollout().is_none()).await;
+    world
+        .lead(|app| app.open.is_none() && app.running_rollout().is_none())
+        .await;
     assert_eq!(world.writes().last(), Some(&(3, rrset(0))));
     let app = world.log.with_state(|state| state.services["app"].clone());
-    assert_eq!((app.switches().next().map(|last| &last.cause), &app.share), (Some(&Cause::Outside), &None));
+    assert_eq!(
+        (app.switches().next().map(|last| &last.cause), &app.share),
+        (Some(&Cause::Outside), &None)
+    );
 }

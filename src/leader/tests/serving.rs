@@ -13,7 +13,10 @@ impl NamedProvider {
     fn check(&self) -> Result<(), ProviderError> {
         match self.service.as_ref().map(ServiceName::as_str) {
             Some("app") => Ok(()),
-            other => Err(ProviderError::Permanent { message: format!("asked for {other:?}"), hint: String::new() }),
+            other => Err(ProviderError::Permanent {
+                message: format!("asked for {other:?}"),
+                hint: String::new(),
+            }),
         }
     }
 }
@@ -29,7 +32,10 @@ impl Provider for NamedProvider {
     }
 
     fn for_service(&self, service: &ServiceName) -> Option<Arc<dyn Provider>> {
-        Some(Arc::new(Self { inner: self.inner.clone(), service: Some(service.clone()) }))
+        Some(Arc::new(Self {
+            inner: self.inner.clone(),
+            service: Some(service.clone()),
+        }))
     }
 
     async fn read(&self, record: &Record) -> Result<Reading, ProviderError> {
@@ -45,16 +51,32 @@ impl Provider for NamedProvider {
 
 #[tokio::test(start_paused = true)]
 async fn every_call_of_the_leader_names_the_service() {
-    let named = |world: &World| Arc::new(NamedProvider { inner: world.provider.clone(), service: None });
+    let named = |world: &World| {
+        Arc::new(NamedProvider {
+            inner: world.provider.clone(),
+            service: None,
+        })
+    };
     // Adopted and written, then corrected by the reconciliation.
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
-    world.lead_with(named(&world), |app| app.active.is_some()).await;
+    world
+        .lead_with(named(&world), |app| app.active.is_some())
+        .await;
     assert_eq!(world.writes(), [(1, rrset(0))]);
     let world = World::switching(u32::MAX, Fault::Before);
-    world.lead_with(named(&world), |app| app.open.is_none()).await;
-    let older = Reading { rrset: Some(rrset(0)), fence: FenceReading::Present(fence("prod", 1)) };
+    world
+        .lead_with(named(&world), |app| app.open.is_none())
+        .await;
+    let older = Reading {
+        rrset: Some(rrset(0)),
+        fence: FenceReading::Present(fence("prod", 1)),
+    };
     *world.provider.record.lock().unwrap() = older;
     let provider = world.provider.clone();
-    world.lead_with(named(&world), move |_| provider.writes.lock().unwrap().len() == 2).await;
+    world
+        .lead_with(named(&world), move |_| {
+            provider.writes.lock().unwrap().len() == 2
+        })
+        .await;
     assert_eq!(world.writes(), [(2, rrset(1)), (2, rrset(1))]);
 }

@@ -4,12 +4,28 @@ use super::*;
 use crate::core::Report;
 
 /// Leads until `work` is done.
-async fn lead(world: &World, tenure: &mut Option<Arc<Tenure>>, work: impl AsyncFnOnce(Arc<Leader<TestLog>>)) {
+async fn lead(
+    world: &World,
+    tenure: &mut Option<Arc<Tenure>>,
+    work: impl AsyncFnOnce(Arc<Leader<TestLog>>),
+) {
     let (local_leader, mut seen) = watch::channel(None);
     let (log, context) = (world.log.clone(), World::context(world.provider.clone()));
-    let leadership = Leader::run(log, context, world.log.term(), tenure, local_leader, CancellationToken::new());
+    let leadership = Leader::run(
+        log,
+        context,
+        world.log.term(),
+        tenure,
+        local_leader,
+        CancellationToken::new(),
+    );
     let work = async {
-        let leader = seen.wait_for(Option::is_some).await.unwrap().clone().unwrap();
+        let leader = seen
+            .wait_for(Option::is_some)
+            .await
+            .unwrap()
+            .clone()
+            .unwrap();
         work(leader).await;
     };
     tokio::select! {
@@ -19,11 +35,18 @@ async fn lead(world: &World, tenure: &mut Option<Arc<Tenure>>, work: impl AsyncF
 }
 
 fn report(seq: u64) -> Report {
-    Report { node: 1, seq, ..Report::default() }
+    Report {
+        node: 1,
+        seq,
+        ..Report::default()
+    }
 }
 
 async fn send_report(world: &World, tenure: &mut Option<Arc<Tenure>>, seq: u64) {
-    lead(world, tenure, async |leader| assert!(leader.report(report(seq)).await.is_ok())).await;
+    lead(world, tenure, async |leader| {
+        assert!(leader.report(report(seq)).await.is_ok())
+    })
+    .await;
 }
 
 fn log_time(world: &World) -> LogTime {
@@ -47,7 +70,10 @@ async fn log_time_goes_on_between_two_leaderships_of_one_term() {
     let before = log_time(&world);
     tokio::time::sleep(away).await;
     send_report(&world, &mut tenure, 3).await;
-    assert!(log_time(&world).since(before) < away, "a clock of another term went on");
+    assert!(
+        log_time(&world).since(before) < away,
+        "a clock of another term went on"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -64,8 +90,13 @@ async fn a_report_that_waits_for_the_one_before_it_ages() {
         assert!(first.is_ok() && late.is_ok());
     })
     .await;
-    let age = world.log.with_state(|state| state.log_time.since(state.observations[&1].received_at));
-    assert_eq!(age, waits, "it came in when the first had waited for a while");
+    let age = world
+        .log
+        .with_state(|state| state.log_time.since(state.observations[&1].received_at));
+    assert_eq!(
+        age, waits,
+        "it came in when the first had waited for a while"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,13 +106,23 @@ async fn a_report_that_its_sender_gave_up_is_not_logged_afterwards() {
     lead(&world, &mut None, async |leader| {
         let impatient = async {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            assert!(tokio::time::timeout(Duration::from_secs(1), leader.report(report(2))).await.is_err());
+            assert!(
+                tokio::time::timeout(Duration::from_secs(1), leader.report(report(2)))
+                    .await
+                    .is_err()
+            );
         };
         let (first, ()) = tokio::join!(leader.report(report(1)), impatient);
         assert!(first.is_ok());
         // What waits is looked at in turn: once this one is answered, the one before it was as well.
-        let third = Report { base: Some(1), ..report(3) };
-        assert_eq!(leader.report(third).await.unwrap(), ReportReply { needs_full: None });
+        let third = Report {
+            base: Some(1),
+            ..report(3)
+        };
+        assert_eq!(
+            leader.report(third).await.unwrap(),
+            ReportReply { needs_full: None }
+        );
     })
     .await;
 }
@@ -92,10 +133,21 @@ async fn a_leader_that_begins_again_knows_whether_it_has_sent_a_write() {
     for (has_sent, written) in [(false, (3, rrset(0))), (true, (2, rrset(1)))] {
         let mut world = World::with_outage();
         Arc::get_mut(&mut world.provider).unwrap().read_takes = LEASE * 2;
-        world.provider.fates.lock().unwrap().extend(has_sent.then_some(Some(WriteFate::Lost { applied: false })));
+        world
+            .provider
+            .fates
+            .lock()
+            .unwrap()
+            .extend(has_sent.then_some(Some(WriteFate::Lost { applied: false })));
         let (mut tenure, first_run) = (None, if has_sent { LEASE * 3 } else { LEASE });
         lead(&world, &mut tenure, async |_| sleep(first_run).await).await;
-        world.commit(Action::Freeze { service: None, freeze: Freeze { by: "ann".into(), reason: "works".into() } });
+        world.commit(Action::Freeze {
+            service: None,
+            freeze: Freeze {
+                by: "ann".into(),
+                reason: "works".into(),
+            },
+        });
         lead(&world, &mut tenure, async |_| sleep(LEASE * 20).await).await;
         assert_eq!(world.writes(), [written], "has sent: {has_sent}");
     }

@@ -75,11 +75,19 @@ pub(in crate::providers) struct Client {
 
 impl Client {
     /// `timeout` limits each request.
-    pub(in crate::providers) fn new(base: BaseUrl, token: Secret, timeout: Duration) -> Result<Self, String> {
+    pub(in crate::providers) fn new(
+        base: BaseUrl,
+        token: Secret,
+        timeout: Duration,
+    ) -> Result<Self, String> {
         if token.expose().is_empty() {
             return Err("the API token is empty".to_owned());
         }
-        Ok(Self { http: http::client(timeout)?, base, token })
+        Ok(Self {
+            http: http::client(timeout)?,
+            base,
+            token,
+        })
     }
 
     /// Sends one call, and returns the result and `CF-RAY`. The path begins with `/`.
@@ -94,7 +102,10 @@ impl Client {
         let mut request = self
             .http
             .request(method, self.base.join(path, query)?)
-            .header(header::AUTHORIZATION, sensitive(&format!("Bearer {}", self.token.expose()))?)
+            .header(
+                header::AUTHORIZATION,
+                sensitive(&format!("Bearer {}", self.token.expose()))?,
+            )
             .header(header::ACCEPT, "application/json");
         if let Some(body) = body {
             request = request.json(body);
@@ -110,7 +121,9 @@ impl Client {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<T, CallError> {
-        self.call(Method::GET, path, query, None).await.map(|(result, _)| result)
+        self.call(Method::GET, path, query, None)
+            .await
+            .map(|(result, _)| result)
     }
 
     /// As [`Self::get`], but the error is a `ProviderError`.
@@ -119,12 +132,18 @@ impl Client {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<T, ProviderError> {
-        self.get(path, query).await.map_err(|error| error.into_provider_error(CallKind::Read))
+        self.get(path, query)
+            .await
+            .map_err(|error| error.into_provider_error(CallKind::Read))
     }
 }
 
 fn ray(answer: &Answer) -> Option<String> {
-    answer.headers.get("cf-ray").and_then(|value| value.to_str().ok()).map(excerpt)
+    answer
+        .headers
+        .get("cf-ray")
+        .and_then(|value| value.to_str().ok())
+        .map(excerpt)
 }
 
 /// Extracts the result from an answer.
@@ -139,10 +158,18 @@ pub(super) fn read<T: DeserializeOwned>(answer: &Answer, call: &str) -> Result<T
         if envelope.success {
             return serde_json::from_value(envelope.result).map_err(|error| malformed(&error));
         }
-        return Err(CallError::Refused(Refusal::new(answer, envelope.errors, call)));
+        return Err(CallError::Refused(Refusal::new(
+            answer,
+            envelope.errors,
+            call,
+        )));
     }
     // Gateways answer with HTML; then there is only the status.
-    Err(CallError::Refused(Refusal::new(answer, envelope.ok().and_then(|envelope| envelope.errors), call)))
+    Err(CallError::Refused(Refusal::new(
+        answer,
+        envelope.ok().and_then(|envelope| envelope.errors),
+        call,
+    )))
 }
 
 impl Refusal {
@@ -150,7 +177,9 @@ impl Refusal {
         let errors = errors.unwrap_or_default().into_iter().take(5);
         Self {
             status: answer.status,
-            errors: errors.map(|line| (line.code, excerpt(&line.message))).collect(),
+            errors: errors
+                .map(|line| (line.code, excerpt(&line.message)))
+                .collect(),
             ray: ray(answer),
             retry_after: http::retry_after(&answer.headers),
             call: call.to_owned(),
@@ -183,7 +212,8 @@ impl Refusal {
 
     /// Whether the token is unknown, expired, or lacks a permission. Cloudflare does not always say which.
     pub(in crate::providers) fn is_about_the_token(&self) -> bool {
-        matches!(self.status, 401 | 403) || self.has(&[1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001])
+        matches!(self.status, 401 | 403)
+            || self.has(&[1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001])
     }
 
     /// What to do about the error; `None` if it may be temporary.
@@ -195,9 +225,13 @@ impl Refusal {
                 "check in the dashboard (My Profile, API Tokens) that the token is active, has the permissions that \
                  `quoratectl provider policy` prints, covers this zone, and that its client IP filter lets this node in",
             ),
-            404 => Some("check that the zone or object is in this account, and its id in the node's configuration"),
+            404 => Some(
+                "check that the zone or object is in this account, and its id in the node's configuration",
+            ),
             300..=399 => Some("the base URL redirects: name the final one"),
-            _ if self.has(&[81_053, 81_054]) => Some("remove the record of another type with the same name"),
+            _ if self.has(&[81_053, 81_054]) => {
+                Some("remove the record of another type with the same name")
+            }
             _ => Some("the message names what Cloudflare refused: compare it with the record"),
         }
     }
@@ -223,7 +257,12 @@ impl CallError {
             Self::Transport(error) => error.into_provider_error("Cloudflare", kind),
             Self::Refused(refusal) => match refusal.hint() {
                 Some(hint) => ProviderError::permanent(refusal.to_string(), hint),
-                None => http::temporary_error(refusal.status, refusal.to_string(), refusal.retry_after, kind),
+                None => http::temporary_error(
+                    refusal.status,
+                    refusal.to_string(),
+                    refusal.retry_after,
+                    kind,
+                ),
             },
         }
     }

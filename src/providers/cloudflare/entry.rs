@@ -14,7 +14,8 @@ pub(super) const AUTOMATIC: u32 = 1;
 /// The published TTL of automatic records.
 const AUTOMATIC_SECONDS: u32 = 300;
 /// The fence's comment in the dashboard.
-const FENCE_COMMENT: &str = "Quorate's fence: Quorate refuses to change the record if you edit this";
+const FENCE_COMMENT: &str =
+    "Quorate's fence: Quorate refuses to change the record if you edit this";
 
 /// `GET /zones/{zone}/dns_records`: one value of an RRset.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -65,14 +66,24 @@ pub(super) fn rrset(record: &Record, entries: &[Entry]) -> Result<Option<RrSet>,
         AUTOMATIC => AUTOMATIC_SECONDS,
         ttl => ttl,
     };
-    let Some(ttl) = entries.iter().map(ttl).min() else { return Ok(None) };
-    let values: BTreeSet<_> = entries.iter().map(|entry| entry.value(record.rtype)).collect::<Result<_, _>>()?;
+    let Some(ttl) = entries.iter().map(ttl).min() else {
+        return Ok(None);
+    };
+    let values: BTreeSet<_> = entries
+        .iter()
+        .map(|entry| entry.value(record.rtype))
+        .collect::<Result<_, _>>()?;
     Ok(Some(RrSet { ttl, values }))
 }
 
 /// The fence in the entries with its name.
 pub(super) fn fence(entries: &[Entry]) -> FenceReading {
-    FenceReading::from_texts(entries.iter().map(|entry| unquote(&entry.content)).collect())
+    FenceReading::from_texts(
+        entries
+            .iter()
+            .map(|entry| unquote(&entry.content))
+            .collect(),
+    )
 }
 
 /// `POST /zones/{zone}/dns_records/batch`: deletes, then patches, then posts; all of it or nothing.
@@ -88,9 +99,17 @@ impl Batch {
     ///
     /// If there is an old fence, its deletion by id is the condition, and values are changed in place. Otherwise the
     /// deletion of the old values is the condition, and they are created again with all their settings.
-    pub(super) fn new(record: &Record, old: &[Entry], old_fence: &[Entry], wanted: &RrSet, fence: &Fence) -> Self {
+    pub(super) fn new(
+        record: &Record,
+        old: &[Entry],
+        old_fence: &[Entry],
+        wanted: &RrSet,
+        fence: &Fence,
+    ) -> Self {
         let mut batch = Self::default();
-        batch.deletes.extend(old_fence.iter().map(|entry| json!({ "id": entry.id })));
+        batch
+            .deletes
+            .extend(old_fence.iter().map(|entry| json!({ "id": entry.id })));
         let in_place = !old_fence.is_empty();
         // Values that stay keep their entries. Each new value then replaces one of the other entries, while there are
         // any.
@@ -98,25 +117,43 @@ impl Batch {
         let mut new_values = vec![];
         let mut pairs = vec![];
         for value in &wanted.values {
-            match spare.iter().position(|entry| entry.value(record.rtype).as_ref() == Ok(value)) {
+            match spare
+                .iter()
+                .position(|entry| entry.value(record.rtype).as_ref() == Ok(value))
+            {
                 Some(position) => pairs.push((value, Some(spare.remove(position)))),
                 None => new_values.push(value),
             }
         }
         for value in new_values {
-            pairs.push((value, if spare.is_empty() { None } else { Some(spare.remove(0)) }));
+            pairs.push((
+                value,
+                if spare.is_empty() {
+                    None
+                } else {
+                    Some(spare.remove(0))
+                },
+            ));
         }
         for (value, entry) in pairs {
             match entry {
-                Some(entry) if in_place => batch.patches.push(patch(record, entry, value, wanted.ttl)),
+                Some(entry) if in_place => {
+                    batch.patches.push(patch(record, entry, value, wanted.ttl))
+                }
                 Some(entry) => {
                     batch.deletes.push(json!({ "id": entry.id }));
-                    batch.posts.push(post(record, Some(entry), value, wanted.ttl));
+                    batch
+                        .posts
+                        .push(post(record, Some(entry), value, wanted.ttl));
                 }
-                None => batch.posts.push(post(record, old.first(), value, wanted.ttl)),
+                None => batch
+                    .posts
+                    .push(post(record, old.first(), value, wanted.ttl)),
             }
         }
-        batch.deletes.extend(spare.iter().map(|entry| json!({ "id": entry.id })));
+        batch
+            .deletes
+            .extend(spare.iter().map(|entry| json!({ "id": entry.id })));
         batch.posts.push(json!({
             "type": "TXT",
             "name": record.fence_name().as_str(),
@@ -130,7 +167,11 @@ impl Batch {
 
 /// Proxied records accept only the automatic TTL.
 fn ttl_of(entry: Option<&Entry>, ttl: u32) -> u32 {
-    if entry.is_some_and(Entry::proxied) { AUTOMATIC } else { ttl }
+    if entry.is_some_and(Entry::proxied) {
+        AUTOMATIC
+    } else {
+        ttl
+    }
 }
 
 /// Names only what changes, so proxy, comment, tags and settings stay.
@@ -155,9 +196,23 @@ fn post(record: &Record, like: Option<&Entry>, value: &RecordValue, ttl: u32) ->
     });
     if let Some(like) = like {
         for (key, kept) in [
-            ("comment", like.comment.as_ref().map(|comment| json!(comment))),
-            ("tags", like.tags.as_ref().filter(|tags| !tags.is_empty()).map(|tags| json!(tags))),
-            ("settings", like.settings.clone().filter(|settings| *settings != json!({}))),
+            (
+                "comment",
+                like.comment.as_ref().map(|comment| json!(comment)),
+            ),
+            (
+                "tags",
+                like.tags
+                    .as_ref()
+                    .filter(|tags| !tags.is_empty())
+                    .map(|tags| json!(tags)),
+            ),
+            (
+                "settings",
+                like.settings
+                    .clone()
+                    .filter(|settings| *settings != json!({})),
+            ),
         ] {
             if let Some(kept) = kept {
                 body[key] = kept;

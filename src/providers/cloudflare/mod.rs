@@ -39,7 +39,9 @@ use serde::Deserialize;
 
 use super::conditional_write::require_dns;
 use super::http::{BaseUrl, CallKind};
-use super::{ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
+};
 use crate::core::{DomainName, Record, RrSet, excerpt};
 use crate::secret::Secret;
 use client::{CallError, Client};
@@ -94,34 +96,66 @@ struct BatchResult {
 impl Cloudflare {
     /// Checks the token's format. Does not connect.
     pub fn new(config: &CloudflareConfig) -> Result<Self, String> {
-        let client = Client::new(config.base_url.clone(), config.token.clone(), config.timeout)?;
-        Ok(Self { client, zones: Zones::new(&config.zone_ids) })
+        let client = Client::new(
+            config.base_url.clone(),
+            config.token.clone(),
+            config.timeout,
+        )?;
+        Ok(Self {
+            client,
+            zones: Zones::new(&config.zone_ids),
+        })
     }
 
     /// Reads the records of one name and type.
     async fn entries(&self, zone: &str, name: &DomainName, rtype: &str) -> Result<Vec<Entry>> {
         let limit = ENTRIES_LIMIT.to_string();
-        let query = [("type", rtype), ("name.exact", name.as_str()), ("per_page", limit.as_str())];
-        let found: Vec<Entry> = self.client.read(&format!("/zones/{zone}/dns_records"), &query).await?;
+        let query = [
+            ("type", rtype),
+            ("name.exact", name.as_str()),
+            ("per_page", limit.as_str()),
+        ];
+        let found: Vec<Entry> = self
+            .client
+            .read(&format!("/zones/{zone}/dns_records"), &query)
+            .await?;
         if found.len() >= ENTRIES_LIMIT {
             return Err(ProviderError::permanent(
-                format!("{name} has {} records of type {rtype} at Cloudflare", found.len()),
+                format!(
+                    "{name} has {} records of type {rtype} at Cloudflare",
+                    found.len()
+                ),
                 format!("remove all but a few; {ENTRIES_LIMIT} and more are not read"),
             ));
         }
-        Ok(found.into_iter().filter(|entry| entry.is_at(name.as_str(), rtype)).collect())
+        Ok(found
+            .into_iter()
+            .filter(|entry| entry.is_at(name.as_str(), rtype))
+            .collect())
     }
 
     async fn find(&self, record: &Record) -> Result<CurrentRecords> {
         require_dns(record)?;
         let zone = self.zones.id(&self.client, &record.zone).await?;
         let (rtype, fence) = (record.rtype.to_string(), record.fence_name());
-        let both = join(self.entries(&zone, &record.name, &rtype), self.entries(&zone, &fence, "TXT"));
+        let both = join(
+            self.entries(&zone, &record.name, &rtype),
+            self.entries(&zone, &fence, "TXT"),
+        );
         let (entries, fence_entries) = both.await;
         let (entries, fence_entries) = (entries?, fence_entries?);
-        let rrset = entry::rrset(record, &entries).map_err(|error| ProviderError::unwritable(record, &error))?;
-        let reading = Reading { rrset, fence: entry::fence(&fence_entries) };
-        Ok(CurrentRecords { zone, reading, entries, fence_entries })
+        let rrset = entry::rrset(record, &entries)
+            .map_err(|error| ProviderError::unwritable(record, &error))?;
+        let reading = Reading {
+            rrset,
+            fence: entry::fence(&fence_entries),
+        };
+        Ok(CurrentRecords {
+            zone,
+            reading,
+            entries,
+            fence_entries,
+        })
     }
 }
 
@@ -140,7 +174,10 @@ impl Provider for Cloudflare {
     }
 
     fn normalize(&self, wanted: &RrSet) -> RrSet {
-        RrSet { ttl: entry::publishable_ttl(wanted.ttl), values: wanted.values.clone() }
+        RrSet {
+            ttl: entry::publishable_ttl(wanted.ttl),
+            values: wanted.values.clone(),
+        }
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {
@@ -153,25 +190,44 @@ impl Provider for Cloudflare {
         let wanted = self.normalize(&change.rrset);
         let before = self.find(record).await?;
         change.require_condition(&before.reading)?;
-        let batch = Batch::new(record, &before.entries, &before.fence_entries, &wanted, &change.fence);
+        let batch = Batch::new(
+            record,
+            &before.entries,
+            &before.fence_entries,
+            &wanted,
+            &change.fence,
+        );
         let body = serde_json::json!(batch);
         let path = format!("/zones/{}/dns_records/batch", before.zone);
-        let done = self.client.call::<BatchResult>(Method::POST, &path, &[], Some(&body)).await;
+        let done = self
+            .client
+            .call::<BatchResult>(Method::POST, &path, &[], Some(&body))
+            .await;
         let (done, ray) = done.map_err(|error| match error {
             CallError::Refused(refusal) if refusal.is_gone() || refusal.is_duplicate() => {
                 ProviderError::Stale(format!("{record} was written since it was read: {refusal}"))
             }
             other => other.into_provider_error(CallKind::Write),
         })?;
-        let fence = done.posts.unwrap_or_default().into_iter().find(|entry| entry.rtype == "TXT");
+        let fence = done
+            .posts
+            .unwrap_or_default()
+            .into_iter()
+            .find(|entry| entry.rtype == "TXT");
         let id = fence.map_or("unknown".to_owned(), |fence| excerpt(&fence.id));
-        let proxied = if before.entries.iter().any(Entry::proxied) { ", proxied" } else { "" };
+        let proxied = if before.entries.iter().any(Entry::proxied) {
+            ", proxied"
+        } else {
+            ""
+        };
         let ttl = if wanted.ttl == change.rrset.ttl {
             String::new()
         } else {
             format!(", TTL {} changed to {}", change.rrset.ttl, wanted.ttl)
         };
-        Ok(Receipt(format!("Cloudflare took one batch: fence {id}, CF-RAY {ray}{proxied}{ttl}")))
+        Ok(Receipt(format!(
+            "Cloudflare took one batch: fence {id}, CF-RAY {ray}{proxied}{ttl}"
+        )))
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {

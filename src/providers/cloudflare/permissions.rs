@@ -28,7 +28,10 @@ impl Cloudflare {
         let mut findings = vec![token_finding(&self.client).await];
         let found = match self.find(record).await {
             Ok(found) => {
-                findings.push(Finding::pass(subject::ZONE, format!("Cloudflare serves {} to this token", record.zone)));
+                findings.push(Finding::pass(
+                    subject::ZONE,
+                    format!("Cloudflare serves {} to this token", record.zone),
+                ));
                 found
             }
             Err(error) => {
@@ -38,21 +41,36 @@ impl Cloudflare {
         };
         let path = format!("/zones/{}/dns_records/batch", found.zone);
         let impossible = json!({ "deletes": [{ "id": IMPOSSIBLE_ID }] });
-        findings.push(match self.client.call::<Value>(Method::POST, &path, &[], Some(&impossible)).await {
-            Err(CallError::Refused(refusal)) if refusal.is_gone() || refusal.is_missing() => Finding::pass(
-                subject::PERMISSIONS,
-                format!("the token may edit {}, with the record and its fence", record.zone),
-            ),
-            Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
-                subject::PERMISSIONS,
-                format!("the token may not edit {}: {refusal}", record.zone),
-                "give it Zone / DNS / Edit for this zone: `quoratectl provider policy`",
-            ),
-            Err(error) => Finding::from_error(subject::PERMISSIONS, &error.into_provider_error(CallKind::Read)),
-            Ok(_) => {
-                Finding::bug(subject::PERMISSIONS, "Cloudflare accepted the deletion of a record that does not exist")
-            }
-        });
+        findings.push(
+            match self
+                .client
+                .call::<Value>(Method::POST, &path, &[], Some(&impossible))
+                .await
+            {
+                Err(CallError::Refused(refusal)) if refusal.is_gone() || refusal.is_missing() => {
+                    Finding::pass(
+                        subject::PERMISSIONS,
+                        format!(
+                            "the token may edit {}, with the record and its fence",
+                            record.zone
+                        ),
+                    )
+                }
+                Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
+                    subject::PERMISSIONS,
+                    format!("the token may not edit {}: {refusal}", record.zone),
+                    "give it Zone / DNS / Edit for this zone: `quoratectl provider policy`",
+                ),
+                Err(error) => Finding::from_error(
+                    subject::PERMISSIONS,
+                    &error.into_provider_error(CallKind::Read),
+                ),
+                Ok(_) => Finding::bug(
+                    subject::PERMISSIONS,
+                    "Cloudflare accepted the deletion of a record that does not exist",
+                ),
+            },
+        );
         findings
     }
 }
@@ -67,14 +85,25 @@ pub(super) async fn token_finding(client: &Client) -> Finding {
             "this is no token of a user",
             "that is normal for a token of an account; the next findings show what it may do",
         ),
-        Err(error) => Finding::from_error(subject::CREDENTIALS, &error.into_provider_error(CallKind::Read)),
+        Err(error) => Finding::from_error(
+            subject::CREDENTIALS,
+            &error.into_provider_error(CallKind::Read),
+        ),
     }
 }
 
 fn token_status(token: &Token) -> Finding {
-    let until = token.expires_on.as_deref().map_or("without an end".to_owned(), |at| format!("until {}", excerpt(at)));
+    let until = token
+        .expires_on
+        .as_deref()
+        .map_or("without an end".to_owned(), |at| {
+            format!("until {}", excerpt(at))
+        });
     if token.status == "active" {
-        return Finding::pass(subject::CREDENTIALS, format!("the token is active, {until}"));
+        return Finding::pass(
+            subject::CREDENTIALS,
+            format!("the token is active, {until}"),
+        );
     }
     Finding::fail(
         subject::CREDENTIALS,
@@ -85,18 +114,39 @@ fn token_status(token: &Token) -> Finding {
 
 /// What to choose in the dashboard.
 pub fn policy(records: &[Record]) -> Vec<Grant> {
-    token_policy(&["Zone / DNS / Edit", "Zone / Zone / Read    (not with zone_ids in node.toml)"], None, records)
+    token_policy(
+        &[
+            "Zone / DNS / Edit",
+            "Zone / Zone / Read    (not with zone_ids in node.toml)",
+        ],
+        None,
+        records,
+    )
 }
 
 /// The form for a custom token, filled in. `account` is the line about account resources, for tokens that need one.
-pub(super) fn token_policy(permissions: &[&str], account: Option<&str>, records: &[Record]) -> Vec<Grant> {
-    let zones =
-        inspect::zones(records).into_iter().map(|zone| format!("Include / Specific zone / {zone}")).collect::<Vec<_>>();
-    let mut rows: Vec<(&str, Vec<String>)> =
-        vec![("Permissions", permissions.iter().map(|&permission| permission.to_owned()).collect())];
+pub(super) fn token_policy(
+    permissions: &[&str],
+    account: Option<&str>,
+    records: &[Record],
+) -> Vec<Grant> {
+    let zones = inspect::zones(records)
+        .into_iter()
+        .map(|zone| format!("Include / Specific zone / {zone}"))
+        .collect::<Vec<_>>();
+    let mut rows: Vec<(&str, Vec<String>)> = vec![(
+        "Permissions",
+        permissions
+            .iter()
+            .map(|&permission| permission.to_owned())
+            .collect(),
+    )];
     rows.extend(account.map(|account| ("Account Resources", vec![account.to_owned()])));
     rows.push(("Zone Resources", zones));
-    rows.push(("Client IP", vec!["Is in / the addresses of the nodes".to_owned()]));
+    rows.push((
+        "Client IP",
+        vec!["Is in / the addresses of the nodes".to_owned()],
+    ));
     let mut text = String::new();
     for (title, lines) in rows {
         for (i, line) in lines.iter().enumerate() {
@@ -104,5 +154,8 @@ pub(super) fn token_policy(permissions: &[&str], account: Option<&str>, records:
             text += &format!("{title:<19}{line}\n");
         }
     }
-    vec![Grant { place: "Cloudflare: dashboard, My Profile, API Tokens, Create Custom Token".to_owned(), text }]
+    vec![Grant {
+        place: "Cloudflare: dashboard, My Profile, API Tokens, Create Custom Token".to_owned(),
+        text,
+    }]
 }

@@ -36,7 +36,15 @@ struct Account {
 impl Zones {
     /// Begins with the configured ids.
     pub(super) fn new(ids: &BTreeMap<DomainName, String>) -> Self {
-        let known = |(name, id): (&DomainName, &String)| (name.clone(), Known { id: id.clone(), account: None });
+        let known = |(name, id): (&DomainName, &String)| {
+            (
+                name.clone(),
+                Known {
+                    id: id.clone(),
+                    account: None,
+                },
+            )
+        };
         Self(Mutex::new(ids.iter().map(known).collect()))
     }
 
@@ -45,7 +53,10 @@ impl Zones {
     }
 
     fn learn(&self, name: &DomainName, zone: Zone) -> Known {
-        let known = Known { id: zone.id, account: zone.account.map(|account| account.id) };
+        let known = Known {
+            id: zone.id,
+            account: zone.account.map(|account| account.id),
+        };
         self.known().insert(name.clone(), known.clone());
         known
     }
@@ -56,7 +67,10 @@ impl Zones {
             return Ok(known.id);
         }
         let zones: Vec<Zone> = client.read("/zones", &[("name", zone.as_str())]).await?;
-        let Some(found) = zones.into_iter().find(|found| found.name.eq_ignore_ascii_case(zone.as_str())) else {
+        let Some(found) = zones
+            .into_iter()
+            .find(|found| found.name.eq_ignore_ascii_case(zone.as_str()))
+        else {
             return Err(ProviderError::permanent(
                 format!("Cloudflare shows this token no zone {zone}"),
                 "give the token Zone / Zone / Read for this zone, or write its id into zone_ids",
@@ -68,7 +82,10 @@ impl Zones {
     /// The id of the account that the zone belongs to.
     pub(super) async fn account(&self, client: &Client, zone: &DomainName) -> Result<String> {
         let id = self.id(client, zone).await?;
-        let known = self.known().get(zone).and_then(|known| known.account.clone());
+        let known = self
+            .known()
+            .get(zone)
+            .and_then(|known| known.account.clone());
         if let Some(account) = known {
             return Ok(account);
         }

@@ -34,10 +34,15 @@ use tokio::process::Command;
 use super::protocol::{self, ANSWER_LIMIT};
 use crate::core::{Record, RecordValue, ServiceName, excerpt};
 use crate::providers::http::{CallError, CallKind};
-use crate::providers::{ConditionalWrite, Finding, Grade, Provider, ProviderError, Reading, Receipt, Result};
+use crate::providers::{
+    ConditionalWrite, Finding, Grade, Provider, ProviderError, Reading, Receipt, Result,
+};
 
 /// The program's whole environment.
-const ENVIRONMENT: [(&str, &str); 2] = [("PATH", "/usr/local/bin:/usr/bin:/bin"), ("LANG", "C.UTF-8")];
+const ENVIRONMENT: [(&str, &str); 2] = [
+    ("PATH", "/usr/local/bin:/usr/bin:/bin"),
+    ("LANG", "C.UTF-8"),
+];
 
 /// The program and how to run it.
 #[derive(Debug, Clone)]
@@ -71,7 +76,9 @@ pub(crate) struct RunResult {
 impl RunResult {
     /// `/bin/x ended with 3: no such record`
     pub(crate) fn describe(&self, program: &Path) -> String {
-        let code = self.code.map_or("by a signal".to_owned(), |code| format!("with {code}"));
+        let code = self
+            .code
+            .map_or("by a signal".to_owned(), |code| format!("with {code}"));
         format!("{} ended {code}: {}", program.display(), self.stderr)
     }
 }
@@ -95,25 +102,37 @@ impl Exec {
             return Err("a program has grade B or C".to_owned());
         }
         check_program(&config.program)?;
-        Ok(Self { config: config.clone(), service: None })
+        Ok(Self {
+            config: config.clone(),
+            service: None,
+        })
     }
 
     /// Runs the program and returns its standard output if it succeeded.
     async fn ask(&self, question: &Value, kind: CallKind) -> Result<Vec<u8>> {
-        let ExecConfig { program, arguments, timeout, .. } = &self.config;
-        let ended = run(program, arguments, *timeout, &question.to_string()).await.map_err(|error| match error {
-            CallError::NotSent(message) => {
-                ProviderError::permanent(message, "check that `program` is executable and owned by root")
-            }
-            CallError::Unanswered(message) => ProviderError::no_answer(message, kind),
-        })?;
+        let ExecConfig {
+            program,
+            arguments,
+            timeout,
+            ..
+        } = &self.config;
+        let ended = run(program, arguments, *timeout, &question.to_string())
+            .await
+            .map_err(|error| match error {
+                CallError::NotSent(message) => ProviderError::permanent(
+                    message,
+                    "check that `program` is executable and owned by root",
+                ),
+                CallError::Unanswered(message) => ProviderError::no_answer(message, kind),
+            })?;
         let message = ended.describe(program);
         match (ended.code, kind) {
             (Some(0), _) => Ok(ended.stdout),
             (Some(65), CallKind::Write) => Err(ProviderError::Stale(message)),
-            (Some(75), _) => {
-                Err(ProviderError::Transient { message, retry_after: protocol::retry_after(&ended.stdout) })
-            }
+            (Some(75), _) => Err(ProviderError::Transient {
+                message,
+                retry_after: protocol::retry_after(&ended.stdout),
+            }),
             (Some(77 | 78), _) => Err(ProviderError::permanent(
                 message,
                 "the program reports a missing permission or setting: its message says which",
@@ -145,7 +164,12 @@ pub(crate) async fn run(
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| CallError::NotSent(format!("{shown} cannot be run: {error}")))?;
-    let mut group = KillOnDrop(child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw));
+    let mut group = KillOnDrop(
+        child
+            .id()
+            .and_then(|id| i32::try_from(id).ok())
+            .map(Pid::from_raw),
+    );
     let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
         return Err(CallError::Unanswered(format!("{shown} has no pipes")));
@@ -156,8 +180,12 @@ pub(crate) async fn run(
             let _ = stdin.write_all(input.as_bytes()).await;
             drop(stdin);
         };
-        let ((), stdout, stderr, status) =
-            tokio::join!(send_question, read_all(stdout), read_all(stderr), child.wait());
+        let ((), stdout, stderr, status) = tokio::join!(
+            send_question,
+            read_all(stdout),
+            read_all(stderr),
+            child.wait()
+        );
         Ok::<_, std::io::Error>((stdout?, stderr?, status?))
     };
     let (stdout, stderr, status) = match tokio::time::timeout(timeout, communicate).await {
@@ -165,12 +193,18 @@ pub(crate) async fn run(
         Ok(Err(error)) => return Err(CallError::Unanswered(format!("{shown}: {error}"))),
         Err(_) => {
             let limit = humantime::format_duration(timeout);
-            return Err(CallError::Unanswered(format!("{shown} was killed after {limit}")));
+            return Err(CallError::Unanswered(format!(
+                "{shown} was killed after {limit}"
+            )));
         }
     };
     // The process has ended, so its number may now belong to another group.
     group.0 = None;
-    Ok(RunResult { code: status.code(), stdout, stderr: excerpt(String::from_utf8_lossy(&stderr).trim()) })
+    Ok(RunResult {
+        code: status.code(),
+        stdout,
+        stderr: excerpt(String::from_utf8_lossy(&stderr).trim()),
+    })
 }
 
 /// Reads to the end; more than the limit is an error.
@@ -179,7 +213,9 @@ async fn read_all(from: impl AsyncRead + Unpin) -> std::io::Result<Vec<u8>> {
     let limit = u64::try_from(ANSWER_LIMIT).unwrap_or(u64::MAX);
     from.take(limit + 1).read_to_end(&mut bytes).await?;
     if bytes.len() > ANSWER_LIMIT {
-        return Err(std::io::Error::other(format!("the answer is longer than {ANSWER_LIMIT} bytes")));
+        return Err(std::io::Error::other(format!(
+            "the answer is longer than {ANSWER_LIMIT} bytes"
+        )));
     }
     Ok(bytes)
 }
@@ -190,9 +226,13 @@ pub(crate) fn check_program(program: &Path) -> Result<(), String> {
     if !program.is_absolute() {
         return Err(format!("{shown} is not an absolute path"));
     }
-    let real_path = program.canonicalize().map_err(|error| format!("{shown}: {error}"))?;
+    let real_path = program
+        .canonicalize()
+        .map_err(|error| format!("{shown}: {error}"))?;
     for (path, what) in real_path.ancestors().take(2).zip(["program", "directory"]) {
-        let meta = path.metadata().map_err(|error| format!("{}: {error}", path.display()))?;
+        let meta = path
+            .metadata()
+            .map_err(|error| format!("{}: {error}", path.display()))?;
         if what == "program" && (!meta.is_file() || meta.mode() & 0o111 == 0) {
             return Err(format!("{shown} is no executable file: chmod 755 it"));
         }
@@ -204,7 +244,11 @@ pub(crate) fn check_program(program: &Path) -> Result<(), String> {
             ));
         }
         if meta.uid() != 0 && meta.uid() != geteuid().as_raw() {
-            return Err(format!("{} belongs to user {}: chown it to root", path.display(), meta.uid()));
+            return Err(format!(
+                "{} belongs to user {}: chown it to root",
+                path.display(),
+                meta.uid()
+            ));
         }
     }
     Ok(())
@@ -226,7 +270,10 @@ impl Provider for Exec {
     }
 
     fn for_service(&self, service: &ServiceName) -> Option<Arc<dyn Provider>> {
-        Some(Arc::new(Self { config: self.config.clone(), service: Some(service.clone()) }))
+        Some(Arc::new(Self {
+            config: self.config.clone(),
+            service: Some(service.clone()),
+        }))
     }
 
     fn forgets(&self) -> bool {
@@ -242,17 +289,35 @@ impl Provider for Exec {
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {
-        let stdout = self.ask(&protocol::read(self.service.as_ref(), record), CallKind::Read).await?;
+        let stdout = self
+            .ask(
+                &protocol::read(self.service.as_ref(), record),
+                CallKind::Read,
+            )
+            .await?;
         protocol::reading(record, &stdout).map_err(|error| {
-            ProviderError::transient(excerpt(&format!("{} gave {error}", self.config.program.display())))
+            ProviderError::transient(excerpt(&format!(
+                "{} gave {error}",
+                self.config.program.display()
+            )))
         })
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        change.check_values(|value| self.config.supports_weights || !matches!(value, RecordValue::Part(_)))?;
-        let stdout = self.ask(&protocol::write(self.service.as_ref(), change), CallKind::Write).await?;
+        change.check_values(|value| {
+            self.config.supports_weights || !matches!(value, RecordValue::Part(_))
+        })?;
+        let stdout = self
+            .ask(
+                &protocol::write(self.service.as_ref(), change),
+                CallKind::Write,
+            )
+            .await?;
         protocol::receipt(&stdout).map_err(|error| {
-            ProviderError::Indeterminate(excerpt(&format!("{} gave {error}", self.config.program.display())))
+            ProviderError::Indeterminate(excerpt(&format!(
+                "{} gave {error}",
+                self.config.program.display()
+            )))
         })
     }
 

@@ -34,7 +34,9 @@ use serde_json::{Value, json};
 
 use crate::core::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, clip, excerpt};
 use crate::providers::http::RETRY_AFTER_LIMIT;
-use crate::providers::{ConditionalWrite, FenceReading, Finding, Reading, Receipt, Result, subject};
+use crate::providers::{
+    ConditionalWrite, FenceReading, Finding, Reading, Receipt, Result, subject,
+};
 
 /// The longest answer that is accepted, in bytes.
 pub(in crate::providers) const ANSWER_LIMIT: usize = 64 * 1024;
@@ -61,8 +63,17 @@ pub(in crate::providers) fn read(service: Option<&ServiceName>, record: &Record)
 }
 
 /// The question of a write.
-pub(in crate::providers) fn write(service: Option<&ServiceName>, change: &ConditionalWrite) -> Value {
-    let values = |rrset: &RrSet| rrset.values.iter().map(ToString::to_string).collect::<Vec<_>>();
+pub(in crate::providers) fn write(
+    service: Option<&ServiceName>,
+    change: &ConditionalWrite,
+) -> Value {
+    let values = |rrset: &RrSet| {
+        rrset
+            .values
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+    };
     let expected = &change.expected;
     let fence = match &expected.fence {
         FenceReading::Present(fence) => json!(fence.to_string()),
@@ -102,21 +113,38 @@ struct ReadAnswer {
 
 /// Parses the answer to a read.
 pub(in crate::providers) fn reading(record: &Record, body: &[u8]) -> Result<Reading, String> {
-    let answer: ReadAnswer = serde_json::from_slice(body).map_err(|error| format!("no answer to a read: {error}"))?;
-    let values: Result<BTreeSet<_>, _> = answer.values.iter().map(|text| value(record.rtype, text)).collect();
+    let answer: ReadAnswer =
+        serde_json::from_slice(body).map_err(|error| format!("no answer to a read: {error}"))?;
+    let values: Result<BTreeSet<_>, _> = answer
+        .values
+        .iter()
+        .map(|text| value(record.rtype, text))
+        .collect();
     let values = values.map_err(|error| format!("no answer to a read: {error}"))?;
     let ttl = answer.ttl.unwrap_or(record.ttl);
     let rrset = (!values.is_empty()).then_some(RrSet { ttl, values });
-    Ok(Reading { rrset, fence: FenceReading::from_texts(answer.fence.into_iter().collect()) })
+    Ok(Reading {
+        rrset,
+        fence: FenceReading::from_texts(answer.fence.into_iter().collect()),
+    })
 }
 
 /// A value, or a part of the traffic with its values.
 fn value(rtype: RecordType, text: &str) -> Result<RecordValue, String> {
     let one = |text| RecordValue::parse(rtype, text).map_err(|error| error.to_string());
-    let Some((percent, values)) = text.split_once("% ") else { return one(text) };
-    let percent = percent.parse().ok().filter(|percent| (1..100).contains(percent));
-    let percent = percent.ok_or_else(|| format!("`{}` is no part of the traffic", clip(text, 80)))?;
-    Ok(RecordValue::Part(Part { percent, values: values.split(' ').map(one).collect::<Result<_, _>>()? }))
+    let Some((percent, values)) = text.split_once("% ") else {
+        return one(text);
+    };
+    let percent = percent
+        .parse()
+        .ok()
+        .filter(|percent| (1..100).contains(percent));
+    let percent =
+        percent.ok_or_else(|| format!("`{}` is no part of the traffic", clip(text, 80)))?;
+    Ok(RecordValue::Part(Part {
+        percent,
+        values: values.split(' ').map(one).collect::<Result<_, _>>()?,
+    }))
 }
 
 /// What a program prints when it could not do anything yet.
@@ -138,7 +166,8 @@ struct WriteAnswer {
 
 /// Parses the answer to a write.
 pub(in crate::providers) fn receipt(body: &[u8]) -> Result<Receipt, String> {
-    let answer: WriteAnswer = serde_json::from_slice(body).map_err(|error| format!("no answer to a write: {error}"))?;
+    let answer: WriteAnswer =
+        serde_json::from_slice(body).map_err(|error| format!("no answer to a write: {error}"))?;
     Ok(Receipt(excerpt(&answer.receipt)))
 }
 

@@ -24,7 +24,9 @@ use sha2::Sha256;
 use super::protocol;
 use crate::core::{Record, RecordValue, ServiceName, excerpt};
 use crate::providers::http::{self, Answer, BaseUrl, CallKind, now};
-use crate::providers::{ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use crate::providers::{
+    ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
+};
 use crate::secret::Secret;
 
 /// The minimum length of the secret in bytes.
@@ -62,14 +64,19 @@ impl Webhook {
         if config.grade == Grade::A {
             return Err("a webhook has grade B or C".to_owned());
         }
-        Ok(Self { http: http::client(config.timeout)?, config: config.clone(), service: None })
+        Ok(Self {
+            http: http::client(config.timeout)?,
+            config: config.clone(),
+            service: None,
+        })
     }
 
     async fn call(&self, question: &Value, kind: CallKind) -> Result<Answer> {
         let call = format!("POST {}", self.config.url);
         let body = question.to_string();
         let failed = |error: http::CallError| error.into_provider_error("the webhook", kind);
-        let signature = http::sensitive(&signature(self.config.secret.expose(), now(), &body)).map_err(failed)?;
+        let signature = http::sensitive(&signature(self.config.secret.expose(), now(), &body))
+            .map_err(failed)?;
         let request = self
             .http
             .post(self.config.url.to_string())
@@ -77,7 +84,11 @@ impl Webhook {
             .header("Content-Type", "application/json")
             .body(body);
         let answer = http::send(&call, request).await.map_err(failed)?;
-        if answer.is_success() { Ok(answer) } else { Err(refused(&answer, &call, kind)) }
+        if answer.is_success() {
+            Ok(answer)
+        } else {
+            Err(refused(&answer, &call, kind))
+        }
     }
 }
 
@@ -85,14 +96,17 @@ impl Webhook {
 pub(crate) fn check_secret(secret: &Secret) -> Result<(), String> {
     let length = secret.expose().len();
     if length < SECRET_MIN {
-        return Err(format!("the secret has {length} bytes: use at least {SECRET_MIN}, better `openssl rand -hex 32`"));
+        return Err(format!(
+            "the secret has {length} bytes: use at least {SECRET_MIN}, better `openssl rand -hex 32`"
+        ));
     }
     Ok(())
 }
 
 /// `t=<time>,v1=<hex of HMAC-SHA256 over "<time>.<body>">`
 pub(crate) fn signature(secret: &str, time: i64, body: &str) -> String {
-    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
+    let mut mac =
+        Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
     mac.update(format!("{time}.{body}").as_bytes());
     format!("t={time},v1={}", hex::encode(mac.finalize().into_bytes()))
 }
@@ -103,7 +117,12 @@ fn refused(answer: &Answer, call: &str, kind: CallKind) -> ProviderError {
     let hint = match answer.status {
         409 if kind == CallKind::Write => return ProviderError::Stale(message),
         408 | 409 | 429 | 500.. => {
-            return http::temporary_error(answer.status, message, http::retry_after(&answer.headers), kind);
+            return http::temporary_error(
+                answer.status,
+                message,
+                http::retry_after(&answer.headers),
+                kind,
+            );
         }
         401 | 403 => "both sides must have the same secret and clocks that agree to minutes",
         404 => "check that `url` is the endpoint's, and that it knows this record",
@@ -128,7 +147,10 @@ impl Provider for Webhook {
     }
 
     fn for_service(&self, service: &ServiceName) -> Option<Arc<dyn Provider>> {
-        Some(Arc::new(Self { service: Some(service.clone()), ..self.clone() }))
+        Some(Arc::new(Self {
+            service: Some(service.clone()),
+            ..self.clone()
+        }))
     }
 
     fn forgets(&self) -> bool {
@@ -144,17 +166,35 @@ impl Provider for Webhook {
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {
-        let answer = self.call(&protocol::read(self.service.as_ref(), record), CallKind::Read).await?;
+        let answer = self
+            .call(
+                &protocol::read(self.service.as_ref(), record),
+                CallKind::Read,
+            )
+            .await?;
         protocol::reading(record, &answer.body).map_err(|error| {
-            ProviderError::transient(excerpt(&format!("the webhook {} gave {error}", self.config.url)))
+            ProviderError::transient(excerpt(&format!(
+                "the webhook {} gave {error}",
+                self.config.url
+            )))
         })
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        change.check_values(|value| self.config.supports_weights || !matches!(value, RecordValue::Part(_)))?;
-        let answer = self.call(&protocol::write(self.service.as_ref(), change), CallKind::Write).await?;
+        change.check_values(|value| {
+            self.config.supports_weights || !matches!(value, RecordValue::Part(_))
+        })?;
+        let answer = self
+            .call(
+                &protocol::write(self.service.as_ref(), change),
+                CallKind::Write,
+            )
+            .await?;
         protocol::receipt(&answer.body).map_err(|error| {
-            ProviderError::Indeterminate(excerpt(&format!("the webhook {} gave {error}", self.config.url)))
+            ProviderError::Indeterminate(excerpt(&format!(
+                "the webhook {} gave {error}",
+                self.config.url
+            )))
         })
     }
 
@@ -171,7 +211,10 @@ impl Provider for Webhook {
             };
             [format!("{} {}\n", record.name, record.rtype), fence]
         });
-        vec![Grant { place: "the endpoint: what it must be able to read and write".to_owned(), text: names.collect() }]
+        vec![Grant {
+            place: "the endpoint: what it must be able to read and write".to_owned(),
+            text: names.collect(),
+        }]
     }
 }
 
@@ -183,6 +226,9 @@ mod tests {
     #[test]
     fn a_signature_is_what_others_compute() {
         let v1 = "92661de961d764b09e9236e6bd74b2526352ee04d85f341cce9ad5e31eec3aa7";
-        assert_eq!(signature("0123456789abcdef", 1_795_424_645, "{}"), format!("t=1795424645,v1={v1}"));
+        assert_eq!(
+            signature("0123456789abcdef", 1_795_424_645, "{}"),
+            format!("t=1795424645,v1={v1}")
+        );
     }
 }

@@ -58,7 +58,11 @@ impl Client {
         if let Some(account) = &self.config.account_id {
             return Some(pool::arn(account, accelerator));
         }
-        self.found.lock().expect("nobody panics with the lock").get(accelerator).cloned()
+        self.found
+            .lock()
+            .expect("nobody panics with the lock")
+            .get(accelerator)
+            .cloned()
     }
 
     /// The ARNs of the listener that a record names.
@@ -69,18 +73,34 @@ impl Client {
         }
         let mut token = None;
         for _ in 0..PAGES {
-            let call = self.sdk().await.list_accelerators().max_results(PAGE).set_next_token(token);
-            let answer = GLOBAL_ACCELERATOR.call("ListAccelerators", CallKind::Read, call.send()).await?;
-            let mut arns = answer.accelerators().iter().filter_map(|found| found.accelerator_arn());
+            let call = self
+                .sdk()
+                .await
+                .list_accelerators()
+                .max_results(PAGE)
+                .set_next_token(token);
+            let answer = GLOBAL_ACCELERATOR
+                .call("ListAccelerators", CallKind::Read, call.send())
+                .await?;
+            let mut arns = answer
+                .accelerators()
+                .iter()
+                .filter_map(|found| found.accelerator_arn());
             if let Some(arn) = arns.find(|arn| pool::accelerator_id(arn) == Some(ids.accelerator)) {
                 let mut found = self.found.lock().expect("nobody panics with the lock");
                 found.insert(ids.accelerator.to_owned(), arn.to_owned());
                 return Ok(ids.arns(arn.to_owned()));
             }
-            token = answer.next_token().filter(|token| !token.is_empty()).map(str::to_owned);
+            token = answer
+                .next_token()
+                .filter(|token| !token.is_empty())
+                .map(str::to_owned);
             if token.is_none() {
                 return Err(ProviderError::permanent(
-                    format!("Global Accelerator has no accelerator {} in this account", ids.accelerator),
+                    format!(
+                        "Global Accelerator has no accelerator {} in this account",
+                        ids.accelerator
+                    ),
                     "check the record's zone, and whose credentials these are",
                 ));
             }
@@ -90,36 +110,68 @@ impl Client {
 
     /// The text of the fence's tag, if there is one.
     pub(super) async fn fence(&self, arns: &ListenerArns) -> Result<Vec<String>> {
-        let call = self.sdk().await.list_tags_for_resource().resource_arn(&arns.accelerator);
-        let answer = GLOBAL_ACCELERATOR.call("ListTagsForResource", CallKind::Read, call.send()).await?;
+        let call = self
+            .sdk()
+            .await
+            .list_tags_for_resource()
+            .resource_arn(&arns.accelerator);
+        let answer = GLOBAL_ACCELERATOR
+            .call("ListTagsForResource", CallKind::Read, call.send())
+            .await?;
         // AWS may omit an empty list. Tags are read twice, which distinguishes this from a faulty empty answer.
         let tags = answer.tags.unwrap_or_default();
-        let ours = tags.into_iter().filter(|tag| tag.key() == arns.tag).map(|tag| tag.value().to_owned());
+        let ours = tags
+            .into_iter()
+            .filter(|tag| tag.key() == arns.tag)
+            .map(|tag| tag.value().to_owned());
         Ok(ours.collect())
     }
 
     /// Overwrites the fence's tag.
     pub(super) async fn set_fence(&self, arns: &ListenerArns, fence: &Fence) -> Result<()> {
-        let tag = Tag::builder().key(&arns.tag).value(fence.to_string()).build()?;
-        let call = self.sdk().await.tag_resource().resource_arn(&arns.accelerator).tags(tag);
-        GLOBAL_ACCELERATOR.call("TagResource", CallKind::Write, call.send()).await.map(drop)
+        let tag = Tag::builder()
+            .key(&arns.tag)
+            .value(fence.to_string())
+            .build()?;
+        let call = self
+            .sdk()
+            .await
+            .tag_resource()
+            .resource_arn(&arns.accelerator)
+            .tags(tag);
+        GLOBAL_ACCELERATOR
+            .call("TagResource", CallKind::Write, call.send())
+            .await
+            .map(drop)
     }
 
     /// Every endpoint group of the listener.
     pub(super) async fn groups(&self, arns: &ListenerArns) -> Result<Vec<EndpointGroup>> {
         let (mut groups, mut token) = (vec![], None);
         for _ in 0..PAGES {
-            let call = self.sdk().await.list_endpoint_groups().listener_arn(&arns.listener).max_results(PAGE);
+            let call = self
+                .sdk()
+                .await
+                .list_endpoint_groups()
+                .listener_arn(&arns.listener)
+                .max_results(PAGE);
             let call = call.set_next_token(token);
-            let answer = GLOBAL_ACCELERATOR.call("ListEndpointGroups", CallKind::Read, call.send()).await?;
-            token = answer.next_token().filter(|token| !token.is_empty()).map(str::to_owned);
+            let answer = GLOBAL_ACCELERATOR
+                .call("ListEndpointGroups", CallKind::Read, call.send())
+                .await?;
+            token = answer
+                .next_token()
+                .filter(|token| !token.is_empty())
+                .map(str::to_owned);
             let Some(page) = answer.endpoint_groups else {
                 return Err(incomplete("ListEndpointGroups", CallKind::Read));
             };
             for group in page {
-                let (Some(arn), Some(region), Some(dial)) =
-                    (group.endpoint_group_arn, group.endpoint_group_region, group.traffic_dial_percentage)
-                else {
+                let (Some(arn), Some(region), Some(dial)) = (
+                    group.endpoint_group_arn,
+                    group.endpoint_group_region,
+                    group.traffic_dial_percentage,
+                ) else {
                     return Err(incomplete("ListEndpointGroups", CallKind::Read));
                 };
                 groups.push(EndpointGroup { arn, region, dial });
@@ -133,17 +185,36 @@ impl Client {
 
     /// Sets one dial. Everything else about the group stays.
     pub(super) async fn set_dial(&self, arn: &str, dial: f32) -> Result<()> {
-        let call = self.sdk().await.update_endpoint_group().endpoint_group_arn(arn).traffic_dial_percentage(dial);
-        let answer = GLOBAL_ACCELERATOR.call("UpdateEndpointGroup", CallKind::Write, call.send()).await?;
+        let call = self
+            .sdk()
+            .await
+            .update_endpoint_group()
+            .endpoint_group_arn(arn)
+            .traffic_dial_percentage(dial);
+        let answer = GLOBAL_ACCELERATOR
+            .call("UpdateEndpointGroup", CallKind::Write, call.send())
+            .await?;
         // Global Accelerator answers with the changed group. An answer without one came from somebody else.
-        if answer.endpoint_group().is_none() { Err(incomplete("UpdateEndpointGroup", CallKind::Write)) } else { Ok(()) }
+        if answer.endpoint_group().is_none() {
+            Err(incomplete("UpdateEndpointGroup", CallKind::Write))
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether all edge locations have the last change.
     pub(super) async fn is_deployed(&self, arns: &ListenerArns) -> Result<bool> {
-        let call = self.sdk().await.describe_accelerator().accelerator_arn(&arns.accelerator);
-        let answer = GLOBAL_ACCELERATOR.call("DescribeAccelerator", CallKind::Read, call.send()).await?;
-        let status = answer.accelerator().and_then(|accelerator| accelerator.status().cloned());
+        let call = self
+            .sdk()
+            .await
+            .describe_accelerator()
+            .accelerator_arn(&arns.accelerator);
+        let answer = GLOBAL_ACCELERATOR
+            .call("DescribeAccelerator", CallKind::Read, call.send())
+            .await?;
+        let status = answer
+            .accelerator()
+            .and_then(|accelerator| accelerator.status().cloned());
         status
             .map(|status| status == AcceleratorStatus::Deployed)
             .ok_or_else(|| incomplete("DescribeAccelerator", CallKind::Read))
@@ -151,7 +222,10 @@ impl Client {
 }
 
 fn incomplete(call: &str, kind: CallKind) -> ProviderError {
-    ProviderError::no_answer(format!("Global Accelerator: {call}: the answer lacks what AWS documents"), kind)
+    ProviderError::no_answer(
+        format!("Global Accelerator: {call}: the answer lacks what AWS documents"),
+        kind,
+    )
 }
 
 fn too_many(what: &str) -> ProviderError {

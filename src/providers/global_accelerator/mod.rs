@@ -42,7 +42,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result,
+};
 use crate::aws::Settings;
 use crate::core::{Record, RecordValue, RrSet, excerpt};
 use client::Client;
@@ -91,7 +94,10 @@ impl Accelerator {
     /// Does not connect.
     #[must_use]
     pub fn new(config: &AcceleratorConfig) -> Self {
-        Self { client: Client::new(config), deployed_within: config.deployed_within }
+        Self {
+            client: Client::new(config),
+            deployed_within: config.deployed_within,
+        }
     }
 
     /// The dials and the fence of one moment: the fence is read before and after the groups.
@@ -101,15 +107,25 @@ impl Accelerator {
             let groups = self.client.groups(arns).await?;
             let after = self.client.fence(arns).await?;
             if before == after {
-                return Ok(ListenerState { reading: pool::reading(record, &groups, after)?, groups });
+                return Ok(ListenerState {
+                    reading: pool::reading(record, &groups, after)?,
+                    groups,
+                });
             }
             before = after;
         }
-        Err(ProviderError::transient(format!("{record} changed during every reading")))
+        Err(ProviderError::transient(format!(
+            "{record} changed during every reading"
+        )))
     }
 
     /// Changes the dials of a record whose fence already has the new epoch.
-    async fn set_dials(&self, change: &ConditionalWrite, arns: &ListenerArns, dials: &DialChanges<'_>) -> Result<()> {
+    async fn set_dials(
+        &self,
+        change: &ConditionalWrite,
+        arns: &ListenerArns,
+        dials: &DialChanges<'_>,
+    ) -> Result<()> {
         let guarded = change.condition().is_some();
         let record = &change.record;
         for (group, dial) in &dials.up {
@@ -125,9 +141,15 @@ impl Accelerator {
                 require_own_fence(change, &now.fence)?;
                 // If somebody closed the new regions meanwhile, this would be the last one with traffic (invariant 5).
                 let regions = |rrset: &RrSet| -> BTreeSet<RecordValue> {
-                    rrset.parts().into_iter().flat_map(|part| part.values).collect()
+                    rrset
+                        .parts()
+                        .into_iter()
+                        .flat_map(|part| part.values)
+                        .collect()
                 };
-                let new_are_open = now.rrset.is_some_and(|rrset| regions(&change.rrset).is_subset(&regions(&rrset)));
+                let new_are_open = now
+                    .rrset
+                    .is_some_and(|rrset| regions(&change.rrset).is_subset(&regions(&rrset)));
                 if !new_are_open {
                     return Err(ProviderError::Indeterminate(format!(
                         "the new regions of {record} do not read back as open: the old ones stay open as well"
@@ -141,13 +163,17 @@ impl Accelerator {
         if now.rrset.as_ref() == Some(&change.rrset) {
             return Ok(());
         }
-        Err(ProviderError::Indeterminate(format!("{record} does not read back as written: {now}")))
+        Err(ProviderError::Indeterminate(format!(
+            "{record} does not read back as written: {now}"
+        )))
     }
 }
 
 /// Fails if the fence is no longer the one that this write set.
 fn require_own_fence(change: &ConditionalWrite, fence: &FenceReading) -> Result<()> {
-    if change.condition().is_none() || matches!(fence, FenceReading::Present(fence) if *fence == change.fence) {
+    if change.condition().is_none()
+        || matches!(fence, FenceReading::Present(fence) if *fence == change.fence)
+    {
         return Ok(());
     }
     let now = match fence {
@@ -155,7 +181,10 @@ fn require_own_fence(change: &ConditionalWrite, fence: &FenceReading) -> Result<
         FenceReading::Present(fence) => format!("says `{fence}`"),
         FenceReading::Unreadable(texts) => format!("says `{}`", excerpt(&texts.join(" | "))),
     };
-    Err(ProviderError::Stale(format!("somebody else wrote {} meanwhile: its fence {now}", change.record)))
+    Err(ProviderError::Stale(format!(
+        "somebody else wrote {} meanwhile: its fence {now}",
+        change.record
+    )))
 }
 
 #[async_trait]
@@ -214,11 +243,22 @@ impl Provider for Accelerator {
         self.client.set_fence(&arns, &change.fence).await?;
         let written = self.set_dials(change, &arns, &dials).await;
         written.map_err(|error| {
-            error.after(&format!("the fence of {record} already has epoch {}, its dials may not", change.fence.epoch))
+            error.after(&format!(
+                "the fence of {record} already has epoch {}, its dials may not",
+                change.fence.epoch
+            ))
         })?;
         let is_deployed = || self.client.is_deployed(&arns);
-        let status =
-            GLOBAL_ACCELERATOR.follow_change(["IN_PROGRESS", "DEPLOYED"], self.deployed_within, is_deployed).await;
-        Ok(Receipt(format!("Global Accelerator changed the dials of {}: {dials}; {status}", arns.listener)))
+        let status = GLOBAL_ACCELERATOR
+            .follow_change(
+                ["IN_PROGRESS", "DEPLOYED"],
+                self.deployed_within,
+                is_deployed,
+            )
+            .await;
+        Ok(Receipt(format!(
+            "Global Accelerator changed the dials of {}: {dials}; {status}",
+            arns.listener
+        )))
     }
 }

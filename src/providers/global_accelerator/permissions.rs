@@ -20,26 +20,52 @@ impl Accelerator {
             Ok(listener) => listener,
             Err(error) => return access_findings(&self.client.clock, Some(&error)),
         };
-        let regions: Vec<_> = listener.groups.iter().map(|group| group.region.as_str()).collect();
+        let regions: Vec<_> = listener
+            .groups
+            .iter()
+            .map(|group| group.region.as_str())
+            .collect();
         let mut findings = access_findings(&self.client.clock, None);
-        let groups = format!("{} has endpoint groups in {}", arns.listener, regions.join(", "));
+        let groups = format!(
+            "{} has endpoint groups in {}",
+            arns.listener,
+            regions.join(", ")
+        );
         findings.push(Finding::pass(subject::ZONE, groups));
         // No group has this random name. AWS checks the permissions before it looks for the group.
-        let no_group = format!("{}/endpoint-group/quorate{:016x}", arns.listener, rand::random::<u64>());
+        let no_group = format!(
+            "{}/endpoint-group/quorate{:016x}",
+            arns.listener,
+            rand::random::<u64>()
+        );
         findings.push(match self.client.set_dial(&no_group, OPEN).await {
-            Err(ProviderError::Permanent { message, .. }) if message.contains("EndpointGroupNotFoundException") => {
-                Finding::pass(subject::PERMISSIONS, format!("the access key may change the dials of {record}"))
+            Err(ProviderError::Permanent { message, .. })
+                if message.contains("EndpointGroupNotFoundException") =>
+            {
+                Finding::pass(
+                    subject::PERMISSIONS,
+                    format!("the access key may change the dials of {record}"),
+                )
             }
             Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
-            Ok(()) => Finding::bug(subject::PERMISSIONS, "AWS changed the dial of a group that does not exist"),
+            Ok(()) => Finding::bug(
+                subject::PERMISSIONS,
+                "AWS changed the dial of a group that does not exist",
+            ),
         });
         findings.push(match self.client.is_deployed(&arns).await {
-            Ok(_) => Finding::pass(subject::PERMISSIONS, "the access key may see whether a change is deployed"),
+            Ok(_) => Finding::pass(
+                subject::PERMISSIONS,
+                "the access key may see whether a change is deployed",
+            ),
             Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
         });
         findings.push(Finding::unknown(
             subject::PERMISSIONS,
-            format!("only a write can show whether the access key may write the tag {}", arns.tag),
+            format!(
+                "only a write can show whether the access key may write the tag {}",
+                arns.tag
+            ),
             "compare what was granted with `quoratectl provider policy global-accelerator`",
         ));
         findings
@@ -50,7 +76,10 @@ impl Accelerator {
 ///
 /// Resources and condition keys are those of AWS' Service Authorization Reference for Global Accelerator.
 pub fn policy(arn: &dyn Fn(&str) -> Option<String>, records: &[Record]) -> Vec<Grant> {
-    let mut ids: Vec<ListenerIds<'_>> = records.iter().filter_map(|record| ListenerIds::parse(record).ok()).collect();
+    let mut ids: Vec<ListenerIds<'_>> = records
+        .iter()
+        .filter_map(|record| ListenerIds::parse(record).ok())
+        .collect();
     ids.sort_by_key(|ids| (ids.accelerator, ids.listener));
     ids.dedup();
     if ids.is_empty() {
@@ -62,9 +91,15 @@ pub fn policy(arn: &dyn Fn(&str) -> Option<String>, records: &[Record]) -> Vec<G
             unknown = true;
             pool::arn("ACCOUNT", listeners[0].accelerator)
         });
-        let arns: Vec<_> = listeners.iter().map(|ids| ids.arns(accelerator.clone())).collect();
+        let arns: Vec<_> = listeners
+            .iter()
+            .map(|ids| ids.arns(accelerator.clone()))
+            .collect();
         let listeners: Vec<_> = arns.iter().map(|arns| &arns.listener).collect();
-        let groups: Vec<_> = listeners.iter().map(|listener| format!("{listener}/endpoint-group/*")).collect();
+        let groups: Vec<_> = listeners
+            .iter()
+            .map(|listener| format!("{listener}/endpoint-group/*"))
+            .collect();
         let tags: Vec<_> = arns.iter().map(|arns| &arns.tag).collect();
         statements.extend([
             json!({
@@ -92,18 +127,26 @@ pub fn policy(arn: &dyn Fn(&str) -> Option<String>, records: &[Record]) -> Vec<G
                   `account_id`";
     }
     let policy = json!({ "Version": "2012-10-17", "Statement": statements });
-    vec![Grant { place, text: format!("{policy:#}\n") }]
+    vec![Grant {
+        place,
+        text: format!("{policy:#}\n"),
+    }]
 }
 
 /// As [`policy`], before there is a cluster.
 pub fn policy_of_account(account: Option<&str>, records: &[Record]) -> Result<Vec<Grant>, String> {
     if let Some(account) = account.filter(|account| !pool::is_account(account)) {
-        return Err(format!("`{account}` is no number of an AWS account, which has 12 digits"));
+        return Err(format!(
+            "`{account}` is no number of an AWS account, which has 12 digits"
+        ));
     }
     for record in records {
         ListenerIds::parse(record).map_err(|error| error.to_string())?;
     }
-    Ok(policy(&|accelerator| account.map(|account| pool::arn(account, accelerator)), records))
+    Ok(policy(
+        &|accelerator| account.map(|account| pool::arn(account, accelerator)),
+        records,
+    ))
 }
 
 #[cfg(test)]
@@ -129,8 +172,14 @@ mod tests {
         let arn = "arn:aws:globalaccelerator::123456789012:accelerator/a1";
         let statements = policy["Statement"].as_array().unwrap();
         assert_eq!(statements.len(), 4, "{policy:#}");
-        assert_eq!(statements[1]["Resource"], json!([format!("{arn}/listener/l1"), format!("{arn}/listener/l2")]));
-        let groups = [format!("{arn}/listener/l1/endpoint-group/*"), format!("{arn}/listener/l2/endpoint-group/*")];
+        assert_eq!(
+            statements[1]["Resource"],
+            json!([format!("{arn}/listener/l1"), format!("{arn}/listener/l2")])
+        );
+        let groups = [
+            format!("{arn}/listener/l1/endpoint-group/*"),
+            format!("{arn}/listener/l2/endpoint-group/*"),
+        ];
         assert_eq!(statements[2]["Resource"], json!(groups));
         assert_eq!(
             (&statements[3]["Action"], &statements[3]["Resource"]),
@@ -140,7 +189,9 @@ mod tests {
         assert_eq!(*condition, json!(["quorate:l1", "quorate:l2"]));
         assert!(!grants[0].text.contains("ListAccelerators"));
         let unknown = super::policy(&|_| None, &records);
-        assert!(unknown[0].text.contains("::ACCOUNT:") && unknown[0].text.contains("ListAccelerators"));
+        assert!(
+            unknown[0].text.contains("::ACCOUNT:") && unknown[0].text.contains("ListAccelerators")
+        );
         assert!(super::policy(&|_| None, &[]).is_empty());
     }
 }

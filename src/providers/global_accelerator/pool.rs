@@ -39,15 +39,23 @@ impl<'r> ListenerIds<'r> {
                 "give the record type = \"POOL\", or a provider of DNS",
             );
         }
-        let is_id = |text: &str| !text.is_empty() && text.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
-        let (accelerator, listener) = (record.zone.as_str(), record.name.relative_to(&record.zone).unwrap_or_default());
+        let is_id = |text: &str| {
+            !text.is_empty() && text.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-')
+        };
+        let (accelerator, listener) = (
+            record.zone.as_str(),
+            record.name.relative_to(&record.zone).unwrap_or_default(),
+        );
         if !is_id(accelerator) || !is_id(listener) {
             return refuse(
                 format!("{record} names no listener of an accelerator"),
                 "the zone is the accelerator's id, as in …:accelerator/ID; the name is its listener's id, as in …/listener/ID",
             );
         }
-        Ok(Self { accelerator, listener })
+        Ok(Self {
+            accelerator,
+            listener,
+        })
     }
 
     /// The key of the fence's tag.
@@ -58,7 +66,11 @@ impl<'r> ListenerIds<'r> {
     /// The ARNs, given the accelerator's, which contains the account's number.
     pub(super) fn arns(self, accelerator: String) -> ListenerArns {
         let listener = format!("{accelerator}/listener/{}", self.listener);
-        ListenerArns { accelerator, listener, tag: self.tag() }
+        ListenerArns {
+            accelerator,
+            listener,
+            tag: self.tag(),
+        }
     }
 }
 
@@ -96,7 +108,10 @@ impl EndpointGroup {
             dial if dial <= CLOSED => Ok(None),
             dial if dial.total_cmp(&OPEN).is_eq() => member(&self.region).map(Some),
             dial => Ok(Some(match (1..100).find(part) {
-                Some(percent) => RecordValue::Part(Part { percent, values: [member(&self.region)?].into() }),
+                Some(percent) => RecordValue::Part(Part {
+                    percent,
+                    values: [member(&self.region)?].into(),
+                }),
                 None => member(&format!("{}@{dial}", self.region))?,
             })),
         }
@@ -106,17 +121,28 @@ impl EndpointGroup {
 /// The values as they read back: each region has a part of its own, with the percentage of the dial.
 pub(super) fn normalize(wanted: &RrSet) -> RrSet {
     let part = |part: Part| {
-        part.values.into_iter().map(move |value| match part.percent {
-            100 => value,
-            percent => RecordValue::Part(Part { percent, values: [value].into() }),
-        })
+        part.values
+            .into_iter()
+            .map(move |value| match part.percent {
+                100 => value,
+                percent => RecordValue::Part(Part {
+                    percent,
+                    values: [value].into(),
+                }),
+            })
     };
-    RrSet { ttl: wanted.ttl, values: wanted.parts().into_iter().flat_map(part).collect() }
+    RrSet {
+        ttl: wanted.ttl,
+        values: wanted.parts().into_iter().flat_map(part).collect(),
+    }
 }
 
 /// Whether this provider can write the value: the name of a region, without a dial.
 pub(super) fn is_region(value: &RecordValue) -> bool {
-    let word = |text: &str| text.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-');
+    let word = |text: &str| {
+        text.bytes()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-')
+    };
     match value {
         RecordValue::Member(member) => word(member.as_str()),
         RecordValue::Part(part) => part.values.iter().all(is_region),
@@ -125,13 +151,25 @@ pub(super) fn is_region(value: &RecordValue) -> bool {
 }
 
 /// The endpoint groups as a reading. If all groups are closed, there is no record.
-pub(super) fn reading(record: &Record, groups: &[EndpointGroup], fence: Vec<String>) -> Result<Reading> {
-    let values: Result<BTreeSet<_>, _> = groups.iter().filter_map(|group| group.value().transpose()).collect();
+pub(super) fn reading(
+    record: &Record,
+    groups: &[EndpointGroup],
+    fence: Vec<String>,
+) -> Result<Reading> {
+    let values: Result<BTreeSet<_>, _> = groups
+        .iter()
+        .filter_map(|group| group.value().transpose())
+        .collect();
     let values = values.map_err(|error| {
-        ProviderError::bug(format!("{record} has an endpoint group that Quorate cannot name: {error}"))
+        ProviderError::bug(format!(
+            "{record} has an endpoint group that Quorate cannot name: {error}"
+        ))
     })?;
     let rrset = (!values.is_empty()).then_some(RrSet { ttl: 0, values });
-    Ok(Reading { rrset, fence: FenceReading::from_texts(fence) })
+    Ok(Reading {
+        rrset,
+        fence: FenceReading::from_texts(fence),
+    })
 }
 
 /// The dials to change, each with its new value. All of `up` go before `down`, so that some group always gets traffic (invariant 5).
@@ -149,22 +187,36 @@ pub(super) fn dial_changes<'g>(
 ) -> Result<DialChanges<'g>> {
     let mut dials: BTreeMap<String, f32> = BTreeMap::new();
     for part in wanted.parts() {
-        dials.extend(part.values.iter().map(|value| (value.to_string(), f32::from(part.percent))));
+        dials.extend(
+            part.values
+                .iter()
+                .map(|value| (value.to_string(), f32::from(part.percent))),
+        );
     }
     let (mut up, mut down) = (vec![], vec![]);
     for group in groups {
         let dial = dials.get(&group.region).copied().unwrap_or(CLOSED);
-        let current = if group.dial > CLOSED { group.dial } else { CLOSED };
+        let current = if group.dial > CLOSED {
+            group.dial
+        } else {
+            CLOSED
+        };
         match dial.total_cmp(&current) {
             Ordering::Greater => up.push((group, dial)),
             Ordering::Less => down.push((group, dial)),
             Ordering::Equal => {}
         }
     }
-    if let Some(region) = dials.keys().find(|region| groups.iter().all(|group| group.region != **region)) {
+    if let Some(region) = dials
+        .keys()
+        .find(|region| groups.iter().all(|group| group.region != **region))
+    {
         let known: Vec<_> = groups.iter().map(|group| excerpt(&group.region)).collect();
         return Err(ProviderError::permanent(
-            format!("{record} has no endpoint group in {region}, only in: {}", known.join(", ")),
+            format!(
+                "{record} has no endpoint group in {region}, only in: {}",
+                known.join(", ")
+            ),
             "add the endpoint group, with a traffic dial of 0, or name another region",
         ));
     }
@@ -175,9 +227,19 @@ pub(super) fn dial_changes<'g>(
 impl fmt::Display for DialChanges<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, (group, dial)) in self.up.iter().chain(&self.down).enumerate() {
-            write!(f, "{}{} {} -> {dial}", if i == 0 { "" } else { ", " }, group.region, group.dial)?;
+            write!(
+                f,
+                "{}{} {} -> {dial}",
+                if i == 0 { "" } else { ", " },
+                group.region,
+                group.dial
+            )?;
         }
-        if self.up.is_empty() && self.down.is_empty() { f.write_str("no dial had to change") } else { Ok(()) }
+        if self.up.is_empty() && self.down.is_empty() {
+            f.write_str("no dial had to change")
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -187,15 +249,28 @@ mod tests {
 
     fn record(name: &str, zone: &str, rtype: RecordType) -> Record {
         let (provider, zone) = ("ga".parse().unwrap(), zone.parse().unwrap());
-        Record { provider, name: format!("{name}{zone}").parse().unwrap(), zone, rtype, ttl: 0 }
+        Record {
+            provider,
+            name: format!("{name}{zone}").parse().unwrap(),
+            zone,
+            rtype,
+            ttl: 0,
+        }
     }
 
     fn group(region: &str, dial: f32) -> EndpointGroup {
-        EndpointGroup { arn: format!("arn:{region}"), region: region.to_owned(), dial }
+        EndpointGroup {
+            arn: format!("arn:{region}"),
+            region: region.to_owned(),
+            dial,
+        }
     }
 
     fn rrset(values: &[&str]) -> RrSet {
-        let values = values.iter().map(|value| RecordValue::parse(RecordType::Pool, value).unwrap()).collect();
+        let values = values
+            .iter()
+            .map(|value| RecordValue::parse(RecordType::Pool, value).unwrap())
+            .collect();
         RrSet { ttl: 0, values }
     }
 
@@ -207,7 +282,10 @@ mod tests {
         let arns = ids.arns(arn("123456789012", ids.accelerator));
         assert_eq!(
             (arns.listener.as_str(), arns.tag.as_str()),
-            ("arn:aws:globalaccelerator::123456789012:accelerator/1234abcd-ab/listener/0123abcd", "quorate:0123abcd")
+            (
+                "arn:aws:globalaccelerator::123456789012:accelerator/1234abcd-ab/listener/0123abcd",
+                "quorate:0123abcd"
+            )
         );
         assert_eq!(accelerator_id(&arns.accelerator), Some("1234abcd-ab"));
         assert_eq!(accelerator_id(&arns.listener), None);
@@ -225,27 +303,55 @@ mod tests {
     fn a_dial_that_is_neither_open_nor_shut_shows_as_no_regions_value() {
         let record = record("l.", "a", RecordType::Pool);
         let of = |groups: &[EndpointGroup]| reading(&record, groups, vec![]).unwrap().rrset;
-        assert_eq!(of(&[group("eu-west-3", 100.0), group("us-east-1", 0.0)]), Some(rrset(&["eu-west-3"])));
-        assert_eq!(of(&[group("eu-west-3", 37.5)]), Some(rrset(&["eu-west-3@37.5"])));
-        assert_eq!(of(&[group("eu-west-3", 0.0), group("us-east-1", 0.0)]), None);
+        assert_eq!(
+            of(&[group("eu-west-3", 100.0), group("us-east-1", 0.0)]),
+            Some(rrset(&["eu-west-3"]))
+        );
+        assert_eq!(
+            of(&[group("eu-west-3", 37.5)]),
+            Some(rrset(&["eu-west-3@37.5"]))
+        );
+        assert_eq!(
+            of(&[group("eu-west-3", 0.0), group("us-east-1", 0.0)]),
+            None
+        );
         let value = |text: &str| RecordValue::parse(RecordType::Pool, text).unwrap();
         assert!(
-            is_region(&value("ap-southeast-2")) && !is_region(&value("eu-west-3@37.5")) && !is_region(&value("EU"))
+            is_region(&value("ap-southeast-2"))
+                && !is_region(&value("eu-west-3@37.5"))
+                && !is_region(&value("EU"))
         );
     }
 
     #[test]
     fn only_what_differs_is_turned_and_a_region_without_a_group_is_named() {
         let record = record("l.", "a", RecordType::Pool);
-        let groups = [group("a", 100.0), group("b", 0.0), group("c", 40.0), group("d", 0.0)];
+        let groups = [
+            group("a", 100.0),
+            group("b", 0.0),
+            group("c", 40.0),
+            group("d", 0.0),
+        ];
         let of = |wanted: &[&str]| dial_changes(&record, &groups, &rrset(wanted)).unwrap();
-        let regions =
-            |groups: &[(&EndpointGroup, f32)]| groups.iter().map(|(group, _)| group.region.clone()).collect::<Vec<_>>();
+        let regions = |groups: &[(&EndpointGroup, f32)]| {
+            groups
+                .iter()
+                .map(|(group, _)| group.region.clone())
+                .collect::<Vec<_>>()
+        };
         let changes = of(&["b", "c"]);
-        assert_eq!((regions(&changes.up), regions(&changes.down)), (vec!["b".into(), "c".into()], vec!["a".into()]));
+        assert_eq!(
+            (regions(&changes.up), regions(&changes.down)),
+            (vec!["b".into(), "c".into()], vec!["a".into()])
+        );
         assert_eq!(changes.to_string(), "b 0 -> 100, c 40 -> 100, a 100 -> 0");
         assert_eq!(of(&["a"]).to_string(), "c 40 -> 0");
-        let error = dial_changes(&record, &groups, &rrset(&["e"])).unwrap_err().to_string();
-        assert!(error.contains("no endpoint group in e, only in: a, b, c, d"), "{error}");
+        let error = dial_changes(&record, &groups, &rrset(&["e"]))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("no endpoint group in e, only in: a, b, c, d"),
+            "{error}"
+        );
     }
 }

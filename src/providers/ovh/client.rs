@@ -69,7 +69,9 @@ impl OvhConfig {
     /// The signature of a call: `"$1$" + hex(sha1(AS+"+"+CK+"+"+METHOD+"+"+URL+"+"+BODY+"+"+TIMESTAMP))`.
     fn sign(&self, method: &str, url: &str, body: &str, timestamp: i64) -> String {
         let (secret, consumer) = (self.application_secret.expose(), self.consumer_key.expose());
-        let digest = Sha1::digest(format!("{secret}+{consumer}+{method}+{url}+{body}+{timestamp}"));
+        let digest = Sha1::digest(format!(
+            "{secret}+{consumer}+{method}+{url}+{body}+{timestamp}"
+        ));
         format!("$1${}", hex::encode(digest))
     }
 }
@@ -107,9 +109,18 @@ pub(super) struct Client {
 
 impl Client {
     /// `timeout` limits each request.
-    pub(super) fn new(endpoint: Endpoint, credentials: Credentials, timeout: Duration) -> Result<Self, String> {
+    pub(super) fn new(
+        endpoint: Endpoint,
+        credentials: Credentials,
+        timeout: Duration,
+    ) -> Result<Self, String> {
         let http = http::client(timeout)?;
-        Ok(Self { http, endpoint, credentials, seconds_ahead: AtomicI64::new(UNKNOWN) })
+        Ok(Self {
+            http,
+            endpoint,
+            credentials,
+            seconds_ahead: AtomicI64::new(UNKNOWN),
+        })
     }
 
     pub(super) fn endpoint(&self) -> &Endpoint {
@@ -133,16 +144,22 @@ impl Client {
         let url = self.endpoint.0.join(path, query)?;
         let keys = match &self.credentials {
             Credentials::Keys(keys) => keys,
-            Credentials::OAuth2(oauth2) => return self.call_with_token(oauth2, method, path, &url, body).await,
+            Credentials::OAuth2(oauth2) => {
+                return self.call_with_token(oauth2, method, path, &url, body).await;
+            }
         };
         let seconds_ahead = match self.seconds_ahead() {
             Some(seconds) => seconds,
             None => self.read_clock().await?,
         };
-        match self.send_signed(keys, method.clone(), path, &url, body, seconds_ahead).await {
+        match self
+            .send_signed(keys, method.clone(), path, &url, body, seconds_ahead)
+            .await
+        {
             Err(CallError::Refused(refusal)) if refusal.code == "QUERY_TIME_OUT" => {
                 let seconds_ahead = self.read_clock().await?;
-                self.send_signed(keys, method, path, &url, body, seconds_ahead).await
+                self.send_signed(keys, method, path, &url, body, seconds_ahead)
+                    .await
             }
             other => other,
         }
@@ -153,9 +170,13 @@ impl Client {
     async fn read_clock(&self) -> Result<i64, CallError> {
         let not_sent = |error: String| http::CallError::NotSent(format!("GET /auth/time: {error}"));
         let url = self.endpoint.0.join("/auth/time", &[])?;
-        let answer = http::send("GET /auth/time", self.http.get(url)).await.map_err(
-            |(http::CallError::NotSent(why) | http::CallError::Unanswered(why))| http::CallError::NotSent(why),
-        )?;
+        let answer = http::send("GET /auth/time", self.http.get(url))
+            .await
+            .map_err(
+                |(http::CallError::NotSent(why) | http::CallError::Unanswered(why))| {
+                    http::CallError::NotSent(why)
+                },
+            )?;
         let Some(seconds) = clock_difference(&answer.body).filter(|_| answer.is_success()) else {
             return Err(not_sent(format!("status {}, and not the time", answer.status)).into());
         };
@@ -173,11 +194,19 @@ impl Client {
         seconds_ahead: i64,
     ) -> Result<Vec<u8>, CallError> {
         let timestamp = now() + seconds_ahead;
-        let signature = keys.sign(method.as_str(), url.as_str(), body.unwrap_or_default(), timestamp);
+        let signature = keys.sign(
+            method.as_str(),
+            url.as_str(),
+            body.unwrap_or_default(),
+            timestamp,
+        );
         let request = self
             .http
             .request(method.clone(), url.clone())
-            .header("X-Ovh-Application", sensitive(keys.application_key.expose())?)
+            .header(
+                "X-Ovh-Application",
+                sensitive(keys.application_key.expose())?,
+            )
             .header("X-Ovh-Consumer", sensitive(keys.consumer_key.expose())?)
             .header("X-Ovh-Timestamp", timestamp)
             .header("X-Ovh-Signature", sensitive(&signature)?);
@@ -196,7 +225,10 @@ impl Client {
     ) -> Result<Vec<u8>, CallError> {
         let send_with = async |token: &Secret| {
             let bearer = sensitive(&format!("Bearer {}", token.expose()))?;
-            let request = self.http.request(method.clone(), url.clone()).header(header::AUTHORIZATION, bearer);
+            let request = self
+                .http
+                .request(method.clone(), url.clone())
+                .header(header::AUTHORIZATION, bearer);
             send(format!("{method} {path}"), request, body).await
         };
         let token = oauth2.token(&self.http, None).await?;
@@ -215,16 +247,27 @@ impl Client {
     }
 }
 
-async fn send(call: String, request: reqwest::RequestBuilder, body: Option<&str>) -> Result<Vec<u8>, CallError> {
+async fn send(
+    call: String,
+    request: reqwest::RequestBuilder,
+    body: Option<&str>,
+) -> Result<Vec<u8>, CallError> {
     let mut request = request.header(header::ACCEPT, "application/json");
     if let Some(body) = body {
-        request = request.header(header::CONTENT_TYPE, "application/json").body(body.to_owned());
+        request = request
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(body.to_owned());
     }
     let answer = http::send(&call, request).await?;
     if answer.is_success() {
         return Ok(answer.body);
     }
-    Err(CallError::Refused(Refusal::read(answer.status, &answer.headers, &answer.body, call)))
+    Err(CallError::Refused(Refusal::read(
+        answer.status,
+        &answer.headers,
+        &answer.body,
+        call,
+    )))
 }
 
 impl From<http::CallError> for CallError {
@@ -236,11 +279,17 @@ impl From<http::CallError> for CallError {
 /// How many seconds the answer to `GET /auth/time` is ahead of our clock. `None` if it is no possible time.
 pub(super) fn clock_difference(body: &[u8]) -> Option<i64> {
     let time: i64 = std::str::from_utf8(body).ok()?.trim().parse().ok()?;
-    time.checked_sub(now()).filter(|seconds| now().checked_add(*seconds).is_some())
+    time.checked_sub(now())
+        .filter(|seconds| now().checked_add(*seconds).is_some())
 }
 
 impl Refusal {
-    pub(super) fn read(status: u16, headers: &header::HeaderMap, body: &[u8], call: String) -> Self {
+    pub(super) fn read(
+        status: u16,
+        headers: &header::HeaderMap,
+        body: &[u8],
+        call: String,
+    ) -> Self {
         #[derive(Deserialize, Default)]
         #[serde(default)]
         struct Body {
@@ -252,7 +301,11 @@ impl Refusal {
         // Gateways answer with HTML; then there is only the status.
         let body: Body = serde_json::from_slice(body).unwrap_or_default();
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let code = if body.code.is_empty() { body.class } else { body.code };
+        let code = if body.code.is_empty() {
+            body.class
+        } else {
+            body.code
+        };
         Self {
             status,
             code: excerpt(&code),
@@ -264,8 +317,17 @@ impl Refusal {
     }
 
     /// The refusal of a token (RFC 6749 §5.2).
-    pub(super) fn for_token(answer: &http::Answer, code: &str, message: &str, call: String) -> Self {
-        Self { code: excerpt(code), message: excerpt(message), ..Self::read(answer.status, &answer.headers, &[], call) }
+    pub(super) fn for_token(
+        answer: &http::Answer,
+        code: &str,
+        message: &str,
+        call: String,
+    ) -> Self {
+        Self {
+            code: excerpt(code),
+            message: excerpt(message),
+            ..Self::read(answer.status, &answer.headers, &[], call)
+        }
     }
 
     /// What to do about the error; `None` if it may be temporary.
@@ -275,8 +337,12 @@ impl Refusal {
             (_, "invalid_client" | "unauthorized_client" | "invalid_grant") => {
                 "check the client id and secret of the service account, and that they belong to this endpoint's region"
             }
-            (401, _) => "OVH rejects the service account's token: check that the account still exists",
-            (_, "INVALID_SIGNATURE") => "check the application secret, and that the base URL is the one that OVH sees",
+            (401, _) => {
+                "OVH rejects the service account's token: check that the account still exists"
+            }
+            (_, "INVALID_SIGNATURE") => {
+                "check the application secret, and that the base URL is the one that OVH sees"
+            }
             (_, "NOT_CREDENTIAL" | "INVALID_CREDENTIAL") => {
                 "the consumer key is unknown, expired or not validated: ask for one with POST /auth/credential and open its \
                  validationUrl"
@@ -284,7 +350,12 @@ impl Refusal {
             (_, "INVALID_KEY") => {
                 "the application key is unknown at this endpoint: each of ovh-eu, ovh-ca, ovh-us has its own"
             }
-            (_, "NOT_GRANTED_CALL") => return Some(format!("the consumer key lacks the access rule `{}`", self.call)),
+            (_, "NOT_GRANTED_CALL") => {
+                return Some(format!(
+                    "the consumer key lacks the access rule `{}`",
+                    self.call
+                ));
+            }
             (403, _) => {
                 "check that the account may manage this zone or load balancer (with OAuth2: its IAM policy), and that the consumer key's \
                  allowedIPs include this node"
@@ -300,7 +371,11 @@ impl Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "OVH answered {} {} to {}", self.status, self.code, self.call)?;
+        write!(
+            f,
+            "OVH answered {} {} to {}",
+            self.status, self.code, self.call
+        )?;
         if !self.message.is_empty() {
             write!(f, ": {}", self.message)?;
         }
@@ -318,7 +393,12 @@ impl CallError {
             Self::Failed(error) => error.into_provider_error("OVH", kind),
             Self::Refused(refusal) => match refusal.hint() {
                 Some(hint) => ProviderError::permanent(refusal.to_string(), hint),
-                None => http::temporary_error(refusal.status, refusal.to_string(), refusal.retry_after, kind),
+                None => http::temporary_error(
+                    refusal.status,
+                    refusal.to_string(),
+                    refusal.retry_after,
+                    kind,
+                ),
             },
         }
     }
@@ -355,7 +435,13 @@ mod tests {
                 1_795_424_645,
                 "0744d3167ff59586f3419e4ebe6ee18d0abb00ec",
             ),
-            ("POST", &format!("{zone}/refresh"), "", 1_795_424_645, "ec0a7d351edce1bc434696752c7a9a7266bdf973"),
+            (
+                "POST",
+                &format!("{zone}/refresh"),
+                "",
+                1_795_424_645,
+                "ec0a7d351edce1bc434696752c7a9a7266bdf973",
+            ),
             (
                 "GET",
                 &format!("{zone}/record?fieldType=A&subDomain=www"),
@@ -364,7 +450,11 @@ mod tests {
                 "28a56f05f719c53c70c91ca384266677c67b5289",
             ),
         ] {
-            assert_eq!(keys.sign(method, url, body, time), format!("$1${signature}"), "{method} {url}");
+            assert_eq!(
+                keys.sign(method, url, body, time),
+                format!("$1${signature}"),
+                "{method} {url}"
+            );
         }
     }
 
@@ -377,11 +467,19 @@ mod tests {
             application_secret: Secret::new("AS"),
             consumer_key: Secret::new("CK"),
         };
-        let client = Client::new("ovh-eu".parse().unwrap(), Credentials::Keys(keys), Duration::from_secs(1)).unwrap();
+        let client = Client::new(
+            "ovh-eu".parse().unwrap(),
+            Credentials::Keys(keys),
+            Duration::from_secs(1),
+        )
+        .unwrap();
         let url = client
             .endpoint
             .0
-            .join("/domain/zone/example.test/record", &[("fieldType", "A"), ("subDomain", "www")])
+            .join(
+                "/domain/zone/example.test/record",
+                &[("fieldType", "A"), ("subDomain", "www")],
+            )
             .unwrap();
         assert_eq!(
             url.as_str(),
@@ -391,9 +489,21 @@ mod tests {
 
     #[test]
     fn endpoints_are_names_or_encrypted_urls() {
-        assert_eq!("ovh-us".parse::<Endpoint>().unwrap().to_string(), "https://api.us.ovhcloud.com/1.0");
-        assert_eq!("http://127.0.0.1:8080/1.0/".parse::<Endpoint>().unwrap().to_string(), "http://127.0.0.1:8080/1.0");
-        assert_eq!("http://eu.api.ovh.com/1.0".parse::<Endpoint>(), Err(EndpointError::Base(BaseUrlError::Clear)));
+        assert_eq!(
+            "ovh-us".parse::<Endpoint>().unwrap().to_string(),
+            "https://api.us.ovhcloud.com/1.0"
+        );
+        assert_eq!(
+            "http://127.0.0.1:8080/1.0/"
+                .parse::<Endpoint>()
+                .unwrap()
+                .to_string(),
+            "http://127.0.0.1:8080/1.0"
+        );
+        assert_eq!(
+            "http://eu.api.ovh.com/1.0".parse::<Endpoint>(),
+            Err(EndpointError::Base(BaseUrlError::Clear))
+        );
         assert_eq!("ovh-fr".parse::<Endpoint>(), Err(EndpointError::Unknown));
     }
 }

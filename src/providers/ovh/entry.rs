@@ -27,7 +27,11 @@ pub(super) struct Entry {
 impl Entry {
     /// Whether it has this name and type. OVH's own filter is a pattern in which `_` matches any character.
     pub(super) fn is_at(&self, sub_domain: &str, field_type: &str) -> bool {
-        self.sub_domain.as_deref().unwrap_or_default().eq_ignore_ascii_case(sub_domain) && self.field_type == field_type
+        self.sub_domain
+            .as_deref()
+            .unwrap_or_default()
+            .eq_ignore_ascii_case(sub_domain)
+            && self.field_type == field_type
     }
 
     pub(super) fn ttl(&self) -> u32 {
@@ -51,7 +55,11 @@ pub(super) struct Soa {
 }
 
 /// The value of a target.
-pub(super) fn value(rtype: RecordType, zone: &DomainName, target: &str) -> Result<RecordValue, String> {
+pub(super) fn value(
+    rtype: RecordType,
+    zone: &DomainName,
+    target: &str,
+) -> Result<RecordValue, String> {
     let absolute = match rtype {
         RecordType::Cname if !target.ends_with('.') => format!("{target}.{zone}"),
         _ => target.to_owned(),
@@ -60,10 +68,18 @@ pub(super) fn value(rtype: RecordType, zone: &DomainName, target: &str) -> Resul
 }
 
 /// The entries as an RRset; `None` if there are none. Their TTLs should be equal (RFC 2181 §5.2); the smallest counts.
-pub(super) fn rrset(rtype: RecordType, zone: &DomainName, entries: &[Entry]) -> Result<Option<RrSet>, String> {
-    let Some(ttl) = entries.iter().map(Entry::ttl).min() else { return Ok(None) };
-    let values: BTreeSet<_> =
-        entries.iter().map(|entry| value(rtype, zone, &entry.target)).collect::<Result<_, _>>()?;
+pub(super) fn rrset(
+    rtype: RecordType,
+    zone: &DomainName,
+    entries: &[Entry],
+) -> Result<Option<RrSet>, String> {
+    let Some(ttl) = entries.iter().map(Entry::ttl).min() else {
+        return Ok(None);
+    };
+    let values: BTreeSet<_> = entries
+        .iter()
+        .map(|entry| value(rtype, zone, &entry.target))
+        .collect::<Result<_, _>>()?;
     Ok(Some(RrSet { ttl, values }))
 }
 
@@ -90,7 +106,9 @@ mod tests {
         .unwrap();
         assert!(!entry.is_at("_quorate.www", "TXT"));
         assert!(entry.is_at("XQUORATE.www", "TXT"));
-        let apex: Entry = serde_json::from_str(r#"{"id":1,"fieldType":"A","subDomain":null,"target":"x"}"#).unwrap();
+        let apex: Entry =
+            serde_json::from_str(r#"{"id":1,"fieldType":"A","subDomain":null,"target":"x"}"#)
+                .unwrap();
         assert!(apex.is_at("", "A"));
     }
 }

@@ -25,7 +25,10 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 
 use super::http::{self, BaseUrl};
-use super::{ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result,
+};
 use crate::core::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
 use crate::secret::Secret;
 use client::{CallError, Client, Credentials};
@@ -101,7 +104,8 @@ impl Ovh {
             }
         }
         let credentials = Credentials::Keys(config.clone());
-        let client = Client::new(config.endpoint.clone(), credentials, config.timeout).map_err(OvhError::Client)?;
+        let client = Client::new(config.endpoint.clone(), credentials, config.timeout)
+            .map_err(OvhError::Client)?;
         Ok(Self::with_client(client))
     }
 
@@ -117,30 +121,52 @@ impl Ovh {
     /// Waits this long for a load balancer's deployment.
     #[must_use]
     pub fn with_deployment_within(self, deploy_within: Duration) -> Self {
-        Self { deploy_within, ..self }
+        Self {
+            deploy_within,
+            ..self
+        }
     }
 
     /// As [`Self::new`], for a service account (`OAuth2` client credentials).
     pub fn with_oauth2(config: &OvhOAuth2Config) -> Result<Self, OvhError> {
-        for (what, secret) in [("client id", &config.client_id), ("client secret", &config.client_secret)] {
+        for (what, secret) in [
+            ("client id", &config.client_id),
+            ("client secret", &config.client_secret),
+        ] {
             if secret.expose().is_empty() {
                 return Err(OvhError::Empty(what));
             }
         }
         let known = || oauth2::token_url(&config.endpoint).and_then(|url| url.parse().ok());
-        let token_url = config.token_url.clone().or_else(known).ok_or(OvhError::TokenUrl)?;
-        let oauth2 = oauth2::OAuth2::new(token_url, config.client_id.clone(), config.client_secret.clone());
-        let client = Client::new(config.endpoint.clone(), Credentials::OAuth2(oauth2), config.timeout);
+        let token_url = config
+            .token_url
+            .clone()
+            .or_else(known)
+            .ok_or(OvhError::TokenUrl)?;
+        let oauth2 = oauth2::OAuth2::new(
+            token_url,
+            config.client_id.clone(),
+            config.client_secret.clone(),
+        );
+        let client = Client::new(
+            config.endpoint.clone(),
+            Credentials::OAuth2(oauth2),
+            config.timeout,
+        );
         Ok(Self::with_client(client.map_err(OvhError::Client)?))
     }
 
     /// Corrects a staged reading: an unpublished fence reads as the previous epoch, so that the leader writes it again.
     fn published(&self, record: &Record, staged: Reading) -> Reading {
-        let unpublished = self.unpublished.lock().expect("nobody panics with the lock");
+        let unpublished = self
+            .unpublished
+            .lock()
+            .expect("nobody panics with the lock");
         match unpublished.get(record) {
-            Some(fence) if staged.fence == FenceReading::Present(fence.clone()) => {
-                Reading { fence: FenceReading::Present(fence_before(fence)), ..staged }
-            }
+            Some(fence) if staged.fence == FenceReading::Present(fence.clone()) => Reading {
+                fence: FenceReading::Present(fence_before(fence)),
+                ..staged
+            },
             _ => staged,
         }
     }
@@ -151,17 +177,30 @@ impl Ovh {
         change: &ConditionalWrite,
         publication: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let unpublished = || self.unpublished.lock().expect("nobody panics with the lock");
+        let unpublished = || {
+            self.unpublished
+                .lock()
+                .expect("nobody panics with the lock")
+        };
         unpublished().insert(change.record.clone(), change.fence.clone());
-        let published = publication.await.map_err(|error| after_publication(&change.fence, error))?;
+        let published = publication
+            .await
+            .map_err(|error| after_publication(&change.fence, error))?;
         unpublished().remove(&change.record);
         Ok(published)
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, CallError> {
+    async fn get<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<T, CallError> {
         let body = self.client.call(Method::GET, path, query, None).await?;
         serde_json::from_slice(&body).map_err(|error| {
-            http::CallError::Unanswered(format!("GET {path}: the answer is not what OVH documents: {error}")).into()
+            http::CallError::Unanswered(format!(
+                "GET {path}: the answer is not what OVH documents: {error}"
+            ))
+            .into()
         })
     }
 }
@@ -182,8 +221,15 @@ impl Provider for Ovh {
 
     fn normalize(&self, wanted: &RrSet) -> RrSet {
         // A farm's servers have no TTL.
-        let ttl = if wanted.is_in_dns() { wanted.ttl.max(MIN_TTL) } else { 0 };
-        RrSet { ttl, ..wanted.part_by_value() }
+        let ttl = if wanted.is_in_dns() {
+            wanted.ttl.max(MIN_TTL)
+        } else {
+            0
+        };
+        RrSet {
+            ttl,
+            ..wanted.part_by_value()
+        }
     }
 
     /// A load balancer farm shows an interrupted switch as completed. DNS records do not.
@@ -201,15 +247,31 @@ impl Provider for Ovh {
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {
-        if record.rtype.is_in_dns() { self.read_records(record).await } else { self.read_farm(record).await }
+        if record.rtype.is_in_dns() {
+            self.read_records(record).await
+        } else {
+            self.read_farm(record).await
+        }
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
-        if record.rtype.is_in_dns() { self.record_findings(record).await } else { self.farm_findings(record).await }
+        if record.rtype.is_in_dns() {
+            self.record_findings(record).await
+        } else {
+            self.farm_findings(record).await
+        }
     }
 
-    async fn check_region_values(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
-        if record.rtype.is_in_dns() { vec![] } else { self.server_findings(record, regions).await }
+    async fn check_region_values(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
+        if record.rtype.is_in_dns() {
+            vec![]
+        } else {
+            self.server_findings(record, regions).await
+        }
     }
 
     fn policy(&self, records: &[Record]) -> Vec<Grant> {
@@ -221,13 +283,20 @@ impl Provider for Ovh {
     }
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        if change.record.rtype.is_in_dns() { self.write_records(change).await } else { self.write_farm(change).await }
+        if change.record.rtype.is_in_dns() {
+            self.write_records(change).await
+        } else {
+            self.write_farm(change).await
+        }
     }
 }
 
 /// An error after the values were published.
 fn after_publication(fence: &Fence, error: ProviderError) -> ProviderError {
-    let progress = format!("the values of epoch {} were sent for publication, its fence was not", fence.epoch);
+    let progress = format!(
+        "the values of epoch {} were sent for publication, its fence was not",
+        fence.epoch
+    );
     error.after(&progress)
 }
 
@@ -243,5 +312,8 @@ fn interim_fence(change: &ConditionalWrite) -> FenceReading {
 }
 
 fn fence_before(fence: &Fence) -> Fence {
-    Fence { cluster: fence.cluster.clone(), epoch: Epoch(fence.epoch.0.saturating_sub(1)) }
+    Fence {
+        cluster: fence.cluster.clone(),
+        epoch: Epoch(fence.epoch.0.saturating_sub(1)),
+    }
 }

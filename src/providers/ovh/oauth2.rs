@@ -50,14 +50,24 @@ pub(super) struct Denied {
 
 impl OAuth2 {
     pub(super) fn new(token_url: BaseUrl, client_id: Secret, client_secret: Secret) -> Self {
-        Self { token_url, client_id, client_secret, token: Mutex::new(None) }
+        Self {
+            token_url,
+            client_id,
+            client_secret,
+            token: Mutex::new(None),
+        }
     }
 
     /// Returns a token other than `refused`, which OVH has just rejected. Simultaneous callers cause only one request.
-    pub(super) async fn token(&self, http: &reqwest::Client, refused: Option<&Secret>) -> Result<Secret, CallError> {
+    pub(super) async fn token(
+        &self,
+        http: &reqwest::Client,
+        refused: Option<&Secret>,
+    ) -> Result<Secret, CallError> {
         let mut kept = self.token.lock().await;
         if let Some(token) = &*kept {
-            let good = Instant::now() < token.until && refused.is_none_or(|old| old.expose() != token.text.expose());
+            let good = Instant::now() < token.until
+                && refused.is_none_or(|old| old.expose() != token.text.expose());
             if good {
                 return Ok(token.text.clone());
             }
@@ -73,7 +83,9 @@ impl OAuth2 {
         let call = format!("POST {}", self.token_url);
         let not_sent = |why: String| http::CallError::NotSent(format!("{call}: {why}"));
         // Forms have the same encoding as queries.
-        let mut form: Url = "http://form/".parse().map_err(|error| not_sent(format!("{error}")))?;
+        let mut form: Url = "http://form/"
+            .parse()
+            .map_err(|error| not_sent(format!("{error}")))?;
         form.query_pairs_mut()
             .append_pair("grant_type", "client_credentials")
             .append_pair("client_id", self.client_id.expose())
@@ -85,7 +97,9 @@ impl OAuth2 {
             .header(header::ACCEPT, "application/json")
             .body(form.query().unwrap_or_default().to_owned());
         let answer = http::send(&call, request).await.map_err(
-            |(http::CallError::NotSent(why) | http::CallError::Unanswered(why))| http::CallError::NotSent(why),
+            |(http::CallError::NotSent(why) | http::CallError::Unanswered(why))| {
+                http::CallError::NotSent(why)
+            },
         )?;
         if !answer.is_success() {
             let denied: Denied = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -96,10 +110,13 @@ impl OAuth2 {
                 call,
             )));
         }
-        let granted: Granted =
-            serde_json::from_slice(&answer.body).map_err(|_| not_sent("the answer holds no token".to_owned()))?;
+        let granted: Granted = serde_json::from_slice(&answer.body)
+            .map_err(|_| not_sent("the answer holds no token".to_owned()))?;
         let lives = Duration::from_secs(granted.expires_in.unwrap_or(0).min(86_400));
-        Ok(Token { text: Secret::new(&granted.access_token), until: Instant::now() + lives.saturating_sub(MARGIN) })
+        Ok(Token {
+            text: Secret::new(&granted.access_token),
+            until: Instant::now() + lives.saturating_sub(MARGIN),
+        })
     }
 }
 

@@ -30,7 +30,9 @@ pub(super) struct Rule {
 impl Rule {
     pub(super) fn covers(&self, method: &str, path: &str) -> bool {
         let fits = match self.path.strip_suffix('*') {
-            Some(prefix) => path.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty()),
+            Some(prefix) => path
+                .strip_prefix(prefix)
+                .is_some_and(|rest| !rest.is_empty()),
             None => self.path == path,
         };
         fits && self.method.eq_ignore_ascii_case(method)
@@ -43,15 +45,24 @@ impl Ovh {
         if self.client.is_service_account() {
             return self.service_account_findings(record).await;
         }
-        let ((mut findings, rules), zone) = futures::future::join(self.key_findings(), self.ids(record)).await;
+        let ((mut findings, rules), zone) =
+            futures::future::join(self.key_findings(), self.ids(record)).await;
         findings.push(match &zone {
-            Ok(_) => Finding::pass(subject::ZONE, format!("{} serves {}", self.client.endpoint(), record.zone)),
+            Ok(_) => Finding::pass(
+                subject::ZONE,
+                format!("{} serves {}", self.client.endpoint(), record.zone),
+            ),
             Err(error) => Finding::from_error(subject::ZONE, error),
         });
         match (rules, zone) {
             (Some(rules), Ok((record_ids, fence_ids))) => {
                 findings.push(may_change(&rules, record, &record_ids, &record.to_string()));
-                findings.push(may_change(&rules, record, &fence_ids, &format!("{} TXT", record.fence_name())));
+                findings.push(may_change(
+                    &rules,
+                    record,
+                    &fence_ids,
+                    &format!("{} TXT", record.fence_name()),
+                ));
                 findings.push(may_publish(&rules, &record.zone));
             }
             (Some(rules), Err(_)) => findings.push(may_publish(&rules, &record.zone)),
@@ -65,7 +76,12 @@ impl Ovh {
         match self.get::<Credential>("/auth/currentCredential", &[]).await {
             Ok(credential) => {
                 let clock = self.client.seconds_ahead().map(clock_finding);
-                (std::iter::once(credential_finding(&credential)).chain(clock).collect(), Some(credential.rules))
+                (
+                    std::iter::once(credential_finding(&credential))
+                        .chain(clock)
+                        .collect(),
+                    Some(credential.rules),
+                )
             }
             Err(error) => (vec![credential_error(error)], None),
         }
@@ -78,7 +94,10 @@ impl Ovh {
         }
         vec![
             Finding::pass(subject::CREDENTIALS, "OVH issued a token and accepts it"),
-            Finding::pass(subject::ZONE, format!("{} serves {}", self.client.endpoint(), record.zone)),
+            Finding::pass(
+                subject::ZONE,
+                format!("{} serves {}", self.client.endpoint(), record.zone),
+            ),
             unknown_to_us(),
         ]
     }
@@ -101,15 +120,22 @@ pub(super) fn unknown_to_us() -> Finding {
 }
 
 fn credential_finding(credential: &Credential) -> Finding {
-    let expires = credential
-        .expiration
-        .as_deref()
-        .map_or_else(|| "without an end".to_owned(), |at| format!("until {}", excerpt(at)));
+    let expires = credential.expiration.as_deref().map_or_else(
+        || "without an end".to_owned(),
+        |at| format!("until {}", excerpt(at)),
+    );
     if credential.status == "validated" {
-        return Finding::pass(subject::CREDENTIALS, format!("the consumer key is validated, {expires}"));
+        return Finding::pass(
+            subject::CREDENTIALS,
+            format!("the consumer key is validated, {expires}"),
+        );
     }
     let hint = "ask for a new one with POST /auth/credential and open its validationUrl";
-    Finding::fail(subject::CREDENTIALS, format!("the consumer key is {}", excerpt(&credential.status)), hint)
+    Finding::fail(
+        subject::CREDENTIALS,
+        format!("the consumer key is {}", excerpt(&credential.status)),
+        hint,
+    )
 }
 
 fn credential_error(error: CallError) -> Finding {
@@ -120,7 +146,10 @@ fn credential_error(error: CallError) -> Finding {
             "the consumer key may not read its own access rules",
             "grant it `GET /auth/currentCredential`, or compare its rules with `quoratectl provider policy`",
         ),
-        other => Finding::from_error(subject::CREDENTIALS, &other.into_provider_error(CallKind::Read)),
+        other => Finding::from_error(
+            subject::CREDENTIALS,
+            &other.into_provider_error(CallKind::Read),
+        ),
     }
 }
 
@@ -128,7 +157,10 @@ fn credential_error(error: CallError) -> Finding {
 fn clock_finding(seconds_ahead: i64) -> Finding {
     Finding::pass(
         subject::CLOCK,
-        format!("{}; calls are signed with OVH's time", clock_difference("OVH", seconds_ahead)),
+        format!(
+            "{}; calls are signed with OVH's time",
+            clock_difference("OVH", seconds_ahead)
+        ),
     )
 }
 
@@ -137,14 +169,20 @@ fn may_change(rules: &[Rule], record: &Record, ids: &[u64], what: &str) -> Findi
     let base = format!("/domain/zone/{}/record", record.zone);
     let covered = |method: &str, path: &str| rules.iter().any(|rule| rule.covers(method, path));
     let mut missing: Vec<String> = vec![];
-    for id in ids.iter().filter(|id| !covered("PUT", &format!("{base}/{id}"))) {
+    for id in ids
+        .iter()
+        .filter(|id| !covered("PUT", &format!("{base}/{id}")))
+    {
         missing.push(format!("PUT {base}/{id}"));
     }
     if ids.is_empty() && !covered("POST", &base) {
         missing.push(format!("POST {base}"));
     }
     if !missing.is_empty() {
-        let hint = format!("make a consumer key with {} as well: `quoratectl provider policy`", quoted(&missing));
+        let hint = format!(
+            "make a consumer key with {} as well: `quoratectl provider policy`",
+            quoted(&missing)
+        );
         return Finding::fail(
             subject::PERMISSIONS,
             format!("{what}: the consumer key lacks {}", quoted(&missing)),
@@ -152,26 +190,43 @@ fn may_change(rules: &[Rule], record: &Record, ids: &[u64], what: &str) -> Findi
         );
     }
     // If regions have different numbers of values, changing them in place is not enough.
-    let (creates, removes) = (covered("POST", &base), covered("DELETE", &format!("{base}/0")));
+    let (creates, removes) = (
+        covered("POST", &base),
+        covered("DELETE", &format!("{base}/0")),
+    );
     let reach = if creates && removes {
         "change, create and remove its values"
     } else {
         "change its values in place, which is enough while all regions have the same number of values"
     };
-    Finding::pass(subject::PERMISSIONS, format!("{what}: the consumer key may {reach}"))
+    Finding::pass(
+        subject::PERMISSIONS,
+        format!("{what}: the consumer key may {reach}"),
+    )
 }
 
 fn may_publish(rules: &[Rule], zone: &DomainName) -> Finding {
     let refresh = format!("/domain/zone/{zone}/refresh");
     if rules.iter().any(|rule| rule.covers("POST", &refresh)) {
-        return Finding::pass(subject::PERMISSIONS, format!("the consumer key may publish zone {zone}"));
+        return Finding::pass(
+            subject::PERMISSIONS,
+            format!("the consumer key may publish zone {zone}"),
+        );
     }
     let hint = "without it no change is ever published: `quoratectl provider policy`";
-    Finding::fail(subject::PERMISSIONS, format!("the consumer key lacks `POST {refresh}`"), hint)
+    Finding::fail(
+        subject::PERMISSIONS,
+        format!("the consumer key lacks `POST {refresh}`"),
+        hint,
+    )
 }
 
 pub(super) fn quoted(calls: &[String]) -> String {
-    calls.iter().map(|call| format!("`{call}`")).collect::<Vec<_>>().join(", ")
+    calls
+        .iter()
+        .map(|call| format!("`{call}`"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The access rules for the zones of the records, and for the farms among them.
@@ -216,26 +271,51 @@ pub fn check(records: &[Record]) -> Result<(), String> {
 /// What the IAM policy of a service account must allow.
 pub(super) fn iam_policy(records: &[Record]) -> Vec<Grant> {
     let zones: Vec<Record> = in_dns(records).cloned().collect();
-    let lines: Vec<_> = rules(&zones).iter().map(|(method, path)| format!("{method:<6} {path}\n")).collect();
-    let mut actions: Vec<_> = farms(records).flat_map(load_balancer::iam_actions).map(|action| action + "\n").collect();
+    let lines: Vec<_> = rules(&zones)
+        .iter()
+        .map(|(method, path)| format!("{method:<6} {path}\n"))
+        .collect();
+    let mut actions: Vec<_> = farms(records)
+        .flat_map(load_balancer::iam_actions)
+        .map(|action| action + "\n")
+        .collect();
     actions.sort();
     actions.dedup();
-    let on_zone = "OVH: the IAM policy of the service account, on the zone; the actions for these calls";
-    let on_balancer = "OVH: the IAM policy of the service account, on the load balancer; these actions";
+    let on_zone =
+        "OVH: the IAM policy of the service account, on the zone; the actions for these calls";
+    let on_balancer =
+        "OVH: the IAM policy of the service account, on the load balancer; these actions";
     let grants = [(on_zone, lines.concat()), (on_balancer, actions.concat())];
     let grants = grants.into_iter().filter(|(_, text)| !text.is_empty());
-    grants.map(|(place, text)| Grant { place: place.to_owned(), text }).collect()
+    grants
+        .map(|(place, text)| Grant {
+            place: place.to_owned(),
+            text,
+        })
+        .collect()
 }
 
 /// The access rules, and a link to OVH's page with the rules filled in.
 pub fn policy(endpoint: &Endpoint, records: &[Record]) -> Vec<Grant> {
     let rules = rules(records);
-    let lines: Vec<_> = rules.iter().map(|(method, path)| format!("{method:<6} {path}\n")).collect();
-    let mut grants =
-        vec![Grant { place: "OVH: the access rules of the consumer key".to_owned(), text: lines.concat() }];
+    let lines: Vec<_> = rules
+        .iter()
+        .map(|(method, path)| format!("{method:<6} {path}\n"))
+        .collect();
+    let mut grants = vec![Grant {
+        place: "OVH: the access rules of the consumer key".to_owned(),
+        text: lines.concat(),
+    }];
     // Only OVH's own endpoints have this page.
-    if let Some(root) = endpoint.to_string().strip_suffix("/1.0").filter(|root| root.starts_with("https://")) {
-        let query: Vec<_> = rules.iter().map(|(method, path)| format!("{method}={path}")).collect();
+    if let Some(root) = endpoint
+        .to_string()
+        .strip_suffix("/1.0")
+        .filter(|root| root.starts_with("https://"))
+    {
+        let query: Vec<_> = rules
+            .iter()
+            .map(|(method, path)| format!("{method}={path}"))
+            .collect();
         grants.push(Grant {
             place: "OVH: the page that creates the three keys with these rules; choose unlimited validity".to_owned(),
             text: format!("{root}/createToken/?{}\n", query.join("&")),
@@ -262,7 +342,10 @@ mod tests {
     fn rules_of(lines: &[&str]) -> Vec<Rule> {
         let rule = |line: &&str| {
             let (method, path) = line.split_once(' ').unwrap();
-            Rule { method: method.to_owned(), path: path.to_owned() }
+            Rule {
+                method: method.to_owned(),
+                path: path.to_owned(),
+            }
         };
         lines.iter().map(rule).collect()
     }
@@ -270,14 +353,34 @@ mod tests {
     #[test]
     fn a_rule_covers_its_path_and_a_star_something_below_it() {
         for (rule, path, covers) in [
-            ("GET /domain/zone/example.com/record", "/domain/zone/example.com/record", true),
-            ("GET /domain/zone/example.com/record", "/domain/zone/example.com/record/7", false),
-            ("GET /domain/zone/example.com/record/*", "/domain/zone/example.com/record/7", true),
-            ("GET /domain/zone/example.com/record/*", "/domain/zone/example.com/record", false),
+            (
+                "GET /domain/zone/example.com/record",
+                "/domain/zone/example.com/record",
+                true,
+            ),
+            (
+                "GET /domain/zone/example.com/record",
+                "/domain/zone/example.com/record/7",
+                false,
+            ),
+            (
+                "GET /domain/zone/example.com/record/*",
+                "/domain/zone/example.com/record/7",
+                true,
+            ),
+            (
+                "GET /domain/zone/example.com/record/*",
+                "/domain/zone/example.com/record",
+                false,
+            ),
             ("GET /*", "/domain/zone/example.com/record/7", true),
             ("PUT /*", "/domain/zone/example.com/record/7", false),
         ] {
-            assert_eq!(rules_of(&[rule])[0].covers("GET", path), covers, "{rule} {path}");
+            assert_eq!(
+                rules_of(&[rule])[0].covers("GET", path),
+                covers,
+                "{rule} {path}"
+            );
         }
     }
 
@@ -287,8 +390,13 @@ mod tests {
         let grants = policy(&endpoint, &[record()]);
         let printed: Vec<&str> = grants[0].text.lines().collect();
         let granted = rules_of(&printed.iter().map(|line| line.trim()).collect::<Vec<_>>());
-        let granted: Vec<_> =
-            granted.into_iter().map(|rule| Rule { path: rule.path.trim().to_owned(), ..rule }).collect();
+        let granted: Vec<_> = granted
+            .into_iter()
+            .map(|rule| Rule {
+                path: rule.path.trim().to_owned(),
+                ..rule
+            })
+            .collect();
         for found in [
             may_change(&granted, &record(), &[7, 8], "app"),
             may_change(&granted, &record(), &[], "app"),
@@ -296,31 +404,62 @@ mod tests {
         ] {
             assert_eq!(found.outcome, RuleOutcome::Pass, "{found:?}");
         }
-        assert!(
-            grants[1]
-                .text
-                .starts_with("https://api.us.ovhcloud.com/createToken/?GET=/domain/zone/example.com/record&GET=")
-        );
+        assert!(grants[1].text.starts_with(
+            "https://api.us.ovhcloud.com/createToken/?GET=/domain/zone/example.com/record&GET="
+        ));
         let own: Endpoint = "http://127.0.0.1:9/1.0".parse().unwrap();
-        assert_eq!(policy(&own, &[record()]).len(), 1, "a proxy has no such page");
+        assert_eq!(
+            policy(&own, &[record()]).len(),
+            1,
+            "a proxy has no such page"
+        );
     }
 
     #[test]
     fn each_missing_rule_is_named() {
         let base = "/domain/zone/example.com/record";
-        let all = ["PUT /domain/zone/example.com/record/*", "POST /domain/zone/example.com/record"];
-        let lacks = |rules: &[&str], ids: &[u64]| may_change(&rules_of(rules), &record(), ids, "app.example.com A");
+        let all = [
+            "PUT /domain/zone/example.com/record/*",
+            "POST /domain/zone/example.com/record",
+        ];
+        let lacks = |rules: &[&str], ids: &[u64]| {
+            may_change(&rules_of(rules), &record(), ids, "app.example.com A")
+        };
         assert_eq!(lacks(&all, &[7]).outcome, RuleOutcome::Pass);
-        assert!(lacks(&all[1..], &[7]).detail.contains(&format!("lacks `PUT {base}/7`")));
-        assert!(lacks(&all[..1], &[]).detail.contains(&format!("lacks `POST {base}`")));
-        assert_eq!(lacks(&["PUT /domain/zone/example.com/record/7"], &[7]).outcome, RuleOutcome::Pass);
-        assert_eq!(may_publish(&rules_of(&all), &record().zone).outcome, RuleOutcome::Fail);
+        assert!(
+            lacks(&all[1..], &[7])
+                .detail
+                .contains(&format!("lacks `PUT {base}/7`"))
+        );
+        assert!(
+            lacks(&all[..1], &[])
+                .detail
+                .contains(&format!("lacks `POST {base}`"))
+        );
+        assert_eq!(
+            lacks(&["PUT /domain/zone/example.com/record/7"], &[7]).outcome,
+            RuleOutcome::Pass
+        );
+        assert_eq!(
+            may_publish(&rules_of(&all), &record().zone).outcome,
+            RuleOutcome::Fail
+        );
     }
 
     #[test]
     fn a_key_that_is_not_validated_would_stop_a_switch() {
-        let credential = |status: &str| Credential { status: status.to_owned(), expiration: None, rules: vec![] };
-        assert_eq!(credential_finding(&credential("validated")).outcome, RuleOutcome::Pass);
-        assert_eq!(credential_finding(&credential("pendingValidation")).outcome, RuleOutcome::Fail);
+        let credential = |status: &str| Credential {
+            status: status.to_owned(),
+            expiration: None,
+            rules: vec![],
+        };
+        assert_eq!(
+            credential_finding(&credential("validated")).outcome,
+            RuleOutcome::Pass
+        );
+        assert_eq!(
+            credential_finding(&credential("pendingValidation")).outcome,
+            RuleOutcome::Fail
+        );
     }
 }

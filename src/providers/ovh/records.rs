@@ -29,7 +29,9 @@ use super::{Ovh, interim_fence};
 use crate::core::{DomainName, Record, RrSet, Sabotage, excerpt};
 use crate::providers::conditional_write::zone_file_text;
 use crate::providers::http::CallKind;
-use crate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result};
+use crate::providers::{
+    ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result,
+};
 
 /// The most records of one name and type that are read: more than any RRset that fails over has.
 const ENTRIES_LIMIT: usize = 100;
@@ -46,10 +48,20 @@ struct RecordPath<'a> {
 /// Where a record and its fence are.
 fn paths(record: &Record) -> Result<(RecordPath<'_>, RecordPath<'_>)> {
     let path = |name: &DomainName, field_type: String| match name.relative_to(&record.zone) {
-        Some(sub_domain) => Ok(RecordPath { record, sub_domain: sub_domain.to_owned(), field_type }),
-        None => Err(ProviderError::bug(format!("{name} is not in zone {}", record.zone))),
+        Some(sub_domain) => Ok(RecordPath {
+            record,
+            sub_domain: sub_domain.to_owned(),
+            field_type,
+        }),
+        None => Err(ProviderError::bug(format!(
+            "{name} is not in zone {}",
+            record.zone
+        ))),
     };
-    Ok((path(&record.name, record.rtype.to_string())?, path(&record.fence_name(), "TXT".to_owned())?))
+    Ok((
+        path(&record.name, record.rtype.to_string())?,
+        path(&record.fence_name(), "TXT".to_owned())?,
+    ))
 }
 
 /// The staged record and fence, with OVH's ids.
@@ -79,7 +91,13 @@ impl Ovh {
         if let FenceReading::Present(fence) = &interim
             && before.reading.fence != interim
         {
-            self.stage(&fence_at, &before.fence_entries, &[entry::quote(&fence.to_string())], wanted.ttl).await?;
+            self.stage(
+                &fence_at,
+                &before.fence_entries,
+                &[entry::quote(&fence.to_string())],
+                wanted.ttl,
+            )
+            .await?;
         }
         self.stage(&at, &old, &targets, wanted.ttl).await?;
         let staged = self.confirm(record, &wanted, &interim).await?;
@@ -88,8 +106,14 @@ impl Ovh {
         let publication = async {
             let deployed = self.check_deployed(record).await?;
             let fence = entry::quote(&change.fence.to_string());
-            self.stage(&fence_at, &staged.fence_entries, &[fence], wanted.ttl).await?;
-            self.confirm(record, &wanted, &FenceReading::Present(change.fence.clone())).await?;
+            self.stage(&fence_at, &staged.fence_entries, &[fence], wanted.ttl)
+                .await?;
+            self.confirm(
+                record,
+                &wanted,
+                &FenceReading::Present(change.fence.clone()),
+            )
+            .await?;
             self.refresh(record).await?;
             Ok(deployed)
         };
@@ -99,26 +123,42 @@ impl Ovh {
 
     /// Reads the staged records of one name and type.
     async fn entries(&self, at: &RecordPath<'_>) -> Result<Vec<Entry>> {
-        let RecordPath { record, sub_domain, field_type } = at;
+        let RecordPath {
+            record,
+            sub_domain,
+            field_type,
+        } = at;
         let path = format!("/domain/zone/{}/record", record.zone);
         let failed = |error: CallError| error.into_provider_error(CallKind::Read);
-        let ids: Vec<u64> =
-            self.get(&path, &[("fieldType", field_type), ("subDomain", sub_domain)]).await.map_err(failed)?;
+        let ids: Vec<u64> = self
+            .get(
+                &path,
+                &[("fieldType", field_type), ("subDomain", sub_domain)],
+            )
+            .await
+            .map_err(failed)?;
         if ids.len() > ENTRIES_LIMIT {
             return Err(ProviderError::permanent(
-                format!("{record} has {} records of type {field_type} at OVH", ids.len()),
+                format!(
+                    "{record} has {} records of type {field_type} at OVH",
+                    ids.len()
+                ),
                 format!("remove all but a few; more than {ENTRIES_LIMIT} are not read"),
             ));
         }
         let paths: Vec<_> = ids.iter().map(|id| format!("{path}/{id}")).collect();
-        let entries =
-            try_join_all(paths.iter().map(|path| self.get::<Entry>(path, &[]))).await.map_err(|error| match error {
-                CallError::Refused(refusal) if refusal.status == 404 => {
-                    ProviderError::transient(format!("a record was deleted during the read: {refusal}"))
-                }
+        let entries = try_join_all(paths.iter().map(|path| self.get::<Entry>(path, &[])))
+            .await
+            .map_err(|error| match error {
+                CallError::Refused(refusal) if refusal.status == 404 => ProviderError::transient(
+                    format!("a record was deleted during the read: {refusal}"),
+                ),
                 other => failed(other),
             })?;
-        Ok(entries.into_iter().filter(|entry| entry.is_at(sub_domain, field_type)).collect())
+        Ok(entries
+            .into_iter()
+            .filter(|entry| entry.is_at(sub_domain, field_type))
+            .collect())
     }
 
     /// Reads the staged record and fence.
@@ -128,49 +168,96 @@ impl Ovh {
         let (entries, fence_entries) = (rrset?, fence?);
         let rrset = entry::rrset(record.rtype, &record.zone, &entries);
         let rrset = rrset.map_err(|error| ProviderError::unwritable(record, &error))?;
-        let fence = FenceReading::from_texts(fence_entries.iter().map(|entry| entry::unquote(&entry.target)).collect());
-        Ok(Staged { reading: Reading { rrset, fence }, entries, fence_entries })
+        let fence = FenceReading::from_texts(
+            fence_entries
+                .iter()
+                .map(|entry| entry::unquote(&entry.target))
+                .collect(),
+        );
+        Ok(Staged {
+            reading: Reading { rrset, fence },
+            entries,
+            fence_entries,
+        })
     }
 
     /// Stages exactly `targets` for one name and type. Targets that stay are not touched. Each new one replaces an old
     /// one, or is added if there are none left. The remaining old ones are deleted last.
-    async fn stage(&self, rrset: &RecordPath<'_>, old: &[Entry], targets: &[String], ttl: u32) -> Result<()> {
+    async fn stage(
+        &self,
+        rrset: &RecordPath<'_>,
+        old: &[Entry],
+        targets: &[String],
+        ttl: u32,
+    ) -> Result<()> {
         let path = format!("/domain/zone/{}/record", rrset.record.zone);
         let mut spare: Vec<&Entry> = Vec::new();
         let mut kept: Vec<&Entry> = Vec::new();
         for entry in old {
-            let wanted = targets.contains(&entry.target) && !kept.iter().any(|kept| kept.target == entry.target);
-            if wanted { kept.push(entry) } else { spare.push(entry) }
+            let wanted = targets.contains(&entry.target)
+                && !kept.iter().any(|kept| kept.target == entry.target);
+            if wanted {
+                kept.push(entry)
+            } else {
+                spare.push(entry)
+            }
         }
         for entry in kept.iter().filter(|entry| entry.ttl() != ttl) {
-            self.update_entry(&path, entry.id, &entry.target, ttl).await?;
+            self.update_entry(&path, entry.id, &entry.target, ttl)
+                .await?;
         }
         let mut spare = spare.into_iter();
-        for target in targets.iter().filter(|target| !kept.iter().any(|kept| kept.target == **target)) {
+        for target in targets
+            .iter()
+            .filter(|target| !kept.iter().any(|kept| kept.target == **target))
+        {
             if let Some(entry) = spare.next() {
                 self.update_entry(&path, entry.id, target, ttl).await?;
             } else {
-                let RecordPath { sub_domain, field_type, .. } = rrset;
+                let RecordPath {
+                    sub_domain,
+                    field_type,
+                    ..
+                } = rrset;
                 let body = json!({ "fieldType": field_type, "subDomain": sub_domain, "target": target, "ttl": ttl });
                 self.change(Method::POST, &path, Some(body)).await?;
             }
         }
         for entry in spare {
-            self.change(Method::DELETE, &format!("{path}/{}", entry.id), None).await?;
+            self.change(Method::DELETE, &format!("{path}/{}", entry.id), None)
+                .await?;
         }
         Ok(())
     }
 
     async fn update_entry(&self, path: &str, id: u64, target: &str, ttl: u32) -> Result<()> {
-        self.change(Method::PUT, &format!("{path}/{id}"), Some(json!({ "target": target, "ttl": ttl }))).await
+        self.change(
+            Method::PUT,
+            &format!("{path}/{id}"),
+            Some(json!({ "target": target, "ttl": ttl })),
+        )
+        .await
     }
 
     /// Sends a call that stages or publishes. If a record no longer exists, somebody deleted it after the read.
     async fn change(&self, method: Method, path: &str, body: Option<Value>) -> Result<()> {
-        match self.client.call(method, path, &[], body.map(|body| body.to_string()).as_deref()).await {
+        match self
+            .client
+            .call(
+                method,
+                path,
+                &[],
+                body.map(|body| body.to_string()).as_deref(),
+            )
+            .await
+        {
             Ok(_) => Ok(()),
-            Err(CallError::Refused(refusal)) if refusal.status == 404 && path.contains("/record/") => {
-                Err(ProviderError::Stale(format!("a record was deleted after the read: {refusal}")))
+            Err(CallError::Refused(refusal))
+                if refusal.status == 404 && path.contains("/record/") =>
+            {
+                Err(ProviderError::Stale(format!(
+                    "a record was deleted after the read: {refusal}"
+                )))
             }
             Err(error) => Err(error.into_provider_error(CallKind::Write)),
         }
@@ -178,7 +265,12 @@ impl Ovh {
 
     /// Publishes the zone. If this fails, the write fails: nothing is published before.
     async fn refresh(&self, record: &Record) -> Result<()> {
-        self.change(Method::POST, &format!("/domain/zone/{}/refresh", record.zone), None).await
+        self.change(
+            Method::POST,
+            &format!("/domain/zone/{}/refresh", record.zone),
+            None,
+        )
+        .await
     }
 
     /// Fails if OVH reports an error in the zone that it should publish. If OVH does not answer, that is no error: the
@@ -191,16 +283,26 @@ impl Ovh {
                 let message = format!("OVH does not publish zone {}: {errors}", record.zone);
                 Err(ProviderError::permanent(message, "repair the zone at OVH"))
             }
-            Ok(Status { is_deployed: true, .. }) => Ok("deployed"),
+            Ok(Status {
+                is_deployed: true, ..
+            }) => Ok("deployed"),
             Ok(_) => Ok("deployment under way"),
             Err(_) => Ok("deployment unknown"),
         }
     }
 
     /// Checks, just before a refresh, that it will publish the right record and fence. Returns what is staged.
-    async fn confirm(&self, record: &Record, wanted: &RrSet, fence: &FenceReading) -> Result<Staged> {
+    async fn confirm(
+        &self,
+        record: &Record,
+        wanted: &RrSet,
+        fence: &FenceReading,
+    ) -> Result<Staged> {
         let staged = self.staged(record).await?;
-        let Reading { rrset, fence: staged_fence } = &staged.reading;
+        let Reading {
+            rrset,
+            fence: staged_fence,
+        } = &staged.reading;
         if Sabotage::NoFence.active() || rrset.as_ref() == Some(wanted) && staged_fence == fence {
             return Ok(staged);
         }
@@ -211,15 +313,27 @@ impl Ovh {
     }
 
     /// Serial, deployment, and a TTL that OVH raised.
-    async fn receipt(&self, record: &Record, change: &ConditionalWrite, wanted: &RrSet, deployed: &str) -> Receipt {
-        let soa = self.get::<Soa>(&format!("/domain/zone/{}/soa", record.zone), &[]).await;
+    async fn receipt(
+        &self,
+        record: &Record,
+        change: &ConditionalWrite,
+        wanted: &RrSet,
+        deployed: &str,
+    ) -> Receipt {
+        let soa = self
+            .get::<Soa>(&format!("/domain/zone/{}/soa", record.zone), &[])
+            .await;
         let serial = soa.map_or("unknown".to_owned(), |soa| soa.serial.to_string());
         let ttl = if wanted.ttl == change.rrset.ttl {
             String::new()
         } else {
             format!(", TTL {} raised to {}", change.rrset.ttl, wanted.ttl)
         };
-        Receipt(format!("{} refreshed zone {}: serial {serial}, {deployed}{ttl}", self.client.endpoint(), record.zone))
+        Receipt(format!(
+            "{} refreshed zone {}: serial {serial}, {deployed}{ttl}",
+            self.client.endpoint(),
+            record.zone
+        ))
     }
 }
 
@@ -227,7 +341,12 @@ impl Ovh {
 pub(super) fn canonical(record: &Record, entries: Vec<Entry>) -> Result<Vec<Entry>> {
     let entries = entries.into_iter().map(|old| {
         let value = entry::value(record.rtype, &record.zone, &old.target)?;
-        Ok(Entry { target: zone_file_text(&value), ..old })
+        Ok(Entry {
+            target: zone_file_text(&value),
+            ..old
+        })
     });
-    entries.collect::<Result<_, String>>().map_err(|error| ProviderError::unwritable(record, &error))
+    entries
+        .collect::<Result<_, String>>()
+        .map_err(|error| ProviderError::unwritable(record, &error))
 }

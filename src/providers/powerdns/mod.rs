@@ -25,8 +25,8 @@ use serde_json::{Value, json};
 use super::conditional_write::{require_dns, zone_file_text};
 use super::http::{self, Answer, BaseUrl, CallKind};
 use super::{
-    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result, inspect,
-    subject,
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result, inspect, subject,
 };
 use crate::core::{DomainName, Record, RecordValue, RrSet, excerpt};
 use crate::dns::text::{quote, unquote};
@@ -101,15 +101,27 @@ impl PowerDns {
         if config.api_key.expose().is_empty() {
             return Err("the API key is empty".to_owned());
         }
-        Ok(Self { http: http::client(config.timeout)?, config: config.clone() })
+        Ok(Self {
+            http: http::client(config.timeout)?,
+            config: config.clone(),
+        })
     }
 
     fn path(&self, zone: &DomainName) -> String {
         format!("/api/v1/servers/{}/zones/{zone}.", self.config.server)
     }
 
-    async fn send(&self, call: &str, url: Result<Url, http::CallError>, change: Option<&Value>) -> Result<Answer> {
-        let kind = if change.is_some() { CallKind::Write } else { CallKind::Read };
+    async fn send(
+        &self,
+        call: &str,
+        url: Result<Url, http::CallError>,
+        change: Option<&Value>,
+    ) -> Result<Answer> {
+        let kind = if change.is_some() {
+            CallKind::Write
+        } else {
+            CallKind::Read
+        };
         let failed = |error: http::CallError| error.into_provider_error("PowerDNS", kind);
         let key = http::sensitive(self.config.api_key.expose()).map_err(failed)?;
         let url = url.map_err(failed)?;
@@ -117,20 +129,35 @@ impl PowerDns {
             Some(body) => self.http.patch(url).json(body),
             None => self.http.get(url),
         };
-        let request = request.header("X-API-Key", key).header("Accept", "application/json");
+        let request = request
+            .header("X-API-Key", key)
+            .header("Accept", "application/json");
         let answer = http::send(call, request).await.map_err(failed)?;
-        if answer.is_success() { Ok(answer) } else { Err(refused(&answer, call, kind)) }
+        if answer.is_success() {
+            Ok(answer)
+        } else {
+            Err(refused(&answer, call, kind))
+        }
     }
 
     /// Reads one RRset. Servers before 4.7 ignore the filter and return the whole zone.
-    async fn look_up(&self, zone: &DomainName, name: &DomainName, rtype: &str) -> Result<ZoneRrset> {
+    async fn look_up(
+        &self,
+        zone: &DomainName,
+        name: &DomainName,
+        rtype: &str,
+    ) -> Result<ZoneRrset> {
         let path = self.path(zone);
         let absolute = format!("{name}.");
         let query = [("rrset_name", absolute.as_str()), ("rrset_type", rtype)];
         let call = format!("GET {path}");
-        let answer = self.send(&call, self.config.base_url.join(&path, &query), None).await?;
+        let answer = self
+            .send(&call, self.config.base_url.join(&path, &query), None)
+            .await?;
         found(&answer.body, name, rtype).map_err(|error| {
-            ProviderError::transient(format!("{call}: the answer is not what PowerDNS documents: {error}"))
+            ProviderError::transient(format!(
+                "{call}: the answer is not what PowerDNS documents: {error}"
+            ))
         })
     }
 
@@ -147,35 +174,70 @@ impl PowerDns {
             }
             before = after;
         }
-        Err(ProviderError::transient(format!("{record} changed during every reading")))
+        Err(ProviderError::transient(format!(
+            "{record} changed during every reading"
+        )))
     }
 }
 
 /// Finds one RRset in the answer.
 fn found(body: &[u8], name: &DomainName, rtype: &str) -> serde_json::Result<ZoneRrset> {
     let zone: Zone = serde_json::from_slice(body)?;
-    let at = |set: &WireSet| set.name.trim_end_matches('.').eq_ignore_ascii_case(name.as_str()) && set.rtype == rtype;
+    let at = |set: &WireSet| {
+        set.name
+            .trim_end_matches('.')
+            .eq_ignore_ascii_case(name.as_str())
+            && set.rtype == rtype
+    };
     let soa_edit_api = zone.soa_edit_api;
     let Some(set) = zone.rrsets.into_iter().find(at) else {
-        return Ok(ZoneRrset { soa_edit_api, ..ZoneRrset::default() });
+        return Ok(ZoneRrset {
+            soa_edit_api,
+            ..ZoneRrset::default()
+        });
     };
-    let values = set.records.into_iter().filter(|value| !value.disabled).map(|value| value.content).collect();
-    Ok(ZoneRrset { ttl: set.ttl, values, soa_edit_api })
+    let values = set
+        .records
+        .into_iter()
+        .filter(|value| !value.disabled)
+        .map(|value| value.content)
+        .collect();
+    Ok(ZoneRrset {
+        ttl: set.ttl,
+        values,
+        soa_edit_api,
+    })
 }
 
 /// Translates an error status. The body is `{"error": …}` or plain text.
 fn refused(answer: &Answer, call: &str, kind: CallKind) -> ProviderError {
     let json = serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
-    let text = json["error"].as_str().map_or_else(|| String::from_utf8_lossy(&answer.body).into_owned(), str::to_owned);
-    let message = format!("PowerDNS answered {} to {call}: {}", answer.status, excerpt(&text));
+    let text = json["error"].as_str().map_or_else(
+        || String::from_utf8_lossy(&answer.body).into_owned(),
+        str::to_owned,
+    );
+    let message = format!(
+        "PowerDNS answered {} to {call}: {}",
+        answer.status,
+        excerpt(&text)
+    );
     let hint = match answer.status {
         408 | 409 | 429 | 500.. => {
-            return http::temporary_error(answer.status, message, http::retry_after(&answer.headers), kind);
+            return http::temporary_error(
+                answer.status,
+                message,
+                http::retry_after(&answer.headers),
+                kind,
+            );
         }
         401 => "the API key is not the server's `api-key`",
         403 => "the server's `webserver-allow-from` leaves this node out, or a front end denies it",
-        404 => "check that the server has the zone, and that `server` is its name in the API (usually localhost)",
-        422 => "the message names what the server refused; a record of another type may stand at the same name",
+        404 => {
+            "check that the server has the zone, and that `server` is its name in the API (usually localhost)"
+        }
+        422 => {
+            "the message names what the server refused; a record of another type may stand at the same name"
+        }
         300..=399 => "the base URL redirects: name the final one",
         _ => "check that `base_url` is the server's web server, without /api/v1",
     };
@@ -183,16 +245,28 @@ fn refused(answer: &Answer, call: &str, kind: CallKind) -> ProviderError {
 }
 
 fn reading(record: &Record, found: &ZoneRrset, fence: &ZoneRrset) -> Result<Reading> {
-    let values: Result<BTreeSet<_>, _> =
-        found.values.iter().map(|value| RecordValue::parse(record.rtype, value)).collect();
+    let values: Result<BTreeSet<_>, _> = found
+        .values
+        .iter()
+        .map(|value| RecordValue::parse(record.rtype, value))
+        .collect();
     let values = values.map_err(|error| ProviderError::unwritable(record, &error.to_string()))?;
-    let rrset = (!values.is_empty()).then_some(RrSet { ttl: found.ttl, values });
-    Ok(Reading { rrset, fence: FenceReading::from_texts(fence.values.iter().map(|text| unquote(text)).collect()) })
+    let rrset = (!values.is_empty()).then_some(RrSet {
+        ttl: found.ttl,
+        values,
+    });
+    Ok(Reading {
+        rrset,
+        fence: FenceReading::from_texts(fence.values.iter().map(|text| unquote(text)).collect()),
+    })
 }
 
 /// One RRset of a `PATCH`. Its comments stay, because the `PATCH` names none.
 fn replace(name: &DomainName, rtype: &str, ttl: u32, values: Vec<String>) -> Value {
-    let records: Vec<_> = values.into_iter().map(|content| json!({ "content": content, "disabled": false })).collect();
+    let records: Vec<_> = values
+        .into_iter()
+        .map(|content| json!({ "content": content, "disabled": false }))
+        .collect();
     json!({ "name": format!("{name}."), "type": rtype, "ttl": ttl, "changetype": "REPLACE", "records": records })
 }
 
@@ -229,31 +303,48 @@ impl Provider for PowerDns {
         ] });
         let path = self.path(&record.zone);
         let url = self.config.base_url.join(&path, &[]);
-        let answer = self.send(&format!("PATCH {path}"), url, Some(&body)).await?;
+        let answer = self
+            .send(&format!("PATCH {path}"), url, Some(&body))
+            .await?;
         // PowerDNS reports success as 204 without a body. Anything else came from another program.
         if answer.status != 204 || !answer.body.is_empty() {
             return Err(ProviderError::Indeterminate(format!(
                 "PATCH {path}: the answer is not what PowerDNS documents"
             )));
         }
-        let serial = answer.headers.get("x-pdns-new-serial").and_then(|value| value.to_str().ok()).map(excerpt);
-        Ok(Receipt(format!("PowerDNS replaced both RRsets: serial {}", serial.as_deref().unwrap_or("unknown"))))
+        let serial = answer
+            .headers
+            .get("x-pdns-new-serial")
+            .and_then(|value| value.to_str().ok())
+            .map(excerpt);
+        Ok(Receipt(format!(
+            "PowerDNS replaced both RRsets: serial {}",
+            serial.as_deref().unwrap_or("unknown")
+        )))
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
         match self.find(record).await {
             Ok((found, _)) => vec![
                 Finding::pass(subject::CREDENTIALS, "the server accepts the API key"),
-                Finding::pass(subject::ZONE, format!("{} serves {}", self.config.base_url, record.zone)),
+                Finding::pass(
+                    subject::ZONE,
+                    format!("{} serves {}", self.config.base_url, record.zone),
+                ),
                 Finding::pass(
                     subject::PERMISSIONS,
                     "an API key of PowerDNS may do anything, the record and its fence included",
                 ),
                 serial(&record.zone, &found.soa_edit_api),
             ],
-            Err(error @ ProviderError::Permanent { .. }) if error.to_string().contains(" answered 40") => {
-                let subject =
-                    if error.to_string().contains(" answered 404") { subject::ZONE } else { subject::CREDENTIALS };
+            Err(error @ ProviderError::Permanent { .. })
+                if error.to_string().contains(" answered 40") =>
+            {
+                let subject = if error.to_string().contains(" answered 404") {
+                    subject::ZONE
+                } else {
+                    subject::CREDENTIALS
+                };
                 vec![Finding::from_error(subject, &error)]
             }
             Err(error) => vec![Finding::from_error(subject::CREDENTIALS, &error)],
@@ -269,20 +360,28 @@ impl Provider for PowerDns {
 fn serial(zone: &DomainName, soa_edit_api: &str) -> Finding {
     const SERIAL: &str = "serial";
     if soa_edit_api.is_empty() {
-        let detail =
-            "the zone has no SOA-EDIT-API: its serial stays the same, so secondaries do not transfer the new values";
+        let detail = "the zone has no SOA-EDIT-API: its serial stays the same, so secondaries do not transfer the new values";
         return Finding::unknown(
             SERIAL,
             detail,
             format!("if it has secondaries: `pdnsutil set-meta {zone} SOA-EDIT-API DEFAULT`"),
         );
     }
-    Finding::pass(SERIAL, format!("a switch increases the zone's serial (SOA-EDIT-API is {})", excerpt(soa_edit_api)))
+    Finding::pass(
+        SERIAL,
+        format!(
+            "a switch increases the zone's serial (SOA-EDIT-API is {})",
+            excerpt(soa_edit_api)
+        ),
+    )
 }
 
 /// The server's configuration, and a warning that an API key is no least privilege.
 pub fn policy(records: &[Record]) -> Vec<Grant> {
-    let zones: Vec<_> = inspect::zones(records).into_iter().map(ToString::to_string).collect();
+    let zones: Vec<_> = inspect::zones(records)
+        .into_iter()
+        .map(ToString::to_string)
+        .collect();
     vec![Grant {
         place: "pdns.conf, if the API must be used".to_owned(),
         text: format!(

@@ -18,13 +18,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hickory_proto::op::{Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigError;
-use hickory_proto::rr::{DNSClass, Name, RData, Record as WireRecord, RecordType as WireType, rdata};
+use hickory_proto::rr::{
+    DNSClass, Name, RData, Record as WireRecord, RecordType as WireType, rdata,
+};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 pub use permissions::policy;
 
-use super::{ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result,
+};
 use crate::core::{Record, RecordType, RrSet, clock_difference};
 use crate::dns::tsig::{Algorithm, Key, KeyError, Reply};
 use crate::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
@@ -71,7 +76,12 @@ impl Rfc2136 {
     pub fn new(config: &Rfc2136Config) -> Result<Self, KeyError> {
         let key = Key::new(&config.key_name, config.algorithm, &config.secret)?;
         let new_connections = Semaphore::new(NEW_CONNECTIONS);
-        Ok(Self { server: config.server.clone(), key, timeout: config.timeout, new_connections })
+        Ok(Self {
+            server: config.server.clone(),
+            key,
+            timeout: config.timeout,
+            new_connections,
+        })
     }
 
     /// Signs a message. Returns its bytes and the MAC that the answer's signature covers.
@@ -84,8 +94,11 @@ impl Rfc2136 {
     async fn connect(&self) -> Result<(SemaphorePermit<'_>, Connection)> {
         let deadline = Instant::now() + self.timeout;
         let permit = timeout_at(deadline, self.new_connections.acquire()).await;
-        let permit = permit.map_err(|_| self.transient("the connections before this one took too long"))?;
-        let connection = Connection::open(&self.server, deadline).await.map_err(|error| self.transient(&error))?;
+        let permit =
+            permit.map_err(|_| self.transient("the connections before this one took too long"))?;
+        let connection = Connection::open(&self.server, deadline)
+            .await
+            .map_err(|error| self.transient(&error))?;
         Ok((permit.expect("nobody closes the semaphore"), connection))
     }
 
@@ -99,10 +112,18 @@ impl Rfc2136 {
     ) -> Result<Option<(u32, Vec<RData>)>> {
         let mut question = wire::question(name.clone(), rtype, false);
         let (bytes, mac) = self.sign(&mut question)?;
-        let answer = connection.ask(&bytes).await.map_err(|error| self.transient(&error))?;
-        let reply = self.key.verify(&answer, &mac).map_err(|error| self.transient(&error))?;
+        let answer = connection
+            .ask(&bytes)
+            .await
+            .map_err(|error| self.transient(&error))?;
+        let reply = self
+            .key
+            .verify(&answer, &mac)
+            .map_err(|error| self.transient(&error))?;
         match wire::read_answer(&question, &reply.message, true) {
-            Ok(_) if !reply.authentic => Err(self.transient("the answer is not signed although the question was")),
+            Ok(_) if !reply.authentic => {
+                Err(self.transient("the answer is not signed although the question was"))
+            }
             Ok(LookupResult::Records { ttl, data }) => Ok(Some((ttl, data))),
             Ok(LookupResult::Nothing) => Ok(None),
             Ok(LookupResult::Alias(target)) => Err(ProviderError::permanent(
@@ -114,26 +135,43 @@ impl Rfc2136 {
             Err(UnusableAnswer::Code(_)) => Err(self.refusal(&reply, record)),
             Err(UnusableAnswer::NotAuthoritative) => Err(ProviderError::permanent(
                 format!("{} is not an authority for {name}", self.server),
-                format!("name the primary server of zone {} as `server`", record.zone),
+                format!(
+                    "name the primary server of zone {} as `server`",
+                    record.zone
+                ),
             )),
             Err(UnusableAnswer::Mismatch(error)) => Err(self.transient(&error)),
             Err(UnusableAnswer::Truncated) => Err(self.transient("the answer was truncated")),
         }
     }
 
-    async fn look_up_fence(&self, connection: &mut Connection, record: &Record) -> Result<FenceReading> {
+    async fn look_up_fence(
+        &self,
+        connection: &mut Connection,
+        record: &Record,
+    ) -> Result<FenceReading> {
         let name = wire::wire_name(&record.fence_name()).map_err(not_in_dns)?;
-        let found = self.look_up(connection, record, &name, WireType::TXT).await?;
+        let found = self
+            .look_up(connection, record, &name, WireType::TXT)
+            .await?;
         let data = found.map(|(_, data)| data).unwrap_or_default();
         let texts: Result<Vec<_>, _> = data.iter().map(wire::read_text).collect();
-        Ok(FenceReading::from_texts(texts.map_err(|error| self.transient(&error))?))
+        Ok(FenceReading::from_texts(
+            texts.map_err(|error| self.transient(&error))?,
+        ))
     }
 
-    async fn look_up_rrset(&self, connection: &mut Connection, record: &Record) -> Result<Option<RrSet>> {
+    async fn look_up_rrset(
+        &self,
+        connection: &mut Connection,
+        record: &Record,
+    ) -> Result<Option<RrSet>> {
         let name = wire::wire_name(&record.name).map_err(not_in_dns)?;
         let rtype = wire::wire_type(record.rtype).map_err(not_in_dns)?;
         let found = self.look_up(connection, record, &name, rtype).await?;
-        let Some((ttl, data)) = found else { return Ok(None) };
+        let Some((ttl, data)) = found else {
+            return Ok(None);
+        };
         let values: Result<_, _> = data.iter().map(wire::read_value).collect();
         let values = values.map_err(|error: String| ProviderError::unwritable(record, &error))?;
         Ok(Some(RrSet { ttl, values }))
@@ -153,47 +191,81 @@ impl Rfc2136 {
             return self.signature_error(error, reply.seconds_ahead, record);
         }
         let code = reply.message.metadata.response_code;
-        let stale = |why: &str| ProviderError::Stale(format!("{} answered {code:?}: {why}", self.server));
+        let stale =
+            |why: &str| ProviderError::Stale(format!("{} answered {code:?}: {why}", self.server));
         match code {
             // These codes are final for the write, so only a signed answer counts.
-            ResponseCode::NXRRSet | ResponseCode::YXRRSet | ResponseCode::NXDomain | ResponseCode::YXDomain
+            ResponseCode::NXRRSet
+            | ResponseCode::YXRRSet
+            | ResponseCode::NXDomain
+            | ResponseCode::YXDomain
                 if !reply.authentic =>
             {
-                ProviderError::Indeterminate(format!("{} answered {code:?} without a signature", self.server))
+                ProviderError::Indeterminate(format!(
+                    "{} answered {code:?} without a signature",
+                    self.server
+                ))
             }
-            ResponseCode::NXRRSet | ResponseCode::NXDomain => {
-                stale("the record or its fence is not what was read (or only a wildcard answers for it)")
+            ResponseCode::NXRRSet | ResponseCode::NXDomain => stale(
+                "the record or its fence is not what was read (or only a wildcard answers for it)",
+            ),
+            ResponseCode::YXRRSet => {
+                stale("somebody created the record, its fence or a CNAME at their names")
             }
-            ResponseCode::YXRRSet => stale("somebody created the record, its fence or a CNAME at their names"),
-            ResponseCode::YXDomain => self
-                .permanent("YXDOMAIN", format!("delete the other records at {}: a CNAME must be alone", record.name)),
+            ResponseCode::YXDomain => self.permanent(
+                "YXDOMAIN",
+                format!(
+                    "delete the other records at {}: a CNAME must be alone",
+                    record.name
+                ),
+            ),
             ResponseCode::Refused => self.permanent("REFUSED", self.grant(record)),
             ResponseCode::NotAuth => self.permanent(
                 "NOTAUTH",
-                format!("name the primary server of zone {} as `server`; or {}", record.zone, self.grant(record)),
+                format!(
+                    "name the primary server of zone {} as `server`; or {}",
+                    record.zone,
+                    self.grant(record)
+                ),
             ),
-            ResponseCode::NotZone => self.permanent("NOTZONE", format!("check that {} is the zone", record.zone)),
-            ResponseCode::NotImp | ResponseCode::FormErr => {
-                self.permanent(&format!("{code:?}"), "the server must accept RFC 2136 updates with TSIG")
+            ResponseCode::NotZone => {
+                self.permanent("NOTZONE", format!("check that {} is the zone", record.zone))
             }
+            ResponseCode::NotImp | ResponseCode::FormErr => self.permanent(
+                &format!("{code:?}"),
+                "the server must accept RFC 2136 updates with TSIG",
+            ),
             other => self.transient(&format!("answered {other:?}")),
         }
     }
 
-    fn signature_error(&self, error: TsigError, seconds_ahead: Option<i64>, record: &Record) -> ProviderError {
+    fn signature_error(
+        &self,
+        error: TsigError,
+        seconds_ahead: Option<i64>,
+        record: &Record,
+    ) -> ProviderError {
         let key = self.key.name();
         match error {
             // Knot also answers this if the key exists but its ACL does not name the record.
             TsigError::BadKey => self.permanent(
                 "BADKEY",
-                format!("give the server a key `{key}` with the same algorithm; and {}", self.grant(record)),
+                format!(
+                    "give the server a key `{key}` with the same algorithm; and {}",
+                    self.grant(record)
+                ),
             ),
-            TsigError::BadSig | TsigError::BadTrunc => {
-                self.permanent("BADSIG", format!("the server has another secret for the key `{key}`: make them equal"))
-            }
+            TsigError::BadSig | TsigError::BadTrunc => self.permanent(
+                "BADSIG",
+                format!("the server has another secret for the key `{key}`: make them equal"),
+            ),
             TsigError::BadTime => {
-                let difference = seconds_ahead.map(|seconds| format!(" ({})", clock_difference("the server", seconds)));
-                self.permanent(&format!("BADTIME{}", difference.unwrap_or_default()), SET_BOTH_CLOCKS)
+                let difference = seconds_ahead
+                    .map(|seconds| format!(" ({})", clock_difference("the server", seconds)));
+                self.permanent(
+                    &format!("BADTIME{}", difference.unwrap_or_default()),
+                    SET_BOTH_CLOCKS,
+                )
             }
             TsigError::Unknown(code) => self.permanent(
                 &format!("TSIG error {code}"),
@@ -204,7 +276,12 @@ impl Rfc2136 {
 
     /// What to add to the server's configuration.
     fn grant(&self, record: &Record) -> String {
-        let (key, name, rtype, fence) = (self.key.name(), &record.name, record.rtype, record.fence_name());
+        let (key, name, rtype, fence) = (
+            self.key.name(),
+            &record.name,
+            record.rtype,
+            record.fence_name(),
+        );
         format!(
             "allow the key to query and update zone {}: BIND `update-policy {{ grant {key} name {name}. {rtype}; grant {key} name {fence}. TXT; }};`, \
              Knot an `acl` with `key: {key}`, `action: update`, `update-owner: name`, `update-owner-match: equal`, \
@@ -259,16 +336,21 @@ impl Provider for Rfc2136 {
         let (bytes, mac) = self.sign(&mut message)?;
         let (_permit, mut connection) = self.connect().await?;
         // From here on the message may be on its way, so after any failure it may or may not have been applied.
-        let indeterminate = |error: String| ProviderError::Indeterminate(format!("{}: {error}", self.server));
+        let indeterminate =
+            |error: String| ProviderError::Indeterminate(format!("{}: {error}", self.server));
         let answer = connection.ask(&bytes).await.map_err(indeterminate)?;
         let reply = self.key.verify(&answer, &mac).map_err(indeterminate)?;
         if reply.message.metadata.id != message.metadata.id {
-            return Err(indeterminate("the answer belongs to another message".to_owned()));
+            return Err(indeterminate(
+                "the answer belongs to another message".to_owned(),
+            ));
         }
         match (reply.message.metadata.response_code, reply.authentic) {
-            (ResponseCode::NoError, true) if reply.error.is_none() => {
-                Ok(Receipt(format!("{} answered NOERROR, signed by {}", self.server, self.key.name())))
-            }
+            (ResponseCode::NoError, true) if reply.error.is_none() => Ok(Receipt(format!(
+                "{} answered NOERROR, signed by {}",
+                self.server,
+                self.key.name()
+            ))),
             (ResponseCode::NoError, _) => Err(indeterminate("the answer is not signed".to_owned())),
             _ => Err(self.refusal(&reply, &change.record)),
         }
@@ -277,7 +359,10 @@ impl Provider for Rfc2136 {
 
 /// DNS has no such record or value.
 fn not_in_dns(error: String) -> ProviderError {
-    ProviderError::permanent(error, "give the record a type of DNS, or a provider that switches pools")
+    ProviderError::permanent(
+        error,
+        "give the record a type of DNS, or a provider that switches pools",
+    )
 }
 
 /// The UPDATE message of a write (RFC 2136 §2).
@@ -285,7 +370,13 @@ fn update(change: &ConditionalWrite) -> Result<Message, String> {
     let name = wire::wire_name(&change.record.name)?;
     let fence_name = wire::wire_name(&change.record.fence_name())?;
     let rtype = wire::wire_type(change.record.rtype)?;
-    let rdata = |rrset: &RrSet| rrset.values.iter().map(wire::wire_value).collect::<Result<Vec<_>, _>>();
+    let rdata = |rrset: &RrSet| {
+        rrset
+            .values
+            .iter()
+            .map(wire::wire_value)
+            .collect::<Result<Vec<_>, _>>()
+    };
     let text = |fence: &dyn ToString| RData::TXT(rdata::TXT::new(vec![fence.to_string()]));
 
     // The zone section is the query section (§2.3), prerequisites are the answers, updates the authorities.
@@ -293,33 +384,58 @@ fn update(change: &ConditionalWrite) -> Result<Message, String> {
     message.metadata.id = rand::random();
     message.metadata.op_code = OpCode::Update;
     message.metadata.recursion_desired = false;
-    message.add_query(Query::query(wire::wire_name(&change.record.zone)?, WireType::SOA));
+    message.add_query(Query::query(
+        wire::wire_name(&change.record.zone)?,
+        WireType::SOA,
+    ));
 
     if let Some(condition) = change.condition() {
         match &condition.rrset {
             Some(old) => message.add_answers(equal_to(&name, rdata(old)?)),
-            None => message.add_answers(vacant(&name, rtype, change.record.rtype == RecordType::Cname)),
+            None => message.add_answers(vacant(
+                &name,
+                rtype,
+                change.record.rtype == RecordType::Cname,
+            )),
         };
         match &condition.fence {
-            FenceReading::Present(old) => message.add_answers(equal_to(&fence_name, vec![text(old)])),
+            FenceReading::Present(old) => {
+                message.add_answers(equal_to(&fence_name, vec![text(old)]))
+            }
             FenceReading::Absent => message.add_answers(vacant(&fence_name, WireType::TXT, false)),
             FenceReading::Unreadable(_) => return Err("the fence is unreadable".to_owned()),
         };
     }
-    message.add_authorities(replace(&name, rtype, change.rrset.ttl, rdata(&change.rrset)?));
-    message.add_authorities(replace(&fence_name, WireType::TXT, change.rrset.ttl, vec![text(&change.fence)]));
+    message.add_authorities(replace(
+        &name,
+        rtype,
+        change.rrset.ttl,
+        rdata(&change.rrset)?,
+    ));
+    message.add_authorities(replace(
+        &fence_name,
+        WireType::TXT,
+        change.rrset.ttl,
+        vec![text(&change.fence)],
+    ));
     Ok(message)
 }
 
 /// "RRset exists (value dependent)", §2.4.2: exactly these values, whatever their TTL.
 fn equal_to(name: &Name, data: Vec<RData>) -> Vec<WireRecord> {
-    data.into_iter().map(|data| WireRecord::from_rdata(name.clone(), 0, data)).collect()
+    data.into_iter()
+        .map(|data| WireRecord::from_rdata(name.clone(), 0, data))
+        .collect()
 }
 
 /// "RRset does not exist", §2.4.3. A server silently ignores an update that conflicts with a CNAME (§3.4.2.2). So the
 /// name must also have no CNAME or, if a CNAME is to be created, no records at all (§2.4.5).
 fn vacant(name: &Name, rtype: WireType, alias: bool) -> Vec<WireRecord> {
-    let other = if alias { WireType::ANY } else { WireType::CNAME };
+    let other = if alias {
+        WireType::ANY
+    } else {
+        WireType::CNAME
+    };
     let none = |rtype| {
         let mut record = WireRecord::update0(name.clone(), 0, rtype);
         record.dns_class = DNSClass::NONE;
@@ -332,7 +448,9 @@ fn vacant(name: &Name, rtype: WireType, alias: bool) -> Vec<WireRecord> {
 fn replace(name: &Name, rtype: WireType, ttl: u32, data: Vec<RData>) -> Vec<WireRecord> {
     let mut delete = WireRecord::update0(name.clone(), 0, rtype);
     delete.dns_class = DNSClass::ANY;
-    let add = data.into_iter().map(|data| WireRecord::from_rdata(name.clone(), ttl, data));
+    let add = data
+        .into_iter()
+        .map(|data| WireRecord::from_rdata(name.clone(), ttl, data));
     std::iter::once(delete).chain(add).collect()
 }
 
@@ -364,13 +482,25 @@ mod tests {
     fn reply(response_code: ResponseCode, authentic: bool) -> Reply {
         let mut message = Message::query();
         message.metadata.response_code = response_code;
-        Reply { message, authentic, error: None, seconds_ahead: None }
+        Reply {
+            message,
+            authentic,
+            error: None,
+            seconds_ahead: None,
+        }
     }
 
     #[test]
     fn badtime_says_how_far_the_clocks_are_apart() {
-        let error_text = |skew| provider().signature_error(TsigError::BadTime, skew, &record()).to_string();
-        assert!(error_text(Some(-301)).contains("(the server's clock is 301 s behind); set both clocks by NTP"));
+        let error_text = |skew| {
+            provider()
+                .signature_error(TsigError::BadTime, skew, &record())
+                .to_string()
+        };
+        assert!(
+            error_text(Some(-301))
+                .contains("(the server's clock is 301 s behind); set both clocks by NTP")
+        );
         assert!(error_text(Some(400)).contains("400 s ahead"));
         assert!(error_text(None).contains("BADTIME; set both clocks"));
     }
@@ -380,11 +510,25 @@ mod tests {
         let meaning = |code, authentic| provider().refusal(&reply(code, authentic), &record());
         for code in [ResponseCode::NXRRSet, ResponseCode::YXRRSet] {
             assert!(matches!(meaning(code, true), ProviderError::Stale(_)));
-            assert!(matches!(meaning(code, false), ProviderError::Indeterminate(_)));
+            assert!(matches!(
+                meaning(code, false),
+                ProviderError::Indeterminate(_)
+            ));
         }
-        for code in [ResponseCode::Refused, ResponseCode::NotAuth, ResponseCode::NotZone, ResponseCode::NotImp] {
-            assert!(matches!(meaning(code, false), ProviderError::Permanent { .. }));
+        for code in [
+            ResponseCode::Refused,
+            ResponseCode::NotAuth,
+            ResponseCode::NotZone,
+            ResponseCode::NotImp,
+        ] {
+            assert!(matches!(
+                meaning(code, false),
+                ProviderError::Permanent { .. }
+            ));
         }
-        assert!(matches!(meaning(ResponseCode::ServFail, true), ProviderError::Transient { .. }));
+        assert!(matches!(
+            meaning(ResponseCode::ServFail, true),
+            ProviderError::Transient { .. }
+        ));
     }
 }

@@ -41,7 +41,8 @@ impl Rfc2136 {
             }
         };
         let zone = self.zone_findings(&mut connection, record).await;
-        let (mut findings, known) = zone.unwrap_or_else(|error| (vec![self.unanswered(subject::ZONE, &error)], false));
+        let (mut findings, known) =
+            zone.unwrap_or_else(|error| (vec![self.unanswered(subject::ZONE, &error)], false));
         if known {
             findings.extend(self.update_findings(&mut connection, record).await);
         }
@@ -57,7 +58,11 @@ impl Rfc2136 {
         let mut question = wire::question(wire::wire_name(&record.zone)?, WireType::SOA, false);
         let reply = self.exchange(connection, &mut question).await?;
         if let Some(error) = reply.error {
-            let subject = if error == TsigError::BadTime { subject::CLOCK } else { subject::CREDENTIALS };
+            let subject = if error == TsigError::BadTime {
+                subject::CLOCK
+            } else {
+                subject::CREDENTIALS
+            };
             let error = self.signature_error(error, reply.seconds_ahead, record);
             return Ok((vec![Finding::from_error(subject, &error)], false));
         }
@@ -70,27 +75,49 @@ impl Rfc2136 {
             ));
             findings.extend(reply.seconds_ahead.map(clock_finding));
         }
-        let hint = format!("name the primary server of zone {} as `server`", record.zone);
+        let hint = format!(
+            "name the primary server of zone {} as `server`",
+            record.zone
+        );
         findings.push(match wire::read_answer(&question, &reply.message, true) {
             Ok(LookupResult::Records { data, .. }) if matches!(data[..], [RData::SOA(_)]) => {
-                let serial =
-                    data.iter().find_map(|data| if let RData::SOA(soa) = data { Some(soa.serial) } else { None });
+                let serial = data.iter().find_map(|data| {
+                    if let RData::SOA(soa) = data {
+                        Some(soa.serial)
+                    } else {
+                        None
+                    }
+                });
                 Finding::pass(
                     subject::ZONE,
-                    format!("{} serves {}, serial {}", self.server, record.zone, serial.unwrap_or(0)),
+                    format!(
+                        "{} serves {}, serial {}",
+                        self.server,
+                        record.zone,
+                        serial.unwrap_or(0)
+                    ),
                 )
             }
             Ok(_) => Finding::fail(
                 subject::ZONE,
-                format!("{} is not the apex of a zone at {}", record.zone, self.server),
+                format!(
+                    "{} is not the apex of a zone at {}",
+                    record.zone, self.server
+                ),
                 hint,
             ),
             Err(unusable) => {
                 let problem = crate::dns::nameservers::describe(&unusable);
-                Finding::fail(subject::ZONE, format!("{} for {}: {problem}", self.server, record.zone), hint)
+                Finding::fail(
+                    subject::ZONE,
+                    format!("{} for {}: {problem}", self.server, record.zone),
+                    hint,
+                )
             }
         });
-        let serves = findings.last().is_some_and(|finding| finding.hint.is_empty());
+        let serves = findings
+            .last()
+            .is_some_and(|finding| finding.hint.is_empty());
         Ok((findings, serves && reply.authentic))
     }
 
@@ -100,7 +127,9 @@ impl Rfc2136 {
 
     async fn update_findings(&self, connection: &mut Connection, record: &Record) -> Vec<Finding> {
         let random_name = format!("quorate-{}.{}", nonce(), record.zone);
-        let random_name = random_name.parse::<DomainName>().map_err(|error| error.to_string());
+        let random_name = random_name
+            .parse::<DomainName>()
+            .map_err(|error| error.to_string());
         let mut results = vec![];
         for place in [
             random_name.map(|name| (name, WireType::TXT)),
@@ -111,17 +140,22 @@ impl Rfc2136 {
                 Ok((name, rtype)) => self.probe(connection, record, &name, rtype).await,
                 Err(error) => Err(error),
             };
-            results
-                .push(probed.unwrap_or_else(|error| ProbeResult::Other(self.unanswered(subject::PERMISSIONS, &error))));
+            results.push(probed.unwrap_or_else(|error| {
+                ProbeResult::Other(self.unanswered(subject::PERMISSIONS, &error))
+            }));
         }
         let mut results = results.into_iter();
         let conclusive = !matches!(results.next(), Some(ProbeResult::Permitted));
         let key = self.key.name();
-        let names = [format!("{} {}", record.name, record.rtype), format!("{} TXT", record.fence_name())];
+        let names = [
+            format!("{} {}", record.name, record.rtype),
+            format!("{} TXT", record.fence_name()),
+        ];
         let finding = |(probed, what): (ProbeResult, String)| match probed {
-            ProbeResult::Permitted if conclusive => {
-                Finding::pass(subject::PERMISSIONS, format!("the key `{key}` may change {what}"))
-            }
+            ProbeResult::Permitted if conclusive => Finding::pass(
+                subject::PERMISSIONS,
+                format!("the key `{key}` may change {what}"),
+            ),
             ProbeResult::Permitted => Finding::unknown(
                 subject::PERMISSIONS,
                 format!(
@@ -130,9 +164,11 @@ impl Rfc2136 {
                 ),
                 "if the key may change the whole zone, allow it less: `quoratectl provider policy`",
             ),
-            ProbeResult::Refused(ProviderError::Permanent { message, hint }) => {
-                Finding::fail(subject::PERMISSIONS, format!("the key `{key}` may not change {what}: {message}"), hint)
-            }
+            ProbeResult::Refused(ProviderError::Permanent { message, hint }) => Finding::fail(
+                subject::PERMISSIONS,
+                format!("the key `{key}` may not change {what}: {message}"),
+                hint,
+            ),
             ProbeResult::Refused(error) => Finding::from_error(subject::PERMISSIONS, &error),
             ProbeResult::Other(finding) => finding,
         };
@@ -153,18 +189,32 @@ impl Rfc2136 {
             return Err("the answer belongs to another message".to_owned());
         }
         Ok(match (reply.message.metadata.response_code, reply.error) {
-            (ResponseCode::NXRRSet | ResponseCode::NXDomain, None) if reply.authentic => ProbeResult::Permitted,
-            (ResponseCode::Refused | ResponseCode::NotAuth, _) => ProbeResult::Refused(self.refusal(&reply, record)),
+            (ResponseCode::NXRRSet | ResponseCode::NXDomain, None) if reply.authentic => {
+                ProbeResult::Permitted
+            }
+            (ResponseCode::Refused | ResponseCode::NotAuth, _) => {
+                ProbeResult::Refused(self.refusal(&reply, record))
+            }
             (ResponseCode::NoError, None) => ProbeResult::Other(Finding::fail(
                 "conditions",
-                format!("{} accepted an update whose prerequisite does not hold", self.server),
+                format!(
+                    "{} accepted an update whose prerequisite does not hold",
+                    self.server
+                ),
                 "it does not check prerequisites (RFC 2136 §3.2) and would apply stale writes: do not use it with Quorate",
             )),
-            _ => ProbeResult::Other(Finding::from_error(subject::PERMISSIONS, &self.refusal(&reply, record))),
+            _ => ProbeResult::Other(Finding::from_error(
+                subject::PERMISSIONS,
+                &self.refusal(&reply, record),
+            )),
         })
     }
 
-    async fn exchange(&self, connection: &mut Connection, message: &mut Message) -> Result<Reply, String> {
+    async fn exchange(
+        &self,
+        connection: &mut Connection,
+        message: &mut Message,
+    ) -> Result<Reply, String> {
         let (bytes, mac) = self.key.sign(message)?;
         let answer = connection.ask(&bytes).await?;
         self.key.verify(&answer, &mac)
@@ -172,7 +222,12 @@ impl Rfc2136 {
 }
 
 fn clock_finding(seconds_ahead: i64) -> Finding {
-    Finding::clock("the server", seconds_ahead, u64::from(FUDGE), SET_BOTH_CLOCKS)
+    Finding::clock(
+        "the server",
+        seconds_ahead,
+        u64::from(FUDGE),
+        SET_BOTH_CLOCKS,
+    )
 }
 
 fn nonce() -> String {
@@ -187,19 +242,24 @@ fn impossible(record: &Record, name: &DomainName, rtype: WireType) -> Result<Mes
     message.metadata.op_code = OpCode::Update;
     message.metadata.recursion_desired = false;
     message.add_query(Query::query(wire::wire_name(&record.zone)?, WireType::SOA));
-    let absent: DomainName =
-        format!("quorate-{}.{}", nonce(), record.zone).parse().map_err(|error| format!("{error}"))?;
+    let absent: DomainName = format!("quorate-{}.{}", nonce(), record.zone)
+        .parse()
+        .map_err(|error| format!("{error}"))?;
     let text = || RData::TXT(rdata::TXT::new(vec![nonce()]));
     // "RRset exists (value dependent)", §2.4.2.
     message.add_answers([WireRecord::from_rdata(wire::wire_name(&absent)?, 0, text())]);
     let value = match rtype {
         // Reserved addresses (RFC 1112 §4, RFC 6666) and a reserved name (RFC 2606), which no region can have.
-        WireType::A => RData::A(rdata::A(Ipv4Addr::from_bits(0xf000_0000 | rand::random::<u32>()))),
-        WireType::AAAA => {
-            RData::AAAA(rdata::AAAA(Ipv6Addr::from_bits(0x0100_u128 << 112 | u128::from(rand::random::<u64>()))))
-        }
+        WireType::A => RData::A(rdata::A(Ipv4Addr::from_bits(
+            0xf000_0000 | rand::random::<u32>(),
+        ))),
+        WireType::AAAA => RData::AAAA(rdata::AAAA(Ipv6Addr::from_bits(
+            0x0100_u128 << 112 | u128::from(rand::random::<u64>()),
+        ))),
         WireType::CNAME => RData::CNAME(rdata::CNAME(wire::wire_name(
-            &format!("quorate-{}.invalid", nonce()).parse::<DomainName>().map_err(|error| error.to_string())?,
+            &format!("quorate-{}.invalid", nonce())
+                .parse::<DomainName>()
+                .map_err(|error| error.to_string())?,
         )?)),
         _ => text(),
     };
@@ -213,16 +273,32 @@ fn impossible(record: &Record, name: &DomainName, rtype: WireType) -> Result<Mes
 /// What to paste, for each zone of the records.
 pub fn policy(key: &DomainName, records: &[Record]) -> Vec<Grant> {
     let zones = inspect::zones(records);
-    let in_zone = |zone: &DomainName| records.iter().filter(|record| record.zone == *zone).collect::<Vec<_>>();
-    zones.into_iter().flat_map(|zone| [bind(key, zone, &in_zone(zone)), knot(key, zone, &in_zone(zone))]).collect()
+    let in_zone = |zone: &DomainName| {
+        records
+            .iter()
+            .filter(|record| record.zone == *zone)
+            .collect::<Vec<_>>()
+    };
+    zones
+        .into_iter()
+        .flat_map(|zone| {
+            [
+                bind(key, zone, &in_zone(zone)),
+                knot(key, zone, &in_zone(zone)),
+            ]
+        })
+        .collect()
 }
 
 /// The owner names in the order of the records, each with the types that a switch changes.
 fn owners(records: &[&Record]) -> Vec<(DomainName, Vec<String>)> {
     let mut owners: Vec<(DomainName, Vec<String>)> = vec![];
-    let all = records
-        .iter()
-        .flat_map(|record| [(record.name.clone(), record.rtype.to_string()), (record.fence_name(), "TXT".to_owned())]);
+    let all = records.iter().flat_map(|record| {
+        [
+            (record.name.clone(), record.rtype.to_string()),
+            (record.fence_name(), "TXT".to_owned()),
+        ]
+    });
     for (name, rtype) in all {
         match owners.iter_mut().find(|(known, _)| *known == name) {
             Some((_, types)) if types.contains(&rtype) => {}
@@ -234,11 +310,14 @@ fn owners(records: &[&Record]) -> Vec<(DomainName, Vec<String>)> {
 }
 
 fn bind(key: &DomainName, zone: &DomainName, records: &[&Record]) -> Grant {
-    let grant =
-        |(name, types): (DomainName, Vec<String>)| format!("    grant {key} name {name}. {};\n", types.join(" "));
+    let grant = |(name, types): (DomainName, Vec<String>)| {
+        format!("    grant {key} name {name}. {};\n", types.join(" "))
+    };
     let grants: Vec<_> = owners(records).into_iter().map(grant).collect();
     Grant {
-        place: format!("BIND: named.conf, in the block of zone \"{zone}\" (in place of allow-update)"),
+        place: format!(
+            "BIND: named.conf, in the block of zone \"{zone}\" (in place of allow-update)"
+        ),
         text: format!("update-policy {{\n{}}};\n", grants.concat()),
     }
 }
@@ -246,7 +325,11 @@ fn bind(key: &DomainName, zone: &DomainName, records: &[&Record]) -> Grant {
 /// Knot wants a single rule to allow the whole update, so names and types cannot be paired.
 fn knot(key: &DomainName, zone: &DomainName, records: &[&Record]) -> Grant {
     let owners = owners(records);
-    let mut types: Vec<&str> = owners.iter().flat_map(|(_, types)| types).map(String::as_str).collect();
+    let mut types: Vec<&str> = owners
+        .iter()
+        .flat_map(|(_, types)| types)
+        .map(String::as_str)
+        .collect();
     types.sort_unstable();
     types.dedup();
     let names: Vec<_> = owners.iter().map(|(name, _)| format!("{name}.")).collect();

@@ -51,7 +51,14 @@ impl Route53 {
     pub(super) async fn read_together(&self, records: Vec<[SetName; 2]>) -> Vec<Result<[Sets; 2]>> {
         let mut names: Vec<&SetName> = records.iter().flatten().collect();
         // Route 53 sorts them by the last label first.
-        names.sort_by_cached_key(|wanted| wanted.name.as_str().rsplit('.').map(str::to_owned).collect::<Vec<_>>());
+        names.sort_by_cached_key(|wanted| {
+            wanted
+                .name
+                .as_str()
+                .rsplit('.')
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
+        });
         let mut found: BTreeMap<SetName, Result<Sets>> = BTreeMap::new();
         for wanted in &names {
             if found.contains_key(wanted) {
@@ -62,24 +69,44 @@ impl Route53 {
                 // The error also applies to the other names in this zone.
                 Err(error) => {
                     for other in names.iter().filter(|other| other.zone == wanted.zone) {
-                        found.entry((*other).clone()).or_insert_with(|| Err(error.clone()));
+                        found
+                            .entry((*other).clone())
+                            .or_insert_with(|| Err(error.clone()));
                     }
                 }
             }
         }
-        records.iter().map(|[record, fence]| Ok([found[record].clone()?, found[fence].clone()?])).collect()
+        records
+            .iter()
+            .map(|[record, fence]| Ok([found[record].clone()?, found[fence].clone()?]))
+            .collect()
     }
 
     /// The record sets from this name on, as many as Route 53 returns at once.
     async fn page(&self, from: &SetName) -> Result<BTreeMap<SetName, Sets>> {
-        let call = self.client().await.list_resource_record_sets().hosted_zone_id(&from.zone).max_items(PAGE);
-        let call = call.start_record_name(from.name.as_str()).start_record_type(from.rtype.clone());
-        let answer = ROUTE53.call("ListResourceRecordSets", CallKind::Read, call.send()).await?;
+        let call = self
+            .client()
+            .await
+            .list_resource_record_sets()
+            .hosted_zone_id(&from.zone)
+            .max_items(PAGE);
+        let call = call
+            .start_record_name(from.name.as_str())
+            .start_record_type(from.rtype.clone());
+        let answer = ROUTE53
+            .call("ListResourceRecordSets", CallKind::Read, call.send())
+            .await?;
         let mut found = BTreeMap::from([(from.clone(), vec![])]);
         let mut last = None;
         for set in answer.resource_record_sets() {
-            let Ok(name) = set.name().parse() else { continue };
-            let name = SetName { zone: from.zone.clone(), name, rtype: set.r#type().clone() };
+            let Ok(name) = set.name().parse() else {
+                continue;
+            };
+            let name = SetName {
+                zone: from.zone.clone(),
+                name,
+                rtype: set.r#type().clone(),
+            };
             found.entry(name.clone()).or_default().push(set.clone());
             last = Some(name);
         }
@@ -91,16 +118,25 @@ impl Route53 {
     }
 
     /// Writes each record. Those of one zone go into one batch.
-    pub(super) async fn write_together(&self, records: Vec<Changes>) -> Vec<Result<Arc<SentBatch>>> {
+    pub(super) async fn write_together(
+        &self,
+        records: Vec<Changes>,
+    ) -> Vec<Result<Arc<SentBatch>>> {
         let mut zones: BTreeMap<&str, Vec<(usize, &Changes)>> = BTreeMap::new();
         for (i, changes) in records.iter().enumerate() {
             zones.entry(&changes.zone).or_default().push((i, changes));
         }
         let mut results = BTreeMap::new();
-        let mut batches: Vec<_> = zones.values().flat_map(|records| records.chunks(BATCH)).collect();
+        let mut batches: Vec<_> = zones
+            .values()
+            .flat_map(|records| records.chunks(BATCH))
+            .collect();
         while let Some(records) = batches.pop() {
             let result = self.send(records).await;
-            let is_refused = matches!(result, Err(ProviderError::Stale(_) | ProviderError::Permanent { .. }));
+            let is_refused = matches!(
+                result,
+                Err(ProviderError::Stale(_) | ProviderError::Permanent { .. })
+            );
             if is_refused && records.len() > 1 {
                 // One record causes the error. Splitting the batch in halves isolates it, so that the others are
                 // written.
@@ -115,17 +151,39 @@ impl Route53 {
     /// Sends the changes of these records, which are all in one zone.
     async fn send(&self, records: &[(usize, &Changes)]) -> Result<Arc<SentBatch>> {
         let (_, Changes { zone, fence, .. }) = records[0];
-        let comment =
-            if records.len() == 1 { format!("quorate {fence}") } else { format!("quorate: {} records", records.len()) };
-        let changes = records.iter().flat_map(|(_, changes)| changes.sets.iter().cloned()).collect();
-        let batch = ChangeBatch::builder().comment(comment).set_changes(Some(changes)).build()?;
-        let call = self.client().await.change_resource_record_sets().hosted_zone_id(zone).change_batch(batch);
-        let answer = Box::pin(call.send()).await.map_err(|error| batch_error(&error))?;
+        let comment = if records.len() == 1 {
+            format!("quorate {fence}")
+        } else {
+            format!("quorate: {} records", records.len())
+        };
+        let changes = records
+            .iter()
+            .flat_map(|(_, changes)| changes.sets.iter().cloned())
+            .collect();
+        let batch = ChangeBatch::builder()
+            .comment(comment)
+            .set_changes(Some(changes))
+            .build()?;
+        let call = self
+            .client()
+            .await
+            .change_resource_record_sets()
+            .hosted_zone_id(zone)
+            .change_batch(batch);
+        let answer = Box::pin(call.send())
+            .await
+            .map_err(|error| batch_error(&error))?;
         // Route 53 answers with the change that it took. An answer without one came from somebody else.
         let Some(info) = answer.change_info().filter(|info| !info.id().is_empty()) else {
-            return Err(ProviderError::Indeterminate("Route 53 answered without naming a change".to_owned()));
+            return Err(ProviderError::Indeterminate(
+                "Route 53 answered without naming a change".to_owned(),
+            ));
         };
         let id = entry::bare_id(info.id()).to_owned();
-        Ok(Arc::new(SentBatch { id, zone: zone.clone(), status: OnceCell::new() }))
+        Ok(Arc::new(SentBatch {
+            id,
+            zone: zone.clone(),
+            status: OnceCell::new(),
+        }))
     }
 }

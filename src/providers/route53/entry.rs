@@ -1,8 +1,12 @@
 //! Translates between Route 53's record sets and Quorate's.
 
-use aws_sdk_route53::types::{AliasTarget, Change, ChangeAction, ResourceRecord, ResourceRecordSet, RrType};
+use aws_sdk_route53::types::{
+    AliasTarget, Change, ChangeAction, ResourceRecord, ResourceRecordSet, RrType,
+};
 
-use crate::core::{Alias, DomainName, Fence, Part, Record, RecordType, RecordValue, RrSet, excerpt};
+use crate::core::{
+    Alias, DomainName, Fence, Part, Record, RecordType, RecordValue, RrSet, excerpt,
+};
 use crate::dns::text;
 use crate::providers::conditional_write::zone_file_text;
 use crate::providers::{ProviderError, Result};
@@ -28,7 +32,10 @@ pub(super) fn rr_type(record: &Record) -> Result<RrType> {
         RecordType::Cname => Ok(RrType::Cname),
         RecordType::Pool => {
             let hint = "give the record a type of DNS, or a provider that switches pools";
-            Err(ProviderError::permanent(format!("{record} is no DNS record"), hint))
+            Err(ProviderError::permanent(
+                format!("{record} is no DNS record"),
+                hint,
+            ))
         }
     }
 }
@@ -41,16 +48,26 @@ pub(super) fn ours(
     identifier: Option<&str>,
 ) -> Result<Vec<ResourceRecordSet>> {
     let refuse = |message: String, hint: &str| Err(ProviderError::permanent(message, hint));
-    let names: Vec<_> = sets.iter().filter_map(ResourceRecordSet::set_identifier).map(str::to_owned).collect();
+    let names: Vec<_> = sets
+        .iter()
+        .filter_map(ResourceRecordSet::set_identifier)
+        .map(str::to_owned)
+        .collect();
     match identifier {
         // At Route 53 either all record sets of a name have an identifier, or there is only one.
         None if !names.iter().all(|name| name.starts_with(PART)) => refuse(
-            format!("{record} has a routing policy: its record sets are {}", names.join(", ")),
+            format!(
+                "{record} has a routing policy: its record sets are {}",
+                names.join(", ")
+            ),
             "say which one fails over: `set_identifier` of the provider",
         ),
         None => Ok(sets),
         Some(wanted) => {
-            let found: Vec<_> = sets.into_iter().filter(|set| set.set_identifier() == Some(wanted)).collect();
+            let found: Vec<_> = sets
+                .into_iter()
+                .filter(|set| set.set_identifier() == Some(wanted))
+                .collect();
             if !found.is_empty() {
                 return Ok(found);
             }
@@ -67,10 +84,23 @@ pub(super) fn whole(record: &Record, sets: &[ResourceRecordSet]) -> Result<Optio
     let mut found: Option<RrSet> = None;
     for set in sets {
         let RrSet { ttl, values } = rrset(record, set)?;
-        let is_part = set.set_identifier().is_some_and(|name| name.starts_with(PART));
-        let percent = set.weight().and_then(|weight| u8::try_from(weight).ok()).filter(|_| is_part);
-        let values = percent.map_or(values.clone(), |percent| [RecordValue::Part(Part { percent, values })].into());
-        found.get_or_insert(RrSet { ttl, values: [].into() }).values.extend(values);
+        let is_part = set
+            .set_identifier()
+            .is_some_and(|name| name.starts_with(PART));
+        let percent = set
+            .weight()
+            .and_then(|weight| u8::try_from(weight).ok())
+            .filter(|_| is_part);
+        let values = percent.map_or(values.clone(), |percent| {
+            [RecordValue::Part(Part { percent, values })].into()
+        });
+        found
+            .get_or_insert(RrSet {
+                ttl,
+                values: [].into(),
+            })
+            .values
+            .extend(values);
     }
     Ok(found)
 }
@@ -79,22 +109,43 @@ pub(super) fn whole(record: &Record, sets: &[ResourceRecordSet]) -> Result<Optio
 fn rrset(record: &Record, set: &ResourceRecordSet) -> Result<RrSet> {
     let unwritable = |error: String| ProviderError::unwritable(record, &error);
     if let Some(target) = set.alias_target() {
-        let name = target.dns_name().parse().map_err(|_| unwritable(excerpt(target.dns_name())))?;
-        let alias = RecordValue::Alias(Alias { zone: target.hosted_zone_id().to_owned(), name });
-        return Ok(RrSet { ttl: 0, values: [alias].into() });
+        let name = target
+            .dns_name()
+            .parse()
+            .map_err(|_| unwritable(excerpt(target.dns_name())))?;
+        let alias = RecordValue::Alias(Alias {
+            zone: target.hosted_zone_id().to_owned(),
+            name,
+        });
+        return Ok(RrSet {
+            ttl: 0,
+            values: [alias].into(),
+        });
     }
-    let values = set.resource_records().iter().map(|value| RecordValue::parse(record.rtype, value.value()));
+    let values = set
+        .resource_records()
+        .iter()
+        .map(|value| RecordValue::parse(record.rtype, value.value()));
     let values: Result<std::collections::BTreeSet<_>, _> = values.collect();
     let values = values.map_err(|error| unwritable(error.to_string()))?;
     if values.is_empty() {
         return Err(unwritable("it has neither values nor an alias".to_owned()));
     }
-    Ok(RrSet { ttl: set.ttl().and_then(|ttl| u32::try_from(ttl).ok()).unwrap_or_default(), values })
+    Ok(RrSet {
+        ttl: set
+            .ttl()
+            .and_then(|ttl| u32::try_from(ttl).ok())
+            .unwrap_or_default(),
+        values,
+    })
 }
 
 /// The texts of a TXT record set.
 pub(super) fn texts(set: &ResourceRecordSet) -> Vec<String> {
-    set.resource_records().iter().map(|record| text::unquote(record.value())).collect()
+    set.resource_records()
+        .iter()
+        .map(|record| text::unquote(record.value()))
+        .collect()
 }
 
 /// The new record sets: one, or one for each part of a rollout.
@@ -107,7 +158,15 @@ pub(super) fn sets(
     let parts = rrset.parts();
     let is_divided = parts.len() > 1;
     let set = |(i, Part { percent, values }): (usize, Part)| {
-        let mut made = set(record, &RrSet { ttl: rrset.ttl, values }, old, identifier)?;
+        let mut made = set(
+            record,
+            &RrSet {
+                ttl: rrset.ttl,
+                values,
+            },
+            old,
+            identifier,
+        )?;
         if identifier.is_none() {
             made.set_identifier = is_divided.then(|| format!("{PART}{}", i + 1));
             made.weight = is_divided.then_some(percent.into());
@@ -124,7 +183,9 @@ fn set(
     old: Option<&ResourceRecordSet>,
     identifier: Option<&str>,
 ) -> Result<ResourceRecordSet> {
-    let mut made = ResourceRecordSet::builder().name(record.name.as_str()).r#type(rr_type(record)?);
+    let mut made = ResourceRecordSet::builder()
+        .name(record.name.as_str())
+        .r#type(rr_type(record)?);
     made = match old {
         Some(old) => made
             .set_set_identifier(old.set_identifier().map(str::to_owned))
@@ -139,8 +200,12 @@ fn set(
         None => made.set_set_identifier(identifier.map(str::to_owned)),
     };
     if let Some(RecordValue::Alias(alias)) = rrset.values.first() {
-        let evaluates = old.and_then(|old| old.alias_target()).is_some_and(AliasTarget::evaluate_target_health);
-        let target = AliasTarget::builder().hosted_zone_id(&alias.zone).dns_name(format!("{}.", alias.name));
+        let evaluates = old
+            .and_then(|old| old.alias_target())
+            .is_some_and(AliasTarget::evaluate_target_health);
+        let target = AliasTarget::builder()
+            .hosted_zone_id(&alias.zone)
+            .dns_name(format!("{}.", alias.name));
         let target = target.evaluate_target_health(evaluates).build()?;
         made = made.alias_target(target);
     } else {
@@ -155,7 +220,9 @@ fn set(
 /// The fence's record set.
 pub(super) fn fence(record: &Record, fence: &Fence, ttl: u32) -> Result<ResourceRecordSet> {
     let text = one(&text::quote(&fence.to_string()))?;
-    let made = ResourceRecordSet::builder().name(record.fence_name().as_str()).r#type(RrType::Txt);
+    let made = ResourceRecordSet::builder()
+        .name(record.fence_name().as_str())
+        .r#type(RrType::Txt);
     Ok(made.ttl(i64::from(ttl)).resource_records(text).build()?)
 }
 
@@ -165,5 +232,8 @@ pub(super) fn one(text: &str) -> Result<ResourceRecord> {
 
 /// One step of a batch.
 pub(super) fn change(action: ChangeAction, set: &ResourceRecordSet) -> Result<Change> {
-    Ok(Change::builder().action(action).resource_record_set(set.clone()).build()?)
+    Ok(Change::builder()
+        .action(action)
+        .resource_record_set(set.clone())
+        .build()?)
 }

@@ -9,16 +9,23 @@ use crate::providers::ProviderError;
 use crate::providers::aws::Service;
 use crate::providers::http::CallKind;
 
-pub(super) const ROUTE53: Service = Service { name: "Route 53", hint };
+pub(super) const ROUTE53: Service = Service {
+    name: "Route 53",
+    hint,
+};
 
 fn hint(call: &str, code: &str) -> Option<&'static str> {
     match code {
-        "AccessDenied" | "AccessDeniedException" if call == "ListHostedZonesByName" => {
-            Some("allow route53:ListHostedZonesByName, or name the zone's id: `hosted_zones` of the provider")
+        "AccessDenied" | "AccessDeniedException" if call == "ListHostedZonesByName" => Some(
+            "allow route53:ListHostedZonesByName, or name the zone's id: `hosted_zones` of the provider",
+        ),
+        "AccessDenied" | "AccessDeniedException" => {
+            Some("allow it as `quoratectl provider policy route53` prints")
         }
-        "AccessDenied" | "AccessDeniedException" => Some("allow it as `quoratectl provider policy route53` prints"),
         "NoSuchHostedZone" => Some("check the hosted zone's id and that it is in this account"),
-        "InvalidInput" | "ValidationError" => Some("check the record's values against what Route 53 takes"),
+        "InvalidInput" | "ValidationError" => {
+            Some("check the record's values against what Route 53 takes")
+        }
         _ => None,
     }
 }
@@ -35,7 +42,10 @@ pub(super) fn batch_error(error: &SdkError<ChangeError, Response>) -> ProviderEr
     let text = format!("{code} {} {message}", reasons(error));
     let message = ROUTE53.describe(error, CALL, &text);
     if is_impossible(&text) {
-        ProviderError::permanent(message, "remove the records that conflict with it at Route 53")
+        ProviderError::permanent(
+            message,
+            "remove the records that conflict with it at Route 53",
+        )
     } else {
         ProviderError::Stale(message)
     }
@@ -52,7 +62,14 @@ fn reasons(error: &SdkError<ChangeError, Response>) -> String {
 /// Whether Route 53 would refuse the batch whatever the old records are. For any other reason, somebody else wrote in
 /// between.
 fn is_impossible(text: &str) -> bool {
-    ["not permitted", "conflict", "routing polic", "hosted zone that is"].iter().any(|word| text.contains(word))
+    [
+        "not permitted",
+        "conflict",
+        "routing polic",
+        "hosted zone that is",
+    ]
+    .iter()
+    .any(|word| text.contains(word))
 }
 
 #[cfg(test)]

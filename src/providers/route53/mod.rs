@@ -47,7 +47,10 @@ use tokio::sync::OnceCell;
 
 use super::http::CallKind;
 use super::shared_calls::SharedCalls;
-use super::{ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result};
+use super::{
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result,
+};
 use crate::aws::{Access, Clock, Settings};
 use crate::core::{DomainName, Record, RecordValue, RrSet};
 use batch::{Changes, SentBatch, SetName, Sets};
@@ -129,7 +132,11 @@ impl Route53 {
     }
 
     fn known_zone(&self, zone: &DomainName) -> Option<String> {
-        self.hosted_zones.lock().expect("nobody panics with the lock").get(zone).cloned()
+        self.hosted_zones
+            .lock()
+            .expect("nobody panics with the lock")
+            .get(zone)
+            .cloned()
     }
 
     /// The id of the one public hosted zone of this name.
@@ -140,11 +147,17 @@ impl Route53 {
         let ids = self.public_zones(zone).await?;
         let (Some(id), 1) = (ids.first(), ids.len()) else {
             return Err(ProviderError::permanent(
-                format!("Route 53 has {} public hosted zones named {zone}", ids.len()),
+                format!(
+                    "Route 53 has {} public hosted zones named {zone}",
+                    ids.len()
+                ),
                 format!("name the right one: hosted_zones = {{ \"{zone}\" = \"Z…\" }}"),
             ));
         };
-        self.hosted_zones.lock().expect("nobody panics with the lock").insert(zone.clone(), id.clone());
+        self.hosted_zones
+            .lock()
+            .expect("nobody panics with the lock")
+            .insert(zone.clone(), id.clone());
         Ok(id.clone())
     }
 
@@ -153,20 +166,40 @@ impl Route53 {
     async fn public_zones(&self, zone: &DomainName) -> Result<BTreeSet<String>> {
         let (mut ids, mut next) = (BTreeSet::new(), None);
         for _ in 0..ZONE_PAGES {
-            let call = self.client().await.list_hosted_zones_by_name().dns_name(zone.as_str()).max_items(ZONES);
-            let answer =
-                ROUTE53.call("ListHostedZonesByName", CallKind::Read, call.set_hosted_zone_id(next).send()).await?;
-            let of_name = answer.hosted_zones().iter().filter(|found| entry::is_name(found.name(), zone));
-            let public = of_name.filter(|found| !found.config().is_some_and(HostedZoneConfig::private_zone));
+            let call = self
+                .client()
+                .await
+                .list_hosted_zones_by_name()
+                .dns_name(zone.as_str())
+                .max_items(ZONES);
+            let answer = ROUTE53
+                .call(
+                    "ListHostedZonesByName",
+                    CallKind::Read,
+                    call.set_hosted_zone_id(next).send(),
+                )
+                .await?;
+            let of_name = answer
+                .hosted_zones()
+                .iter()
+                .filter(|found| entry::is_name(found.name(), zone));
+            let public =
+                of_name.filter(|found| !found.config().is_some_and(HostedZoneConfig::private_zone));
             ids.extend(public.map(|found| entry::bare_id(found.id()).to_owned()));
             next = answer.next_hosted_zone_id().map(str::to_owned);
-            let goes_on = answer.next_dns_name().is_some_and(|name| entry::is_name(name, zone)) && next.is_some();
+            let goes_on = answer
+                .next_dns_name()
+                .is_some_and(|name| entry::is_name(name, zone))
+                && next.is_some();
             if !(answer.is_truncated() && goes_on) {
                 return Ok(ids);
             }
         }
         Err(ProviderError::permanent(
-            format!("Route 53 has more than {} hosted zones named {zone}", ZONE_PAGES * ZONES),
+            format!(
+                "Route 53 has more than {} hosted zones named {zone}",
+                ZONE_PAGES * ZONES
+            ),
             format!("name the right one: hosted_zones = {{ \"{zone}\" = \"Z…\" }}"),
         ))
     }
@@ -176,12 +209,24 @@ impl Route53 {
         let rtype = entry::rr_type(record)?;
         let zone = self.zone_id(&record.zone).await?;
         let names = [
-            SetName { zone: zone.clone(), name: record.name.clone(), rtype },
-            SetName { zone, name: record.fence_name(), rtype: RrType::Txt },
+            SetName {
+                zone: zone.clone(),
+                name: record.name.clone(),
+                rtype,
+            },
+            SetName {
+                zone,
+                name: record.fence_name(),
+                rtype: RrType::Txt,
+            },
         ];
         let [sets, fences] = loop {
             // Reads are shared, and the caller that makes the shared call may be cancelled.
-            if let Some(found) = self.reads.answer(names.clone(), |names| self.read_together(names)).await {
+            if let Some(found) = self
+                .reads
+                .answer(names.clone(), |names| self.read_together(names))
+                .await
+            {
                 break found?;
             }
         };
@@ -194,21 +239,42 @@ impl Route53 {
             [] => FenceReading::Absent,
             _ => FenceReading::Unreadable(texts),
         };
-        Ok(CurrentSets { reading: Reading { rrset, fence }, sets, fence: fences.into_iter().next() })
+        Ok(CurrentSets {
+            reading: Reading { rrset, fence },
+            sets,
+            fence: fences.into_iter().next(),
+        })
     }
 
     /// The changes that replace exactly what was found.
     fn changes(&self, change: &ConditionalWrite, found: &CurrentSets) -> Result<Vec<SetChange>> {
         let identifier = self.config.set_identifier.as_deref();
-        let sets = entry::sets(&change.record, &change.rrset, found.sets.first(), identifier)?;
+        let sets = entry::sets(
+            &change.record,
+            &change.rrset,
+            found.sets.first(),
+            identifier,
+        )?;
         let fence = entry::fence(&change.record, &change.fence, change.record.ttl.max(1))?;
         let mut changes = vec![];
         let has_condition = change.condition().is_some();
-        for old in found.sets.iter().chain(&found.fence).filter(|_| has_condition) {
+        for old in found
+            .sets
+            .iter()
+            .chain(&found.fence)
+            .filter(|_| has_condition)
+        {
             changes.push(entry::change(ChangeAction::Delete, old)?);
         }
         for new in sets.iter().chain([&fence]) {
-            changes.push(entry::change(if has_condition { ChangeAction::Create } else { ChangeAction::Upsert }, new)?);
+            changes.push(entry::change(
+                if has_condition {
+                    ChangeAction::Create
+                } else {
+                    ChangeAction::Upsert
+                },
+                new,
+            )?);
         }
         Ok(changes)
     }
@@ -217,10 +283,20 @@ impl Route53 {
     async fn follow(&self, id: &str) -> String {
         let client = self.client().await;
         let is_insync = || async move {
-            let answer = ROUTE53.call("GetChange", CallKind::Read, client.get_change().id(id).send()).await?;
-            Ok(answer.change_info().is_some_and(|info| *info.status() == ChangeStatus::Insync))
+            let answer = ROUTE53
+                .call(
+                    "GetChange",
+                    CallKind::Read,
+                    client.get_change().id(id).send(),
+                )
+                .await?;
+            Ok(answer
+                .change_info()
+                .is_some_and(|info| *info.status() == ChangeStatus::Insync))
         };
-        ROUTE53.follow_change(["PENDING", "INSYNC"], self.config.insync_within, is_insync).await
+        ROUTE53
+            .follow_change(["PENDING", "INSYNC"], self.config.insync_within, is_insync)
+            .await
     }
 }
 
@@ -241,8 +317,14 @@ impl Provider for Route53 {
     /// An alias has no TTL.
     fn normalize(&self, wanted: &RrSet) -> RrSet {
         let is_alias = |value: &RecordValue| matches!(value, RecordValue::Alias(_));
-        let alias = wanted.parts().iter().any(|part| part.values.iter().any(is_alias));
-        RrSet { ttl: if alias { 0 } else { wanted.ttl }, values: wanted.values.clone() }
+        let alias = wanted
+            .parts()
+            .iter()
+            .any(|part| part.values.iter().any(is_alias));
+        RrSet {
+            ttl: if alias { 0 } else { wanted.ttl },
+            values: wanted.values.clone(),
+        }
     }
 
     /// With a set identifier, the operator manages the weights.
@@ -253,7 +335,10 @@ impl Provider for Route53 {
     async fn read(&self, record: &Record) -> Result<Reading> {
         let found = self.find(record).await?;
         let reading = found.reading.clone();
-        self.last_read.lock().unwrap_or_else(PoisonError::into_inner).insert(record.clone(), found);
+        self.last_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(record.clone(), found);
         Ok(reading)
     }
 
@@ -270,19 +355,36 @@ impl Provider for Route53 {
         let record = &change.record;
         // The batch must name TTLs and routing policies, which a reading does not have. Route 53 itself refuses it if somebody
         // wrote since that reading.
-        let last_read = self.last_read.lock().unwrap_or_else(PoisonError::into_inner).remove(record);
+        let last_read = self
+            .last_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(record);
         let found = match last_read.filter(|found| found.reading == change.expected) {
             Some(found) => found,
             None => self.find(record).await?,
         };
         change.require_condition(&found.reading)?;
         let zone = self.zone_id(&record.zone).await?;
-        let changes = Changes { zone, fence: change.fence.clone(), sets: self.changes(change, &found)? };
-        let sent = self.writes.answer(changes, |changes| self.write_together(changes)).await;
-        let given_up =
-            || ProviderError::Indeterminate("the request that it shared with others was given up".to_owned());
+        let changes = Changes {
+            zone,
+            fence: change.fence.clone(),
+            sets: self.changes(change, &found)?,
+        };
+        let sent = self
+            .writes
+            .answer(changes, |changes| self.write_together(changes))
+            .await;
+        let given_up = || {
+            ProviderError::Indeterminate(
+                "the request that it shared with others was given up".to_owned(),
+            )
+        };
         let batch = sent.ok_or_else(given_up)??;
         let status = batch.status.get_or_init(|| self.follow(&batch.id)).await;
-        Ok(Receipt(format!("Route 53 took change {} of hosted zone {}: {status}", batch.id, batch.zone)))
+        Ok(Receipt(format!(
+            "Route 53 took change {} of hosted zone {}: {status}",
+            batch.id, batch.zone
+        )))
     }
 }

@@ -20,32 +20,72 @@ impl Route53 {
             Err(error) => return access_findings(&self.clock, Some(&error)),
         };
         let mut findings = access_findings(&self.clock, None);
-        findings.push(Finding::pass(subject::ZONE, format!("hosted zone {zone} serves {}", record.zone)));
-        let what = format!("{} {} and {} TXT in one batch", record.name, record.rtype, record.fence_name());
-        findings.push(match self.send_impossible_batch(record, found.sets.first(), &zone).await {
-            Err(ProviderError::Stale(_)) => {
-                Finding::pass(subject::PERMISSIONS, format!("the access key may change {what}"))
-            }
-            Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
-            Ok(()) => Finding::bug(subject::PERMISSIONS, "Route 53 accepted a batch that it must refuse"),
-        });
+        findings.push(Finding::pass(
+            subject::ZONE,
+            format!("hosted zone {zone} serves {}", record.zone),
+        ));
+        let what = format!(
+            "{} {} and {} TXT in one batch",
+            record.name,
+            record.rtype,
+            record.fence_name()
+        );
+        findings.push(
+            match self
+                .send_impossible_batch(record, found.sets.first(), &zone)
+                .await
+            {
+                Err(ProviderError::Stale(_)) => Finding::pass(
+                    subject::PERMISSIONS,
+                    format!("the access key may change {what}"),
+                ),
+                Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
+                Ok(()) => Finding::bug(
+                    subject::PERMISSIONS,
+                    "Route 53 accepted a batch that it must refuse",
+                ),
+            },
+        );
         findings
     }
 
     /// Sends a batch for record and fence that changes nothing: it deletes a random text that does not exist. Route 53
     /// checks the permissions first, so its error tells whether they suffice.
-    async fn send_impossible_batch(&self, record: &Record, set: Option<&ResourceRecordSet>, zone: &str) -> Result<()> {
+    async fn send_impossible_batch(
+        &self,
+        record: &Record,
+        set: Option<&ResourceRecordSet>,
+        zone: &str,
+    ) -> Result<()> {
         let cluster = format!("check-{:016x}", rand::random::<u64>());
-        let cluster = cluster.parse().map_err(|error| ProviderError::bug(format!("{error}")))?;
-        let mut batch = ChangeBatch::builder().comment("quorate: a check of permissions that changes nothing");
-        let fence = entry::fence(record, &Fence { cluster, epoch: Epoch(0) }, 1)?;
+        let cluster = cluster
+            .parse()
+            .map_err(|error| ProviderError::bug(format!("{error}")))?;
+        let mut batch =
+            ChangeBatch::builder().comment("quorate: a check of permissions that changes nothing");
+        let fence = entry::fence(
+            record,
+            &Fence {
+                cluster,
+                epoch: Epoch(0),
+            },
+            1,
+        )?;
         for set in std::iter::once(&fence).chain(set) {
             batch = batch.changes(entry::change(ChangeAction::Delete, set)?);
             batch = batch.changes(entry::change(ChangeAction::Create, set)?);
         }
         let batch = batch.build()?;
-        let call = self.client().await.change_resource_record_sets().hosted_zone_id(zone).change_batch(batch);
-        Box::pin(call.send()).await.map(drop).map_err(|error| batch_error(&error))
+        let call = self
+            .client()
+            .await
+            .change_resource_record_sets()
+            .hosted_zone_id(zone)
+            .change_batch(batch);
+        Box::pin(call.send())
+            .await
+            .map(drop)
+            .map_err(|error| batch_error(&error))
     }
 }
 
@@ -68,7 +108,9 @@ pub fn policy(zone_id: &dyn Fn(&DomainName) -> Option<String>, records: &[Record
             format!("ID-OF-{zone}")
         });
         let resource = format!("arn:aws:route53:::hostedzone/{id}");
-        let of_zone = records.iter().filter(|record| record.zone == *zone && record.rtype.is_in_dns());
+        let of_zone = records
+            .iter()
+            .filter(|record| record.zone == *zone && record.rtype.is_in_dns());
         let (mut names, mut types) = (vec![], vec!["TXT".to_owned()]);
         for record in of_zone {
             names.extend([record.name.to_string(), record.fence_name().to_string()]);
@@ -96,9 +138,15 @@ pub fn policy(zone_id: &dyn Fn(&DomainName) -> Option<String>, records: &[Record
     let place = if unknown.is_empty() {
         "AWS IAM: a policy of the user or role".to_owned()
     } else {
-        format!("AWS IAM: a policy of the user or role; insert the hosted zone's id of {}", unknown.join(", "))
+        format!(
+            "AWS IAM: a policy of the user or role; insert the hosted zone's id of {}",
+            unknown.join(", ")
+        )
     };
-    vec![Grant { place, text: format!("{policy:#}\n") }]
+    vec![Grant {
+        place,
+        text: format!("{policy:#}\n"),
+    }]
 }
 
 #[cfg(test)]
@@ -115,7 +163,10 @@ mod tests {
             rtype,
             ttl: 60,
         };
-        let records = [record("example.com", RecordType::A), record("example.com", RecordType::Aaaa)];
+        let records = [
+            record("example.com", RecordType::A),
+            record("example.com", RecordType::Aaaa),
+        ];
         let grants = policy(&|_| Some("Z123".to_owned()), &records);
         let policy: serde_json::Value = serde_json::from_str(&grants[0].text).unwrap();
         let change = &policy["Statement"][3];
@@ -125,9 +176,18 @@ mod tests {
             condition["route53:ChangeResourceRecordSetsNormalizedRecordNames"],
             json!(["_quorate.app.example.com", "app.example.com"])
         );
-        assert_eq!(condition["route53:ChangeResourceRecordSetsRecordTypes"], json!(["A", "AAAA", "TXT"]));
-        assert_eq!(condition["route53:ChangeResourceRecordSetsActions"], json!(["CREATE", "DELETE"]));
+        assert_eq!(
+            condition["route53:ChangeResourceRecordSetsRecordTypes"],
+            json!(["A", "AAAA", "TXT"])
+        );
+        assert_eq!(
+            condition["route53:ChangeResourceRecordSetsActions"],
+            json!(["CREATE", "DELETE"])
+        );
         let unknown = super::policy(&|_| None, &records);
-        assert!(unknown[0].place.contains("example.com") && unknown[0].text.contains("ID-OF-example.com"));
+        assert!(
+            unknown[0].place.contains("example.com")
+                && unknown[0].text.contains("ID-OF-example.com")
+        );
     }
 }

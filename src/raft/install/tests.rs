@@ -23,13 +23,27 @@ fn leader(term: u64) -> Vote {
 
 /// The leader of term 1 sends these entries, and has committed up to `committed`.
 fn entries(indexes: RangeInclusive<u64>, committed: u64) -> AppendEntriesRequest<TypeConfig> {
-    let member = Member { site: "a".parse().unwrap(), address: "127.0.0.1:0".to_owned() };
+    let member = Member {
+        site: "a".parse().unwrap(),
+        address: "127.0.0.1:0".to_owned(),
+    };
     let membership = Membership::new(vec![[1].into()], BTreeMap::from([(1, member)])).unwrap();
-    let payload = |index| if index == 0 { EntryPayload::Membership(membership.clone()) } else { EntryPayload::Blank };
+    let payload = |index| {
+        if index == 0 {
+            EntryPayload::Membership(membership.clone())
+        } else {
+            EntryPayload::Blank
+        }
+    };
     AppendEntriesRequest {
         vote: leader(1),
         prev_log_id: indexes.start().checked_sub(1).map(|index| log_id(1, index)),
-        entries: indexes.map(|index| Entry { log_id: log_id(1, index), payload: payload(index) }).collect(),
+        entries: indexes
+            .map(|index| Entry {
+                log_id: log_id(1, index),
+                payload: payload(index),
+            })
+            .collect(),
         leader_commit: Some(log_id(1, committed)),
     }
 }
@@ -38,10 +52,17 @@ fn entries(indexes: RangeInclusive<u64>, committed: u64) -> AppendEntriesRequest
 async fn snapshot(last: u64) -> Snapshot {
     let (raft, _) = test_node::start(3).await;
     let openraft = raft.openraft();
-    openraft.append_entries(entries(0..=last, last)).await.unwrap();
+    openraft
+        .append_entries(entries(0..=last, last))
+        .await
+        .unwrap();
     raft.wait_applied(last, SLOW_SYNC).await.unwrap();
     openraft.trigger().snapshot().await.unwrap();
-    openraft.wait(Some(SLOW_SYNC)).snapshot(log_id(1, last), "it is built").await.unwrap();
+    openraft
+        .wait(Some(SLOW_SYNC))
+        .snapshot(log_id(1, last), "it is built")
+        .await
+        .unwrap();
     openraft.get_snapshot().await.unwrap().unwrap()
 }
 
@@ -55,7 +76,11 @@ struct Follower {
 impl Follower {
     async fn start() -> Self {
         let (raft, disk) = test_node::start(2).await;
-        let follower = Self { raft, disk, installer: Installer::default() };
+        let follower = Self {
+            raft,
+            disk,
+            installer: Installer::default(),
+        };
         follower.append(0, entries(0..=5, 5)).await;
         follower.disk.set_sync(SLOW_SYNC);
         follower
@@ -65,13 +90,19 @@ impl Follower {
     async fn append(&self, moments: u32, request: AppendEntriesRequest<TypeConfig>) {
         sleep(MOMENT * moments).await;
         self.installer.admit(&request).await;
-        assert_eq!(self.raft.openraft().append_entries(request).await.unwrap(), AppendEntriesResponse::Success);
+        assert_eq!(
+            self.raft.openraft().append_entries(request).await.unwrap(),
+            AppendEntriesResponse::Success
+        );
     }
 
     /// The snapshot arrives after so many moments.
     async fn install(&self, moments: u32, vote: Vote, snapshot: Snapshot) -> Vote {
         sleep(MOMENT * moments).await;
-        self.installer.install(self.raft.openraft(), vote, snapshot).await.unwrap()
+        self.installer
+            .install(self.raft.openraft(), vote, snapshot)
+            .await
+            .unwrap()
     }
 
     async fn assert_applied(&self, index: u64) {
@@ -83,7 +114,10 @@ impl Follower {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_ends_among_the_entries_of_a_slow_append() {
     let (snapshot, node) = (snapshot(20).await, Follower::start().await);
-    let ((), vote) = join!(node.append(0, entries(6..=30, 5)), node.install(1, leader(1), snapshot));
+    let ((), vote) = join!(
+        node.append(0, entries(6..=30, 5)),
+        node.install(1, leader(1), snapshot)
+    );
     assert_eq!(vote, leader(1));
     node.assert_applied(20).await;
     node.append(0, entries(31..=31, 31)).await;
@@ -94,9 +128,19 @@ async fn a_snapshot_ends_among_the_entries_of_a_slow_append() {
 async fn a_snapshot_that_ends_after_the_log_is_installed() {
     let (snapshot, node) = (snapshot(20).await, Follower::start().await);
     // A new leader's messages pile up behind the sync of the earlier leader's entries.
-    let heartbeat = AppendEntriesRequest { vote: leader(2), entries: vec![], ..entries(9..=9, 5) };
-    let later = AppendEntriesRequest { prev_log_id: Some(log_id(1, 10)), ..heartbeat.clone() };
-    let more = AppendEntriesRequest { vote: leader(2), ..entries(11..=12, 5) };
+    let heartbeat = AppendEntriesRequest {
+        vote: leader(2),
+        entries: vec![],
+        ..entries(9..=9, 5)
+    };
+    let later = AppendEntriesRequest {
+        prev_log_id: Some(log_id(1, 10)),
+        ..heartbeat.clone()
+    };
+    let more = AppendEntriesRequest {
+        vote: leader(2),
+        ..entries(11..=12, 5)
+    };
     let (.., vote) = join!(
         node.append(0, entries(6..=10, 5)),
         node.append(1, heartbeat),
@@ -127,14 +171,24 @@ async fn entries_wait_for_an_installation_and_heartbeats_do_not() {
     let heartbeat = async {
         sleep(MOMENT * 2).await;
         let began = Instant::now();
-        node.installer.admit(&AppendEntriesRequest { entries: vec![], ..entries(6..=6, 5) }).await;
+        node.installer
+            .admit(&AppendEntriesRequest {
+                entries: vec![],
+                ..entries(6..=6, 5)
+            })
+            .await;
         assert_eq!(began.elapsed(), Duration::ZERO);
     };
     let late = async {
         node.append(2, entries(11..=30, 5)).await;
         assert_eq!(node.disk.installed(), 1, "the snapshot came first");
     };
-    join!(node.append(0, entries(6..=10, 5)), node.install(1, leader(1), snapshot), heartbeat, late);
+    join!(
+        node.append(0, entries(6..=10, 5)),
+        node.install(1, leader(1), snapshot),
+        heartbeat,
+        late
+    );
     node.append(0, entries(31..=31, 31)).await;
     node.assert_applied(31).await;
 }
@@ -142,7 +196,14 @@ async fn entries_wait_for_an_installation_and_heartbeats_do_not() {
 #[tokio::test(start_paused = true)]
 async fn a_replaced_leaders_snapshot_changes_nothing() {
     let (snapshot, node) = (snapshot(8).await, Follower::start().await);
-    node.append(0, AppendEntriesRequest { vote: leader(2), ..entries(6..=10, 5) }).await;
+    node.append(
+        0,
+        AppendEntriesRequest {
+            vote: leader(2),
+            ..entries(6..=10, 5)
+        },
+    )
+    .await;
     assert_eq!(node.install(0, leader(1), snapshot).await, leader(2));
     assert_eq!(node.disk.installed(), 0);
     assert_eq!(node.disk.entries_from(0).len(), 11);
@@ -153,6 +214,13 @@ async fn a_replaced_leaders_snapshot_changes_nothing() {
 async fn openrafts_assertions_are_on() {
     let (snapshot, node) = (snapshot(20).await, Follower::start().await);
     node.append(0, entries(6..=30, 5)).await;
-    let unguarded = node.raft.openraft().install_full_snapshot(leader(1), snapshot).await;
-    assert!(matches!(unguarded, Err(openraft::errors::Fatal::Panicked)), "{unguarded:?}");
+    let unguarded = node
+        .raft
+        .openraft()
+        .install_full_snapshot(leader(1), snapshot)
+        .await;
+    assert!(
+        matches!(unguarded, Err(openraft::errors::Fatal::Panicked)),
+        "{unguarded:?}"
+    );
 }

@@ -32,12 +32,18 @@ impl Acknowledged {
     }
 
     /// Notes an answer to entries, or refuses it if it takes an earlier one back.
-    pub(super) fn check(&self, peer: NodeId, term: u64, answer: AppendResult) -> Result<AppendResult, LostEntry> {
+    pub(super) fn check(
+        &self,
+        peer: NodeId,
+        term: u64,
+        answer: AppendResult,
+    ) -> Result<AppendResult, LostEntry> {
         match &answer {
             Ok(last) => self.note(peer, term, *last),
             Err(StreamAppendError::Conflict(lacking)) => {
                 // What an earlier leader sent may have been replaced since.
-                let was_acknowledged = |(then, index): &(u64, u64)| *then == term && lacking.index() <= *index;
+                let was_acknowledged =
+                    |(then, index): &(u64, u64)| *then == term && lacking.index() <= *index;
                 if self.peers().get(&peer).is_some_and(was_acknowledged) {
                     return Err(LostEntry(lacking.index()));
                 }
@@ -62,14 +68,34 @@ mod tests {
     fn a_peer_cannot_take_back_what_it_acknowledged_in_this_term() {
         let acknowledged = Acknowledged::default();
         let lacks = |peer, term, index| {
-            acknowledged.check(peer, term, Err(StreamAppendError::Conflict(log_id(3, index)))).err()
+            acknowledged
+                .check(
+                    peer,
+                    term,
+                    Err(StreamAppendError::Conflict(log_id(3, index))),
+                )
+                .err()
         };
-        assert_eq!(lacks(2, 3, 7), None, "a new leader searches for the end of its log");
+        assert_eq!(
+            lacks(2, 3, 7),
+            None,
+            "a new leader searches for the end of its log"
+        );
         assert!(acknowledged.check(2, 3, Ok(Some(log_id(3, 7)))).is_ok());
-        assert!(acknowledged.check(2, 3, Ok(Some(log_id(3, 5)))).is_ok(), "a late answer");
+        assert!(
+            acknowledged.check(2, 3, Ok(Some(log_id(3, 5)))).is_ok(),
+            "a late answer"
+        );
 
-        assert_eq!((lacks(2, 3, 7), lacks(2, 3, 6)), (Some(LostEntry(7)), Some(LostEntry(6))));
+        assert_eq!(
+            (lacks(2, 3, 7), lacks(2, 3, 6)),
+            (Some(LostEntry(7)), Some(LostEntry(6)))
+        );
         assert_eq!(lacks(2, 3, 8), None, "it never had this one");
-        assert_eq!((lacks(2, 4, 7), lacks(3, 3, 7)), (None, None), "another term, another peer");
+        assert_eq!(
+            (lacks(2, 4, 7), lacks(3, 3, 7)),
+            (None, None),
+            "another term, another peer"
+        );
     }
 }

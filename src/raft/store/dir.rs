@@ -74,7 +74,9 @@ pub enum OpenError {
     },
     #[error("{file} is whole, but {format}. Keep this directory as it is")]
     Newer { file: PathBuf, format: NewerFormat },
-    #[error("an earlier release wrote the store in {dir}, and its upgrade cannot begin. The store is unchanged")]
+    #[error(
+        "an earlier release wrote the store in {dir}, and its upgrade cannot begin. The store is unchanged"
+    )]
     Upgrade { dir: PathBuf, source: io::Error },
     /// The cluster version is newer than this program knows.
     #[error(transparent)]
@@ -87,29 +89,52 @@ const HINT: &str = "This node must not vote with it. Move the directory away, an
                     `quoratectl member replace`";
 
 pub(crate) fn corrupt(file: &Path, entry: Option<u64>, why: impl fmt::Display) -> OpenError {
-    OpenError::Corrupt { file: file.to_owned(), entry, why: why.to_string(), hint: HINT }
+    OpenError::Corrupt {
+        file: file.to_owned(),
+        entry,
+        why: why.to_string(),
+        hint: HINT,
+    }
 }
 
 pub(crate) fn unreadable(file: &Path, entry: Option<u64>, why: Unreadable) -> OpenError {
     match why {
-        Unreadable::Newer(format) => OpenError::Newer { file: file.to_owned(), format },
+        Unreadable::Newer(format) => OpenError::Newer {
+            file: file.to_owned(),
+            format,
+        },
         Unreadable::Damaged(why) => corrupt(file, entry, why),
     }
 }
 
 /// Creates the store of a new node, durable when it returns. The directory may exist, but must not contain a store.
 pub fn create_store(dir: &Path, cluster: &ClusterId, node: NodeId) -> Result<(), CreateError> {
-    let io = |source| CreateError::Io { dir: dir.to_owned(), source };
+    let io = |source| CreateError::Io {
+        dir: dir.to_owned(),
+        source,
+    };
     fs::create_dir_all(dir).map_err(io)?;
-    if [IDENTITY, META, LOG].iter().any(|name| dir.join(name).exists()) {
+    if [IDENTITY, META, LOG]
+        .iter()
+        .any(|name| dir.join(name).exists())
+    {
         return Err(CreateError::Exists(dir.to_owned()));
     }
     Engine::create(&dir.join(LOG)).map_err(io)?;
     MetaFile::create(&dir.join(META)).map_err(io)?;
     // The identity is written last. A directory without one is not a store, so a power cut leaves no partial store.
     files::sync_dir(dir).map_err(io)?;
-    files::replace(&dir.join(IDENTITY), &write_identity(cluster, node, StoreKey(rand::random()))).map_err(io)?;
-    files::sync_dir(dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."))).map_err(io)
+    files::replace(
+        &dir.join(IDENTITY),
+        &write_identity(cluster, node, StoreKey(rand::random())),
+    )
+    .map_err(io)?;
+    files::sync_dir(
+        dir.parent()
+            .filter(|p| !p.as_os_str().is_empty())
+            .unwrap_or(Path::new(".")),
+    )
+    .map_err(io)
 }
 
 /// A directory that this process has locked, with its identity.
@@ -136,8 +161,14 @@ impl PendingUpgrade {
     /// To be called when the whole store was read, and before a vote, an entry or a snapshot is written.
     pub(crate) fn finish(self) -> Result<(), OpenError> {
         let replaced = files::replace(&self.dir.join(IDENTITY), &self.identity);
-        replaced.map_err(|source| OpenError::Upgrade { dir: self.dir, source })?;
-        info!("the store has format {FORMAT} now, and a copy of the earlier one is in {}", self.copy.display());
+        replaced.map_err(|source| OpenError::Upgrade {
+            dir: self.dir,
+            source,
+        })?;
+        info!(
+            "the store has format {FORMAT} now, and a copy of the earlier one is in {}",
+            self.copy.display()
+        );
         Ok(())
     }
 }
@@ -145,7 +176,10 @@ impl PendingUpgrade {
 impl StoreDir {
     /// Locks the directory and reads its identity.
     pub(crate) fn open(path: &Path) -> Result<Self, OpenError> {
-        let io = |source| OpenError::Io { dir: path.to_owned(), source };
+        let io = |source| OpenError::Io {
+            dir: path.to_owned(),
+            source,
+        };
         let identity_file = path.join(IDENTITY);
         let bytes = match fs::read(&identity_file) {
             Ok(bytes) => bytes,
@@ -157,19 +191,35 @@ impl StoreDir {
             }
             Err(e) => return Err(io(e)),
         };
-        let lock = OpenOptions::new().create(true).truncate(false).write(true).open(path.join(LOCK)).map_err(io)?;
-        let lock = Flock::lock(lock, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| match errno {
-            nix::errno::Errno::EWOULDBLOCK => OpenError::Locked(path.to_owned()),
-            other => io(other.into()),
-        })?;
-        let (cluster, node, mut key) = read_identity(&bytes).map_err(|why| unreadable(&identity_file, None, why))?;
+        let lock = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(path.join(LOCK))
+            .map_err(io)?;
+        let lock =
+            Flock::lock(lock, FlockArg::LockExclusiveNonblock).map_err(
+                |(_, errno)| match errno {
+                    nix::errno::Errno::EWOULDBLOCK => OpenError::Locked(path.to_owned()),
+                    other => io(other.into()),
+                },
+            )?;
+        let (cluster, node, mut key) =
+            read_identity(&bytes).map_err(|why| unreadable(&identity_file, None, why))?;
         // A store of format 1a gets its key with the upgrade.
         let lacks_key = key == StoreKey::default();
         if lacks_key {
             key = StoreKey(rand::random());
         }
         let is_earlier = lacks_key || format::frame_version(&bytes) < FORMAT;
-        Ok(Self { path: path.to_owned(), cluster, node, key, lock, is_earlier })
+        Ok(Self {
+            path: path.to_owned(),
+            cluster,
+            node,
+            key,
+            lock,
+            is_earlier,
+        })
     }
 
     /// Keeps a copy if an earlier release wrote the store. To be called before the log is opened.
@@ -180,13 +230,24 @@ impl StoreDir {
             return Ok(None);
         }
         let dir = self.path.clone();
-        let copy = upgrade::keep_copy(&dir).map_err(|source| OpenError::Upgrade { dir: dir.clone(), source })?;
-        Ok(Some(PendingUpgrade { dir, copy, identity: write_identity(&self.cluster, self.node, self.key) }))
+        let copy = upgrade::keep_copy(&dir).map_err(|source| OpenError::Upgrade {
+            dir: dir.clone(),
+            source,
+        })?;
+        Ok(Some(PendingUpgrade {
+            dir,
+            copy,
+            identity: write_identity(&self.cluster, self.node, self.key),
+        }))
     }
 }
 
 pub(super) fn write_identity(cluster: &ClusterId, node: NodeId, key: StoreKey) -> Vec<u8> {
-    let identity = pb::StoreIdentity { cluster: cluster.to_string(), node, key: key.0.to_vec().into() };
+    let identity = pb::StoreIdentity {
+        cluster: cluster.to_string(),
+        node,
+        key: key.0.to_vec().into(),
+    };
     format::write_frame(Kind::Identity, &identity.encode_to_vec())
 }
 
@@ -197,7 +258,11 @@ pub(super) fn read_identity(bytes: &[u8]) -> Result<(ClusterId, NodeId, StoreKey
     let key = if identity.key.is_empty() {
         [0; 16]
     } else {
-        identity.key.as_ref().try_into().map_err(|_| Unreadable::damaged("a wrong key"))?
+        identity
+            .key
+            .as_ref()
+            .try_into()
+            .map_err(|_| Unreadable::damaged("a wrong key"))?
     };
     Ok((cluster, identity.node, StoreKey(key)))
 }

@@ -58,29 +58,47 @@ impl Engine {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         for name in ["db", "conf"] {
             if !dir.join(name).is_file() {
-                return Err(io::Error::new(io::ErrorKind::NotFound, format!("{name} is missing")));
+                return Err(io::Error::new(
+                    io::ErrorKind::NotFound,
+                    format!("{name} is missing"),
+                ));
             }
         }
         Self::open_any(dir)
     }
 
     fn open_any(dir: &Path) -> io::Result<Self> {
-        let config = sled::Config::new().path(dir).cache_capacity(CACHE).flush_every_ms(None);
+        let config = sled::Config::new()
+            .path(dir)
+            .cache_capacity(CACHE)
+            .flush_every_ms(None);
         let began = Instant::now();
         let db = loop {
             // sled panics on some kinds of damage.
-            let opened = catch_unwind(AssertUnwindSafe(|| config.open()))
-                .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the storage engine cannot read it"))?;
+            let opened = catch_unwind(AssertUnwindSafe(|| config.open())).map_err(|_| {
+                io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the storage engine cannot read it",
+                )
+            })?;
             match opened.map_err(to_io) {
                 Ok(db) => break db,
                 // Threads of sled may lock a database for a moment after it was closed.
-                Err(e) if is_locked(&e) && began.elapsed() < RELEASE => thread::sleep(Duration::from_millis(10)),
-                Err(e) if is_locked(&e) => return Err(io::Error::new(io::ErrorKind::WouldBlock, e)),
+                Err(e) if is_locked(&e) && began.elapsed() < RELEASE => {
+                    thread::sleep(Duration::from_millis(10))
+                }
+                Err(e) if is_locked(&e) => {
+                    return Err(io::Error::new(io::ErrorKind::WouldBlock, e));
+                }
                 Err(e) => return Err(e),
             }
         };
         let (file, blobs) = (File::open(dir.join("db"))?, dir.join("blobs"));
-        let blobs_dir = Dir::open(&blobs, OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())?;
+        let blobs_dir = Dir::open(
+            &blobs,
+            OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC,
+            Mode::empty(),
+        )?;
         Ok(Self {
             db: Some(db),
             file,
@@ -97,7 +115,8 @@ impl Engine {
         let mut batch = sled::Batch::default();
         for (index, record) in records {
             for (part, piece) in record.chunks(PIECE).enumerate() {
-                let part = u16::try_from(part).map_err(|_| io::Error::other("the entry is too long"))?;
+                let part =
+                    u16::try_from(part).map_err(|_| io::Error::other("the entry is too long"))?;
                 batch.insert(&key(*index, part)[..], piece);
             }
         }
@@ -105,7 +124,11 @@ impl Engine {
     }
 
     /// Calls `visit` with each record from `from` on, in order, until it returns `false`.
-    pub(crate) fn scan(&self, from: u64, mut visit: impl FnMut(u64, Vec<u8>) -> bool) -> io::Result<()> {
+    pub(crate) fn scan(
+        &self,
+        from: u64,
+        mut visit: impl FnMut(u64, Vec<u8>) -> bool,
+    ) -> io::Result<()> {
         let mut current: Option<(u64, Vec<u8>, u16)> = None;
         for item in self.db().range(key(from, 0)..) {
             let (k, piece) = item.map_err(to_io)?;
@@ -179,7 +202,10 @@ impl Engine {
 
     fn sync_blobs(&self) -> io::Result<()> {
         let mut has_blobs = false;
-        let mut dir = self.blobs_dir.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dir = self
+            .blobs_dir
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         for blob in dir.iter() {
             let blob = blob?;
             let name = OsStr::from_bytes(blob.file_name().to_bytes());
@@ -193,7 +219,11 @@ impl Engine {
             }
             has_blobs = true;
         }
-        if has_blobs { files::sync_dir(&self.blobs) } else { Ok(()) }
+        if has_blobs {
+            files::sync_dir(&self.blobs)
+        } else {
+            Ok(())
+        }
     }
 
     /// Behaves from now on as after a failed write.
@@ -237,7 +267,10 @@ fn parse_key(key: &[u8]) -> io::Result<(u64, u16)> {
     let wrong = || io::Error::new(io::ErrorKind::InvalidData, "a key of the wrong length");
     let (index, part) = key.split_at_checked(8).ok_or_else(wrong)?;
     let index = u64::from_be_bytes(index.try_into().map_err(|_| wrong())?);
-    Ok((index, u16::from_be_bytes(part.try_into().map_err(|_| wrong())?)))
+    Ok((
+        index,
+        u16::from_be_bytes(part.try_into().map_err(|_| wrong())?),
+    ))
 }
 
 /// Whether another process or thread uses the database, which is not damage.
@@ -248,7 +281,9 @@ fn is_locked(error: &io::Error) -> bool {
 fn to_io(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(e) => e,
-        sled::Error::Corruption { .. } => io::Error::new(io::ErrorKind::InvalidData, error.to_string()),
+        sled::Error::Corruption { .. } => {
+            io::Error::new(io::ErrorKind::InvalidData, error.to_string())
+        }
         other => io::Error::other(other.to_string()),
     }
 }

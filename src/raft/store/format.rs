@@ -93,7 +93,9 @@ impl From<FormatError> for Unreadable {
     fn from(error: FormatError) -> Self {
         match error {
             FormatError::Newer(newer) => Self::Newer(newer),
-            FormatError::Magic | FormatError::Length { .. } | FormatError::Checksum => Self::damaged(error),
+            FormatError::Magic | FormatError::Length { .. } | FormatError::Checksum => {
+                Self::damaged(error)
+            }
         }
     }
 }
@@ -135,7 +137,10 @@ pub(crate) fn write_frame_of_version(kind: Kind, version: u32, payload: &[u8]) -
 
 /// The payload of a frame at the beginning of `bytes`. Ignores what follows, which [`read_frame`] refuses.
 pub(crate) fn read_frame_prefix(kind: Kind, bytes: &[u8]) -> Result<&[u8], FormatError> {
-    let short = FormatError::Length { have: bytes.len() as u64, want: FRAME_HEADER as u64 };
+    let short = FormatError::Length {
+        have: bytes.len() as u64,
+        want: FRAME_HEADER as u64,
+    };
     let (head, rest) = bytes.split_at_checked(FRAME_HEADER).ok_or(short)?;
     let (covered, crc) = head.split_at(FRAME_HEADER - 4);
     if covered[..8] != kind.magic() {
@@ -143,7 +148,10 @@ pub(crate) fn read_frame_prefix(kind: Kind, bytes: &[u8]) -> Result<&[u8], Forma
     }
     let want = u64_at(covered, 12);
     let payload = usize::try_from(want).ok().and_then(|n| rest.get(..n));
-    let payload = payload.ok_or(FormatError::Length { have: rest.len() as u64, want })?;
+    let payload = payload.ok_or(FormatError::Length {
+        have: rest.len() as u64,
+        want,
+    })?;
     if checksum(&[covered, payload]) != u32_at(crc, 0) {
         return Err(FormatError::Checksum);
     }
@@ -163,14 +171,23 @@ pub(crate) fn frame_version(frame: &[u8]) -> u32 {
 pub(crate) fn read_frame(kind: Kind, bytes: &[u8]) -> Result<&[u8], FormatError> {
     let payload = read_frame_prefix(kind, bytes)?;
     let want = (FRAME_HEADER + payload.len()) as u64;
-    if bytes.len() as u64 == want { Ok(payload) } else { Err(FormatError::Length { have: bytes.len() as u64, want }) }
+    if bytes.len() as u64 == want {
+        Ok(payload)
+    } else {
+        Err(FormatError::Length {
+            have: bytes.len() as u64,
+            want,
+        })
+    }
 }
 
 /// Encodes an entry as a record. `before` is the previous hash.
 pub(crate) fn write_record(index: u64, before: &Hash, body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(RECORD_HEADER + body.len());
     out.push(RECORD_VERSION);
-    out.extend_from_slice(&checksum(&[&[RECORD_VERSION], &index.to_le_bytes(), before, body]).to_le_bytes());
+    out.extend_from_slice(
+        &checksum(&[&[RECORD_VERSION], &index.to_le_bytes(), before, body]).to_le_bytes(),
+    );
     out.extend_from_slice(before);
     out.extend_from_slice(body);
     out
@@ -178,7 +195,10 @@ pub(crate) fn write_record(index: u64, before: &Hash, body: &[u8]) -> Vec<u8> {
 
 /// Decodes a record into the previous hash and the body of the entry.
 pub(crate) fn read_record(index: u64, bytes: &[u8]) -> Result<(Hash, &[u8]), FormatError> {
-    let short = FormatError::Length { have: bytes.len() as u64, want: RECORD_HEADER as u64 };
+    let short = FormatError::Length {
+        have: bytes.len() as u64,
+        want: RECORD_HEADER as u64,
+    };
     let (head, body) = bytes.split_at_checked(RECORD_HEADER).ok_or(short)?;
     let mut before = NO_HASH;
     before.copy_from_slice(&head[5..]);
@@ -193,7 +213,11 @@ pub(crate) fn read_record(index: u64, bytes: &[u8]) -> Result<(Hash, &[u8]), For
 
 /// The hash of an entry with this body, after an entry with the hash `before`.
 pub(crate) fn chain(before: &Hash, body: &[u8]) -> Hash {
-    Sha256::new().chain_update(before).chain_update(body).finalize().into()
+    Sha256::new()
+        .chain_update(before)
+        .chain_update(body)
+        .finalize()
+        .into()
 }
 
 fn checksum(parts: &[&[u8]]) -> u32 {
@@ -231,7 +255,10 @@ mod tests {
             assert!(read_frame(Kind::Meta, &bad).is_err(), "bit {bit}");
         }
         for length in 0..good.len() {
-            assert!(read_frame(Kind::Meta, &good[..length]).is_err(), "length {length}");
+            assert!(
+                read_frame(Kind::Meta, &good[..length]).is_err(),
+                "length {length}"
+            );
         }
     }
 

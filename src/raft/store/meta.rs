@@ -55,7 +55,11 @@ pub(crate) enum MetaError {
 impl MetaFile {
     /// Creates the file; `path` must not exist.
     pub(crate) fn create(path: &Path) -> io::Result<()> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?;
         let created = Self {
             file,
             #[cfg(test)]
@@ -97,7 +101,10 @@ impl MetaFile {
         let mut bytes = vec![0; SLOT];
         let mut have = 0;
         while have < SLOT {
-            match self.file.read_at(&mut bytes[have..], slot * SLOT as u64 + have as u64)? {
+            match self
+                .file
+                .read_at(&mut bytes[have..], slot * SLOT as u64 + have as u64)?
+            {
                 0 => break,
                 n => have += n,
             }
@@ -143,11 +150,17 @@ pub(super) fn encode(meta: &Meta) -> Vec<u8> {
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Meta, Unreadable> {
     if bytes.len() != SLOT {
-        return Err(FormatError::Length { have: bytes.len() as u64, want: SLOT as u64 }.into());
+        return Err(FormatError::Length {
+            have: bytes.len() as u64,
+            want: SLOT as u64,
+        }
+        .into());
     }
     let payload = read_frame_prefix(Kind::Meta, bytes)?;
     let message = pb::StoreMeta::decode(payload).map_err(Unreadable::damaged)?;
-    let hash = |bytes: &[u8]| Hash::try_from(bytes).map_err(|_| Unreadable::damaged("a hash of the wrong length"));
+    let hash = |bytes: &[u8]| {
+        Hash::try_from(bytes).map_err(|_| Unreadable::damaged("a hash of the wrong length"))
+    };
     Ok(Meta {
         seq: message.seq,
         vote: message.vote.map(wire::vote_from_proto),

@@ -54,13 +54,24 @@ fn open(dir: &Path) -> Result<LogStore, OpenError> {
 fn entry(term: u64, index: u64, size: usize) -> Entry {
     let mut wall = 1_000_000 + index;
     wall += size as u64 % 7;
-    let command = Command { at: LogTime(index), wall, action: Action::Reports(reports(size)) };
-    Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(LoggedCommand::Current(command)) }
+    let command = Command {
+        at: LogTime(index),
+        wall,
+        action: Action::Reports(reports(size)),
+    };
+    Entry {
+        log_id: log_id(term, index),
+        payload: EntryPayload::Normal(LoggedCommand::Current(command)),
+    }
 }
 
 fn reports(size: usize) -> Vec<crate::core::Report> {
-    let one =
-        |n: usize| crate::core::Report { node: 1, seq: n as u64, blind: Some("x".repeat(90)), ..Default::default() };
+    let one = |n: usize| crate::core::Report {
+        node: 1,
+        seq: n as u64,
+        blind: Some("x".repeat(90)),
+        ..Default::default()
+    };
     (0..size / 100).map(one).collect()
 }
 
@@ -70,7 +81,12 @@ async fn append(store: &mut LogStore, entries: Vec<Entry>) {
 
 /// The ids of all entries.
 fn ids(store: &LogStore) -> Vec<LogId> {
-    store.read(0, None, usize::MAX).unwrap().iter().map(|e| e.log_id).collect()
+    store
+        .read(0, None, usize::MAX)
+        .unwrap()
+        .iter()
+        .map(|e| e.log_id)
+        .collect()
 }
 
 fn expected(range: std::ops::RangeInclusive<u64>) -> Vec<LogId> {
@@ -83,31 +99,57 @@ async fn the_log_and_the_vote_survive_a_restart() {
     let mut store = dir.open();
     append(&mut store, (0..50).map(|i| entry(1, i, 0)).collect()).await;
     // Longer than a piece of an entry, a page of sled and half a message to a peer.
-    append(&mut store, vec![entry(1, 50, 900_000), entry(1, 51, 900_000)]).await;
+    append(
+        &mut store,
+        vec![entry(1, 50, 900_000), entry(1, 51, 900_000)],
+    )
+    .await;
     store.save_vote(&Vote::new_committed(3, 2)).await.unwrap();
     store.save_committed(Some(log_id(1, 40))).await.unwrap();
     let mut reader = store.get_log_reader().await;
-    assert_eq!(reader.limited_get_log_entries(50, 52).await.unwrap().len(), 1, "the number of bytes is limited");
-    assert_eq!(reader.limited_get_log_entries(50, 52).await.unwrap()[0], entry(1, 50, 900_000));
+    assert_eq!(
+        reader.limited_get_log_entries(50, 52).await.unwrap().len(),
+        1,
+        "the number of bytes is limited"
+    );
+    assert_eq!(
+        reader.limited_get_log_entries(50, 52).await.unwrap()[0],
+        entry(1, 50, 900_000)
+    );
     drop((store, reader));
 
     let mut store = dir.open();
     assert_eq!(ids(&store), expected(0..=51));
-    assert_eq!(store.read_vote().await.unwrap(), Some(Vote::new_committed(3, 2)));
+    assert_eq!(
+        store.read_vote().await.unwrap(),
+        Some(Vote::new_committed(3, 2))
+    );
     assert_eq!(store.read_committed().await.unwrap(), Some(log_id(1, 40)));
-    let blobs = fs::read_dir(dir.path().join(LOG).join("blobs")).unwrap().count();
+    let blobs = fs::read_dir(dir.path().join(LOG).join("blobs"))
+        .unwrap()
+        .count();
     assert_eq!(blobs, 0, "sled created files that it does not sync");
 
     store.truncate_after(Some(log_id(1, 45))).await.unwrap();
     append(&mut store, vec![entry(2, 46, 0)]).await;
     store.purge(log_id(1, 9)).await.unwrap();
     let mut reader = store.get_log_reader().await;
-    assert_eq!(reader.limited_get_log_entries(9, 12).await.unwrap(), [], "a peer must not get entries after a gap");
-    assert_eq!(reader.limited_get_log_entries(10, 12).await.unwrap().len(), 2);
+    assert_eq!(
+        reader.limited_get_log_entries(9, 12).await.unwrap(),
+        [],
+        "a peer must not get entries after a gap"
+    );
+    assert_eq!(
+        reader.limited_get_log_entries(10, 12).await.unwrap().len(),
+        2
+    );
     drop((store, reader));
     let mut store = dir.open();
     let state = store.get_log_state().await.unwrap();
-    assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(1, 9)), Some(log_id(2, 46))));
+    assert_eq!(
+        (state.last_purged_log_id, state.last_log_id),
+        (Some(log_id(1, 9)), Some(log_id(2, 46)))
+    );
     assert_eq!(ids(&store)[0], log_id(1, 10));
 
     // The log continues after a snapshot that is newer than its last entry.
@@ -123,11 +165,20 @@ async fn the_log_and_the_vote_survive_a_restart() {
 async fn a_missing_store_is_never_created_on_start() {
     let dir = tempfile::tempdir().unwrap();
     assert!(matches!(open(dir.path()), Err(OpenError::Missing(_))));
-    assert!(matches!(open(&dir.path().join("absent")), Err(OpenError::Missing(_))));
+    assert!(matches!(
+        open(&dir.path().join("absent")),
+        Err(OpenError::Missing(_))
+    ));
     create_store(dir.path(), &cluster(), 1).unwrap();
-    assert!(matches!(create_store(dir.path(), &cluster(), 1), Err(CreateError::Exists(_))));
+    assert!(matches!(
+        create_store(dir.path(), &cluster(), 1),
+        Err(CreateError::Exists(_))
+    ));
     let store = open(dir.path()).unwrap();
-    assert!(matches!(open(dir.path()), Err(OpenError::Locked(_))), "a second process");
+    assert!(
+        matches!(open(dir.path()), Err(OpenError::Locked(_))),
+        "a second process"
+    );
     drop(store);
     open(dir.path()).unwrap();
 }

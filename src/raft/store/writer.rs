@@ -31,9 +31,16 @@ const COMMITTED_DELAY: Duration = Duration::from_millis(200);
 /// A task for the writer.
 pub(crate) enum Job {
     /// Makes the entries up to `last` durable. The engine already has them.
-    Append { last: LogId, hash: Hash, done: IOFlushed<TypeConfig> },
+    Append {
+        last: LogId,
+        hash: Hash,
+        done: IOFlushed<TypeConfig>,
+    },
     /// Makes a change durable.
-    Change { change: Change, done: oneshot::Sender<io::Result<()>> },
+    Change {
+        change: Change,
+        done: oneshot::Sender<io::Result<()>>,
+    },
     /// Stores the committed index, without hurry.
     Committed(Option<LogId>),
 }
@@ -62,11 +69,17 @@ pub(crate) struct DurableWrites {
 
 impl DurableWrites {
     pub(crate) fn new(key: StoreKey, count: u64) -> Self {
-        Self { key, count: Arc::new(count.into()) }
+        Self {
+            key,
+            count: Arc::new(count.into()),
+        }
     }
 
     pub(crate) fn mark(&self) -> StoreMark {
-        StoreMark { id: self.key.id(), writes: self.count.load(Ordering::Acquire) }
+        StoreMark {
+            id: self.key.id(),
+            writes: self.count.load(Ordering::Acquire),
+        }
     }
 
     pub(crate) fn set(&self, count: u64) {
@@ -81,24 +94,47 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn start(engine: Arc<Engine>, file: MetaFile, meta: Meta, writes: DurableWrites) -> io::Result<Self> {
+    pub(crate) fn start(
+        engine: Arc<Engine>,
+        file: MetaFile,
+        meta: Meta,
+        writes: DurableWrites,
+    ) -> io::Result<Self> {
         let (jobs, queue) = sync_channel(QUEUE);
-        let worker = Worker { engine, file, meta, writes, is_dirty: false, failure: None };
-        let thread = thread::Builder::new().name("quorate-log".to_owned()).spawn(move || worker.run(&queue))?;
-        Ok(Self { jobs: Some(jobs), thread: Some(thread) })
+        let worker = Worker {
+            engine,
+            file,
+            meta,
+            writes,
+            is_dirty: false,
+            failure: None,
+        };
+        let thread = thread::Builder::new()
+            .name("quorate-log".to_owned())
+            .spawn(move || worker.run(&queue))?;
+        Ok(Self {
+            jobs: Some(jobs),
+            thread: Some(thread),
+        })
     }
 
     /// Sends a job to the thread. Blocks while the queue is full.
     pub(crate) fn send(&self, job: Job) -> io::Result<()> {
         let ended = || io::Error::other("the log writer ended");
-        self.jobs.as_ref().ok_or_else(ended)?.send(job).map_err(|_| ended())
+        self.jobs
+            .as_ref()
+            .ok_or_else(ended)?
+            .send(job)
+            .map_err(|_| ended())
     }
 
     /// Makes a change and waits until it is durable.
     pub(crate) async fn change(&self, change: Change) -> io::Result<()> {
         let (done, outcome) = oneshot::channel();
         self.send(Job::Change { change, done })?;
-        outcome.await.map_err(|_| io::Error::other("the log writer ended"))?
+        outcome
+            .await
+            .map_err(|_| io::Error::other("the log writer ended"))?
     }
 }
 
@@ -157,7 +193,12 @@ impl Worker {
             tracing::error!(%why, "the log cannot be written, so this node stops");
             self.failure = Some((*kind, why.clone()));
         }
-        let report = || outcome.clone().map(|_| ()).map_err(|(kind, why)| io::Error::new(kind, why));
+        let report = || {
+            outcome
+                .clone()
+                .map(|_| ())
+                .map_err(|(kind, why)| io::Error::new(kind, why))
+        };
         for job in jobs {
             match job {
                 Job::Append { done, .. } => done.io_completed(report()),
@@ -217,7 +258,9 @@ impl Meta {
         match change {
             Change::Vote(vote) => self.vote = Some(*vote),
             Change::Truncated { last, hash } => (self.last, self.last_hash) = (*last, *hash),
-            Change::Purged { purged, base } => (self.purged, self.base_hash) = (Some(*purged), *base),
+            Change::Purged { purged, base } => {
+                (self.purged, self.base_hash) = (Some(*purged), *base)
+            }
         }
     }
 }
@@ -245,17 +288,34 @@ mod tests {
         for index in 0..200 {
             let (sender, receiver) = TypeConfig::oneshot();
             let done = IOFlushed::signal(sender);
-            jobs.send(Job::Append { last: log_id(1, index), hash: NO_HASH, done }).unwrap();
+            jobs.send(Job::Append {
+                last: log_id(1, index),
+                hash: NO_HASH,
+                done,
+            })
+            .unwrap();
             waiting.push(receiver);
         }
         drop(jobs);
         let writes = DurableWrites::new(StoreKey([7; 16]), before);
-        Worker { engine, file, meta, writes: writes.clone(), is_dirty: false, failure: None }.run(&queue);
+        Worker {
+            engine,
+            file,
+            meta,
+            writes: writes.clone(),
+            is_dirty: false,
+            failure: None,
+        }
+        .run(&queue);
         for outcome in waiting {
             outcome.await.unwrap().unwrap();
         }
         let (_, meta) = MetaFile::open(&meta_path).unwrap();
-        assert_eq!((meta.seq, meta.last), (before + 1, Some(log_id(1, 199))), "one sync for all of them");
+        assert_eq!(
+            (meta.seq, meta.last),
+            (before + 1, Some(log_id(1, 199))),
+            "one sync for all of them"
+        );
         assert_eq!(writes.mark().writes, meta.seq);
     }
 }

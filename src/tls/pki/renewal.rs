@@ -55,8 +55,14 @@ pub struct Renewed {
 /// Issues every certificate in `dir` again, with a new key and the same names.
 pub fn renew(dir: &Path, days: u32) -> Result<Renewal, PkiError> {
     let ca = Ca::load(dir)?;
-    let certificates = issued(dir)?.iter().map(|file| renew_one(&ca, file, days)).collect::<Result<_, _>>()?;
-    Ok(Renewal { ca: None, certificates })
+    let certificates = issued(dir)?
+        .iter()
+        .map(|file| renew_one(&ca, file, days))
+        .collect::<Result<_, _>>()?;
+    Ok(Renewal {
+        ca: None,
+        certificates,
+    })
 }
 
 /// Takes the next step of the CA's replacement. New certificates are valid for `days`, and a new CA for `ca_days`.
@@ -65,7 +71,10 @@ pub fn renew_ca(dir: &Path, days: u32, ca_days: u32) -> Result<Renewal, PkiError
     let ca = Ca::load(dir)?;
     if next_key.exists() {
         rename(&next_key, &dir.join(format!("{CA}.key")))?;
-        return Ok(Renewal { ca: Some(CaStep::Used), ..renew(dir, days)? });
+        return Ok(Renewal {
+            ca: Some(CaStep::Used),
+            ..renew(dir, days)?
+        });
     }
     let trusted = dir.join(format!("{CA}.crt"));
     // A new CA comes last, and issues nothing yet.
@@ -73,59 +82,103 @@ pub fn renew_ca(dir: &Path, days: u32, ca_days: u32) -> Result<Renewal, PkiError
         let (certificate, key) = make_ca(&ca.name, ca_days)?;
         replace(&trusted, &(ca.certificate + &certificate), 0o644)?;
         write_new(&next_key, &key, 0o600)?;
-        return Ok(Renewal { ca: Some(CaStep::Added), certificates: vec![] });
+        return Ok(Renewal {
+            ca: Some(CaStep::Added),
+            certificates: vec![],
+        });
     }
     let mut old = vec![];
     for file in issued(dir)? {
-        let tls = PeerTls::new(ca.certificate.clone(), read(&file)?, read(&file.with_extension("key"))?);
+        let tls = PeerTls::new(
+            ca.certificate.clone(),
+            read(&file)?,
+            read(&file.with_extension("key"))?,
+        );
         if !tls.is_ok_and(|tls| tls.verify().is_ok()) {
             old.push(file);
         }
     }
     if old.is_empty() {
         replace(&trusted, &ca.certificate, 0o644)?;
-        return Ok(Renewal { ca: Some(CaStep::Completed), certificates: vec![] });
+        return Ok(Renewal {
+            ca: Some(CaStep::Completed),
+            certificates: vec![],
+        });
     }
-    let certificates = old.iter().map(|file| renew_one(&ca, file, days)).collect::<Result<_, _>>()?;
-    Ok(Renewal { ca: Some(CaStep::Used), certificates })
+    let certificates = old
+        .iter()
+        .map(|file| renew_one(&ca, file, days))
+        .collect::<Result<_, _>>()?;
+    Ok(Renewal {
+        ca: Some(CaStep::Used),
+        certificates,
+    })
 }
 
 /// The certificates in a directory, except those of CAs.
 fn issued(dir: &Path) -> Result<Vec<PathBuf>, PkiError> {
-    let cannot = |source| PkiError::Io { path: dir.to_owned(), source };
-    let files = fs::read_dir(dir).map_err(cannot)?.map(|entry| entry.map(|entry| entry.path()));
+    let cannot = |source| PkiError::Io {
+        path: dir.to_owned(),
+        source,
+    };
+    let files = fs::read_dir(dir)
+        .map_err(cannot)?
+        .map(|entry| entry.map(|entry| entry.path()));
     let mut files = files.collect::<io::Result<Vec<_>>>().map_err(cannot)?;
-    files.retain(|file| file.extension().is_some_and(|it| it == "crt") && file.file_stem().is_some_and(|it| it != CA));
+    files.retain(|file| {
+        file.extension().is_some_and(|it| it == "crt")
+            && file.file_stem().is_some_and(|it| it != CA)
+    });
     files.sort();
     Ok(files)
 }
 
 fn renew_one(ca: &Ca, file: &Path, days: u32) -> Result<Renewed, PkiError> {
-    let invalid = |why: String| PkiError::Ca { path: file.to_owned(), why };
+    let invalid = |why: String| PkiError::Ca {
+        path: file.to_owned(),
+        why,
+    };
     let text = read(file)?;
-    let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).map_err(|error| invalid(error.to_string()))?;
-    let identity = Identity::from_certificate(&pem.contents).map_err(|error| invalid(error.to_string()))?;
-    let (_, parsed) = X509Certificate::from_der(&pem.contents).map_err(|error| invalid(error.to_string()))?;
+    let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes())
+        .map_err(|error| invalid(error.to_string()))?;
+    let identity =
+        Identity::from_certificate(&pem.contents).map_err(|error| invalid(error.to_string()))?;
+    let (_, parsed) =
+        X509Certificate::from_der(&pem.contents).map_err(|error| invalid(error.to_string()))?;
     let names = parsed.subject_alternative_name().ok().flatten();
-    let names = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {
-        GeneralName::DNSName(name) if !name.ends_with("quorate.internal") => Some((*name).to_owned()),
-        GeneralName::IPAddress(bytes) => address(bytes),
-        _ => None,
-    });
+    let names = names
+        .iter()
+        .flat_map(|names| &names.value.general_names)
+        .filter_map(|name| match name {
+            GeneralName::DNSName(name) if !name.ends_with("quorate.internal") => {
+                Some((*name).to_owned())
+            }
+            GeneralName::IPAddress(bytes) => address(bytes),
+            _ => None,
+        });
     let (_, certificate, key) = ca.sign(&identity, &names.collect::<Vec<_>>(), days)?;
     let key_file = file.with_extension("key");
     // A node that reads the files between these two lines keeps its old certificate, and reads them again.
     replace(&key_file, &key, 0o600)?;
     replace(file, &certificate, 0o644)?;
-    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()).map_err(|e| invalid(e.to_string()))?;
+    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes())
+        .map_err(|e| invalid(e.to_string()))?;
     let expires = expiry(&pem.contents).map_err(|error| invalid(error.to_string()))?;
     let expires = humantime::format_rfc3339_seconds(expires).to_string();
-    Ok(Renewed { owner: identity.to_string(), certificate: file.to_owned(), key: key_file, expires })
+    Ok(Renewed {
+        owner: identity.to_string(),
+        certificate: file.to_owned(),
+        key: key_file,
+        expires,
+    })
 }
 
 fn address(bytes: &[u8]) -> Option<String> {
     let v4 = <[u8; 4]>::try_from(bytes).map(|bytes| std::net::Ipv4Addr::from(bytes).to_string());
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(|bytes| std::net::Ipv6Addr::from(bytes).to_string())).ok()
+    v4.or_else(|_| {
+        <[u8; 16]>::try_from(bytes).map(|bytes| std::net::Ipv6Addr::from(bytes).to_string())
+    })
+    .ok()
 }
 
 /// Replaces a file as a whole.
@@ -138,7 +191,10 @@ fn replace(path: &Path, text: &str, mode: u32) -> Result<(), PkiError> {
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), PkiError> {
-    fs::rename(from, to).map_err(|source| PkiError::Io { path: to.to_owned(), source })
+    fs::rename(from, to).map_err(|source| PkiError::Io {
+        path: to.to_owned(),
+        source,
+    })
 }
 
 #[cfg(test)]
@@ -148,7 +204,10 @@ mod tests {
     /// Whether a certificate is accepted by someone who trusts `ca`.
     fn accepted(dir: &Path, ca: &str, stem: &str) -> bool {
         let text = |suffix| read(&dir.join(format!("{stem}.{suffix}"))).unwrap();
-        PeerTls::new(ca.to_owned(), text("crt"), text("key")).unwrap().verify().is_ok()
+        PeerTls::new(ca.to_owned(), text("crt"), text("key"))
+            .unwrap()
+            .verify()
+            .is_ok()
     }
 
     #[test]
@@ -156,7 +215,13 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path();
         init(dir, &"c".parse().unwrap(), 40).unwrap();
-        issue(dir, &"quorate://c/node/1".parse().unwrap(), &["n1.example.com".into(), "192.0.2.1".into()], 10).unwrap();
+        issue(
+            dir,
+            &"quorate://c/node/1".parse().unwrap(),
+            &["n1.example.com".into(), "192.0.2.1".into()],
+            10,
+        )
+        .unwrap();
         issue(dir, &"quorate://c/admin/ada".parse().unwrap(), &[], 10).unwrap();
         let ca = || read(&dir.join("ca.crt")).unwrap();
         let certificate = |stem: &str| read(&dir.join(format!("{stem}.crt"))).unwrap();
@@ -164,27 +229,61 @@ mod tests {
 
         let renewed = renew(dir, 400).unwrap();
         assert_eq!((renewed.ca, renewed.certificates.len()), (None, 2));
-        assert!(certificate("node-1") != old && accepted(dir, &first, "node-1") && accepted(dir, &first, "admin-ada"));
+        assert!(
+            certificate("node-1") != old
+                && accepted(dir, &first, "node-1")
+                && accepted(dir, &first, "admin-ada")
+        );
         let (_, pem) = x509_parser::pem::parse_x509_pem(certificate("node-1").as_bytes()).unwrap();
-        let names = format!("{:?}", pem.parse_x509().unwrap().subject_alternative_name().unwrap().unwrap().value);
-        assert!(names.contains("n1.example.com") && names.contains("[192, 0, 2, 1]"), "{names}");
+        let names = format!(
+            "{:?}",
+            pem.parse_x509()
+                .unwrap()
+                .subject_alternative_name()
+                .unwrap()
+                .unwrap()
+                .value
+        );
+        assert!(
+            names.contains("n1.example.com") && names.contains("[192, 0, 2, 1]"),
+            "{names}"
+        );
         // No certificate outlives its CA.
         assert!(
-            expiry(&pem.contents).unwrap() < std::time::SystemTime::now() + std::time::Duration::from_hours(41 * 24)
+            expiry(&pem.contents).unwrap()
+                < std::time::SystemTime::now() + std::time::Duration::from_hours(41 * 24)
         );
 
-        assert_eq!(renew_ca(dir, 10, 40).unwrap(), Renewal { ca: Some(CaStep::Added), certificates: vec![] });
+        assert_eq!(
+            renew_ca(dir, 10, 40).unwrap(),
+            Renewal {
+                ca: Some(CaStep::Added),
+                certificates: vec![]
+            }
+        );
         let both = ca();
         assert!(accepted(dir, &both, "node-1"));
         issue(dir, &"quorate://c/viewer/bob".parse().unwrap(), &[], 10).unwrap();
-        assert!(accepted(dir, &first, "viewer-bob"), "the old CA still issues");
+        assert!(
+            accepted(dir, &first, "viewer-bob"),
+            "the old CA still issues"
+        );
 
         let used = renew_ca(dir, 10, 40).unwrap();
-        assert_eq!((used.ca, used.certificates.len(), ca()), (Some(CaStep::Used), 3, both.clone()));
+        assert_eq!(
+            (used.ca, used.certificates.len(), ca()),
+            (Some(CaStep::Used), 3, both.clone())
+        );
         assert!(accepted(dir, &both, "node-1") && !accepted(dir, &first, "node-1"));
 
         assert_eq!(renew_ca(dir, 10, 40).unwrap().ca, Some(CaStep::Completed));
-        assert!(accepted(dir, &ca(), "node-1") && accepted(dir, &ca(), "viewer-bob") && ca() != first);
-        assert_eq!(renew_ca(dir, 10, 40).unwrap().ca, Some(CaStep::Added), "and the next replacement begins");
+        assert!(
+            accepted(dir, &ca(), "node-1") && accepted(dir, &ca(), "viewer-bob") && ca() != first
+        );
+        assert_eq!(
+            renew_ca(dir, 10, 40).unwrap().ca,
+            Some(CaStep::Added),
+            "and the next replacement begins"
+        );
     }
 }

@@ -4,28 +4,68 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AUDIT_LIMIT, Action, Actor, Cause, Epoch, NodeId, RegionName, Response, Rule, ServiceName, Site, Stamp};
+use super::{
+    AUDIT_LIMIT, Action, Actor, Cause, Epoch, NodeId, RegionName, Response, Rule, ServiceName,
+    Site, Stamp,
+};
 
 const OUTCOME_LIMIT: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberAct {
-    Init { members: Vec<(NodeId, Site, String)> },
-    Add { id: NodeId, site: Site, address: String },
-    Promote { id: NodeId },
-    Remove { id: NodeId },
-    Replace { old: NodeId, id: NodeId, site: Site, address: String },
-    Transfer { to: NodeId },
+    Init {
+        members: Vec<(NodeId, Site, String)>,
+    },
+    Add {
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    Promote {
+        id: NodeId,
+    },
+    Remove {
+        id: NodeId,
+    },
+    Replace {
+        old: NodeId,
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    Transfer {
+        to: NodeId,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Act {
-    ApplyService { service: ServiceName },
-    RemoveService { service: ServiceName },
-    Switch { service: ServiceName, to: RegionName, epoch: Epoch, overrides: Vec<Rule>, reason: String },
-    Abort { service: ServiceName, to: RegionName, epoch: Epoch, reason: String },
-    Freeze { service: Option<ServiceName>, reason: String },
-    Unfreeze { service: Option<ServiceName> },
+    ApplyService {
+        service: ServiceName,
+    },
+    RemoveService {
+        service: ServiceName,
+    },
+    Switch {
+        service: ServiceName,
+        to: RegionName,
+        epoch: Epoch,
+        overrides: Vec<Rule>,
+        reason: String,
+    },
+    Abort {
+        service: ServiceName,
+        to: RegionName,
+        epoch: Epoch,
+        reason: String,
+    },
+    Freeze {
+        service: Option<ServiceName>,
+        reason: String,
+    },
+    Unfreeze {
+        service: Option<ServiceName>,
+    },
     Member(MemberAct),
 }
 
@@ -64,13 +104,23 @@ impl Audit {
             self.entries.pop_front();
             self.forgotten += 1;
         }
-        let entry = AuditEntry { at, by: by.clone(), act, outcome: AuditOutcome::of(response), settled: None };
+        let entry = AuditEntry {
+            at,
+            by: by.clone(),
+            act,
+            outcome: AuditOutcome::of(response),
+            settled: None,
+        };
         self.entries.push_back(entry);
     }
 
     pub fn settle(&mut self, at: Stamp, begun: u64, outcome: &AuditOutcome) -> bool {
-        let open = |entry: &&mut AuditEntry| entry.at.index == begun && entry.outcome == AuditOutcome::Begun;
-        let Some(entry) = self.entries.iter_mut().rev().find(open) else { return false };
+        let open = |entry: &&mut AuditEntry| {
+            entry.at.index == begun && entry.outcome == AuditOutcome::Begun
+        };
+        let Some(entry) = self.entries.iter_mut().rev().find(open) else {
+            return false;
+        };
         (entry.outcome, entry.settled) = (outcome.clone().cut(), Some(at));
         true
     }
@@ -97,23 +147,44 @@ impl AuditOutcome {
 impl Act {
     fn of(action: &Action) -> Option<Self> {
         Some(match action {
-            Action::ApplyService { service, .. } => Self::ApplyService { service: service.name.clone() },
-            Action::RemoveService { service } => Self::RemoveService { service: service.clone() },
+            Action::ApplyService { service, .. } => Self::ApplyService {
+                service: service.name.clone(),
+            },
+            Action::RemoveService { service } => Self::RemoveService {
+                service: service.clone(),
+            },
             Action::Authorise(intent) => {
-                let (service, to, epoch) = (intent.service.clone(), intent.to.clone(), intent.epoch);
+                let (service, to, epoch) =
+                    (intent.service.clone(), intent.to.clone(), intent.epoch);
                 match &intent.cause {
-                    Cause::Manual { reason, overrides, .. } => {
+                    Cause::Manual {
+                        reason, overrides, ..
+                    } => {
                         let overrides = overrides.iter().copied().collect();
-                        Self::Switch { service, to, epoch, overrides, reason: reason.clone() }
+                        Self::Switch {
+                            service,
+                            to,
+                            epoch,
+                            overrides,
+                            reason: reason.clone(),
+                        }
                     }
-                    Cause::Abort { reason, .. } => Self::Abort { service, to, epoch, reason: reason.clone() },
+                    Cause::Abort { reason, .. } => Self::Abort {
+                        service,
+                        to,
+                        epoch,
+                        reason: reason.clone(),
+                    },
                     _ => return None,
                 }
             }
-            Action::Freeze { service, freeze } => {
-                Self::Freeze { service: service.clone(), reason: freeze.reason.clone() }
-            }
-            Action::Unfreeze { service } => Self::Unfreeze { service: service.clone() },
+            Action::Freeze { service, freeze } => Self::Freeze {
+                service: service.clone(),
+                reason: freeze.reason.clone(),
+            },
+            Action::Unfreeze { service } => Self::Unfreeze {
+                service: service.clone(),
+            },
             Action::Begin(act) => Self::Member(act.clone()),
             _ => return None,
         })

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Actor, AuditOutcome, ENDPOINTS_LIMIT, Epoch, Intent, LogTime, MemberAct, NameserverLine, RegionName,
-    ReplicationSample, Report, Rule, Service, ServiceName, ServiceState,
+    Actor, AuditOutcome, ENDPOINTS_LIMIT, Epoch, Intent, LogTime, MemberAct, NameserverLine,
+    RegionName, ReplicationSample, Report, Rule, Service, ServiceName, ServiceState,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +93,10 @@ pub enum Refusal {
     #[error("there is no service `{0}`")]
     NoService(ServiceName),
     #[error("service `{service}` has no region `{region}`")]
-    NoRegion { service: ServiceName, region: RegionName },
+    NoRegion {
+        service: ServiceName,
+        region: RegionName,
+    },
     #[error("the service's epoch is {current}, not {expected}: someone switched it meanwhile")]
     Epoch { expected: Epoch, current: Epoch },
     #[error("`{0}` is the active region already")]
@@ -120,7 +123,12 @@ pub enum Refusal {
         "service `{service}` cannot have {record}: service `{by}` has {theirs}, and both would write one fence; put them into \
          one service, or take one of them out"
     )]
-    RecordTaken { service: ServiceName, record: String, by: ServiceName, theirs: String },
+    RecordTaken {
+        service: ServiceName,
+        record: String,
+        by: ServiceName,
+        theirs: String,
+    },
     #[error("epoch {epoch} is under way to `{to}` already")]
     UnderWay { epoch: Epoch, to: RegionName },
 }
@@ -128,7 +136,10 @@ pub enum Refusal {
 impl Refusal {
     pub fn no_move(state: &ServiceState, to: &RegionName) -> Self {
         match &state.open {
-            Some(open) => Self::UnderWay { epoch: open.epoch, to: to.clone() },
+            Some(open) => Self::UnderWay {
+                epoch: open.epoch,
+                to: to.clone(),
+            },
             None => Self::AlreadyActive(to.clone()),
         }
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{
-    Evidence, LoggedRun, NodeId, Opinion, Outcome, Probe, RegionEvidence, RegionName, RuleReading, RunEvidence,
-    SelfCheckEvidence, ServiceState, Sight, Site, State, Vote, digest,
+    Evidence, LoggedRun, NodeId, Opinion, Outcome, Probe, RegionEvidence, RegionName, RuleReading,
+    RunEvidence, SelfCheckEvidence, ServiceState, Sight, Site, State, Vote, digest,
 };
 
 pub fn words(span: Duration) -> String {
@@ -26,9 +26,17 @@ impl State {
     pub fn evidence(&self, state: &ServiceState, rules: Vec<RuleReading>) -> Evidence {
         let of_region = |name: &RegionName| RegionEvidence {
             tally: self.tally(state, name),
-            votes: self.voters.iter().map(|(node, site)| self.vote(*node, site, state, name)).collect(),
+            votes: self
+                .voters
+                .iter()
+                .map(|(node, site)| self.vote(*node, site, state, name))
+                .collect(),
         };
-        let regions = state.service.regions.iter().map(|region| (region.name.clone(), of_region(&region.name)));
+        let regions = state
+            .service
+            .regions
+            .iter()
+            .map(|region| (region.name.clone(), of_region(&region.name)));
         Evidence {
             revision: state.revision,
             electorate: self.voters.clone(),
@@ -44,26 +52,40 @@ impl State {
 
     pub fn sights(&self) -> BTreeMap<NodeId, SelfCheckEvidence> {
         let sight = |(node, site): (&NodeId, &Site)| {
-            let view = self.views.get(node).filter(|view| view.term == self.position.term)?;
+            let view = self
+                .views
+                .get(node)
+                .filter(|view| view.term == self.position.term)?;
             let Sight { controls, peers } = view.sight.clone().unwrap_or_default();
-            Some((*node, SelfCheckEvidence { site: site.clone(), blind: view.blind.clone(), controls, peers }))
+            Some((
+                *node,
+                SelfCheckEvidence {
+                    site: site.clone(),
+                    blind: view.blind.clone(),
+                    controls,
+                    peers,
+                },
+            ))
         };
         self.voters.iter().filter_map(sight).collect()
     }
 
     fn vote(&self, node: NodeId, site: &Site, state: &ServiceState, region: &RegionName) -> Vote {
         let view = self.views.get(&node);
-        let runs = self.held(node, state, region).enumerate().filter_map(|(probe, (_, held))| {
-            let held = held?;
-            Some(RunEvidence {
-                probe,
-                outcome: held.outcome,
-                count: held.count,
-                term: view.map_or(0, |view| view.term),
-                index: held.index,
-                reason: held.reason.clone(),
-            })
-        });
+        let runs = self
+            .held(node, state, region)
+            .enumerate()
+            .filter_map(|(probe, (_, held))| {
+                let held = held?;
+                Some(RunEvidence {
+                    probe,
+                    outcome: held.outcome,
+                    count: held.count,
+                    term: view.map_or(0, |view| view.term),
+                    index: held.index,
+                    reason: held.reason.clone(),
+                })
+            });
         Vote {
             node,
             site: site.clone(),
@@ -79,14 +101,28 @@ impl State {
         state: &'a ServiceState,
         region: &RegionName,
     ) -> impl Iterator<Item = (&'a Probe, Option<&'a LoggedRun>)> {
-        let i = state.service.regions.iter().position(|of| of.name == *region);
-        let probes = i.map(|i| state.service.regions[i].probes.iter().zip(&state.endpoints[i])).into_iter().flatten();
+        let i = state
+            .service
+            .regions
+            .iter()
+            .position(|of| of.name == *region);
+        let probes = i
+            .map(|i| {
+                state.service.regions[i]
+                    .probes
+                    .iter()
+                    .zip(&state.endpoints[i])
+            })
+            .into_iter()
+            .flatten();
         let view = self.views.get(&node);
         probes.map(move |(probe, id)| (probe, view.and_then(|view| view.runs.get(id))))
     }
 
     fn reason(&self, node: NodeId, state: &ServiceState, region: &RegionName) -> String {
-        let Some(view) = self.views.get(&node) else { return "has not reported yet".into() };
+        let Some(view) = self.views.get(&node) else {
+            return "has not reported yet".into();
+        };
         if view.term != self.position.term {
             return "has not reported since the election".into();
         }
@@ -98,10 +134,16 @@ impl State {
         for (probe, held) in self.held(node, state, region) {
             match held {
                 None => return "has not probed it yet".into(),
-                Some(_) if silent > state.ttl(probe) => return format!("silent for {}", words(silent)),
+                Some(_) if silent > state.ttl(probe) => {
+                    return format!("silent for {}", words(silent));
+                }
                 Some(held) if held.outcome == Outcome::Fail => {
                     let fall = state.service.policy.fall;
-                    return format!("{} of {fall} failures: {}", held.count.min(fall), held.reason);
+                    return format!(
+                        "{} of {fall} failures: {}",
+                        held.count.min(fall),
+                        held.reason
+                    );
                 }
                 Some(held) if held.opinion != Opinion::Up => {
                     return format!("{} of {} successes", held.count, state.service.policy.rise);

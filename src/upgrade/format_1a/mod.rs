@@ -33,9 +33,10 @@ pub use self::service::*;
 pub use self::state::*;
 pub use self::switch::*;
 use super::format_1b::{
-    AUDIT_LIMIT, Actor, DriftPolicy, ENDPOINTS_LIMIT, EndpointId, Epoch, Failback, GateUnknown, HISTORY, Hash, Invalid,
-    Lag, LogTime, LoggedRun, NameserverLine, NodeId, Opinion, Outcome, Position, Probe, Quorum, Record, Region,
-    RegionName, Replica, ReplicationSample, RrSet, RuleOutcome, Run, RunEvidence, SAMPLE_TTL, SelfCheckEvidence,
-    ServiceName, Site, Stamp, Table, Tally, Thresholds, Verdict, Window, conflict, digest, instant, is_default,
-    open_window, seal, stored_as_text,
+    AUDIT_LIMIT, Actor, DriftPolicy, ENDPOINTS_LIMIT, EndpointId, Epoch, Failback, GateUnknown,
+    HISTORY, Hash, Invalid, Lag, LogTime, LoggedRun, NameserverLine, NodeId, Opinion, Outcome,
+    Position, Probe, Quorum, Record, Region, RegionName, Replica, ReplicationSample, RrSet,
+    RuleOutcome, Run, RunEvidence, SAMPLE_TTL, SelfCheckEvidence, ServiceName, Site, Stamp, Table,
+    Tally, Thresholds, Verdict, Window, conflict, digest, instant, is_default, open_window, seal,
+    stored_as_text,
 };

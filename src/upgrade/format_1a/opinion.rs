@@ -58,7 +58,12 @@ impl View {
     ) {
         let continues = match report.base {
             None => report.seq > self.seq,
-            Some(base) => self.term == term && base == self.seq && report.seq > base && self.vouched_for(report),
+            Some(base) => {
+                self.term == term
+                    && base == self.seq
+                    && report.seq > base
+                    && self.vouched_for(report)
+            }
         };
         if !continues {
             return;
@@ -69,11 +74,19 @@ impl View {
             held.clear();
         }
         let full = report.base.is_none();
-        let mut runs = if full { BTreeMap::new() } else { std::mem::take(&mut held) };
+        let mut runs = if full {
+            BTreeMap::new()
+        } else {
+            std::mem::take(&mut held)
+        };
         for run in &report.runs {
-            let Some(thresholds) = thresholds(run.endpoint) else { continue };
-            let before =
-                runs.remove(&run.endpoint).or_else(|| held.remove(&run.endpoint).filter(|held| held.continues_as(run)));
+            let Some(thresholds) = thresholds(run.endpoint) else {
+                continue;
+            };
+            let before = runs.remove(&run.endpoint).or_else(|| {
+                held.remove(&run.endpoint)
+                    .filter(|held| held.continues_as(run))
+            });
             let opinion = before.map_or_else(Opinion::default, |held| held.opinion);
             let opinion = opinion.after(run.outcome, run.count, thresholds);
             runs.insert(run.endpoint, hold(run, opinion, index, now));
@@ -81,21 +94,34 @@ impl View {
         for lost in &report.lost {
             runs.remove(lost);
         }
-        let sight = report.sight.clone().or_else(|| self.sight.take().filter(|_| !full));
+        let sight = report
+            .sight
+            .clone()
+            .or_else(|| self.sight.take().filter(|_| !full));
         let logged = LogTime(now.0.saturating_sub(report.waited));
-        *self = Self { seq: report.seq, term, logged, blind: report.blind.clone(), runs, sight };
+        *self = Self {
+            seq: report.seq,
+            term,
+            logged,
+            blind: report.blind.clone(),
+            runs,
+            sight,
+        };
     }
 
     fn vouched_for(&self, report: &Report) -> bool {
         let named = |endpoint: &EndpointId| {
-            report.lost.contains(endpoint) || report.runs.iter().any(|run| run.endpoint == *endpoint)
+            report.lost.contains(endpoint)
+                || report.runs.iter().any(|run| run.endpoint == *endpoint)
         };
         let named = if report.runs.is_empty() && report.lost.is_empty() {
             0
         } else {
             self.runs.keys().filter(|endpoint| named(endpoint)).count()
         };
-        self.blind.is_some() || report.blind.is_some() || self.runs.len() - named <= report.unchanged as usize
+        self.blind.is_some()
+            || report.blind.is_some()
+            || self.runs.len() - named <= report.unchanged as usize
     }
 }
 

@@ -8,8 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cause, DriftPolicy, Failback, GateUnknown, Intent, Invalid, LogTime, Region, RegionName, RuleOutcome, ServiceName,
-    ServiceState, State, Verdict, instant, open_window, stored_as_text, words,
+    Cause, DriftPolicy, Failback, GateUnknown, Intent, Invalid, LogTime, Region, RegionName,
+    RuleOutcome, ServiceName, ServiceState, State, Verdict, instant, open_window, stored_as_text,
+    words,
 };
 
 const BREAKER_LEAST: usize = 3;
@@ -77,8 +78,18 @@ pub struct RuleReading {
 
 impl RuleReading {
     pub fn new(rule: Rule, pass: bool, figure: impl Into<String>) -> Self {
-        let outcome = if pass { RuleOutcome::Pass } else { RuleOutcome::Fail };
-        Self { rule, outcome, figure: figure.into(), clears_at: None, overridden: false }
+        let outcome = if pass {
+            RuleOutcome::Pass
+        } else {
+            RuleOutcome::Fail
+        };
+        Self {
+            rule,
+            outcome,
+            figure: figure.into(),
+            clears_at: None,
+            overridden: false,
+        }
     }
 
     fn timed(rule: Rule, now: LogTime, until: LogTime, over: &str) -> Self {
@@ -86,7 +97,10 @@ impl RuleReading {
             return Self::new(rule, true, over);
         }
         let figure = format!("{} left", words(until.since(now)));
-        Self { clears_at: Some(until), ..Self::new(rule, false, figure) }
+        Self {
+            clears_at: Some(until),
+            ..Self::new(rule, false, figure)
+        }
     }
 
     pub fn permits(&self) -> bool {
@@ -96,8 +110,12 @@ impl RuleReading {
 
 impl State {
     pub fn assess(&self, intent: &Intent) -> Vec<RuleReading> {
-        let Some(service) = self.services.get(&intent.service) else { return vec![] };
-        let Some(to) = service.service.region(&intent.to) else { return vec![] };
+        let Some(service) = self.services.get(&intent.service) else {
+            return vec![];
+        };
+        let Some(to) = service.service.region(&intent.to) else {
+            return vec![];
+        };
         let mut readings = match intent.cause {
             Cause::Adopt | Cause::Revise { .. } => vec![],
             Cause::Failover => {
@@ -116,7 +134,11 @@ impl State {
                 readings
             }
             Cause::Manual { .. } => {
-                let mut readings = vec![self.candidate_up(service, to), self.cooldown(service), drift(service)];
+                let mut readings = vec![
+                    self.candidate_up(service, to),
+                    self.cooldown(service),
+                    drift(service),
+                ];
                 readings.extend(self.gates(service, to));
                 readings
             }
@@ -124,13 +146,18 @@ impl State {
         for reading in &mut readings {
             let lenient = service.service.policy.gate_unknown == GateUnknown::Pass;
             let waived = reading.outcome == RuleOutcome::Unknown && lenient;
-            reading.overridden =
-                reading.outcome != RuleOutcome::Pass && (waived || intent.cause.overrides(reading.rule));
+            reading.overridden = reading.outcome != RuleOutcome::Pass
+                && (waived || intent.cause.overrides(reading.rule));
         }
         readings
     }
 
-    fn automatic(&self, name: &ServiceName, service: &ServiceState, to: &Region) -> Vec<RuleReading> {
+    fn automatic(
+        &self,
+        name: &ServiceName,
+        service: &ServiceState,
+        to: &Region,
+    ) -> Vec<RuleReading> {
         let mut readings = vec![
             self.candidate_up(service, to),
             self.frozen(service),
@@ -145,17 +172,34 @@ impl State {
         readings
     }
 
-    fn verdict_is(&self, rule: Rule, service: &ServiceState, region: &RegionName, wanted: Verdict) -> RuleReading {
+    fn verdict_is(
+        &self,
+        rule: Rule,
+        service: &ServiceState,
+        region: &RegionName,
+        wanted: Verdict,
+    ) -> RuleReading {
         let tally = self.tally(service, region);
-        let (count, word) = if wanted == Verdict::Down { (tally.down, "down") } else { (tally.up, "up") };
-        let figure = format!("{count} of {} sites say {region} is {word}, {} needed", tally.sites, tally.needed);
+        let (count, word) = if wanted == Verdict::Down {
+            (tally.down, "down")
+        } else {
+            (tally.up, "up")
+        };
+        let figure = format!(
+            "{count} of {} sites say {region} is {word}, {} needed",
+            tally.sites, tally.needed
+        );
         RuleReading::new(rule, tally.verdict() == wanted, figure)
     }
 
     fn active_down(&self, service: &ServiceState) -> RuleReading {
         match service.target() {
             Some(active) => self.verdict_is(Rule::ActiveDown, service, active, Verdict::Down),
-            None => RuleReading::new(Rule::ActiveDown, false, "no region is active yet: the record is not adopted"),
+            None => RuleReading::new(
+                Rule::ActiveDown,
+                false,
+                "no region is active yet: the record is not adopted",
+            ),
         }
     }
 
@@ -164,11 +208,17 @@ impl State {
     }
 
     fn frozen(&self, service: &ServiceState) -> RuleReading {
-        match service.frozen.as_ref().map(|freeze| ("service", freeze)).or(self.freeze.as_ref().map(|f| ("cluster", f)))
+        match service
+            .frozen
+            .as_ref()
+            .map(|freeze| ("service", freeze))
+            .or(self.freeze.as_ref().map(|f| ("cluster", f)))
         {
-            Some((what, freeze)) => {
-                RuleReading::new(Rule::Frozen, false, format!("{what} frozen by {}: {}", freeze.by, freeze.reason))
-            }
+            Some((what, freeze)) => RuleReading::new(
+                Rule::Frozen,
+                false,
+                format!("{what} frozen by {}: {}", freeze.by, freeze.reason),
+            ),
             None => RuleReading::new(Rule::Frozen, true, "not frozen"),
         }
     }
@@ -183,10 +233,19 @@ impl State {
 
     fn budget(&self, service: &ServiceState) -> RuleReading {
         let policy = &service.service.policy;
-        let spent: Vec<_> = service.automatic.iter().filter(|at| self.in_window(**at, policy.budget_window)).collect();
-        let figure =
-            format!("{} of {} automatic switches in {}", spent.len(), policy.budget, words(policy.budget_window));
-        let mut reading = RuleReading::new(Rule::Budget, spent.len() < policy.budget as usize, figure);
+        let spent: Vec<_> = service
+            .automatic
+            .iter()
+            .filter(|at| self.in_window(**at, policy.budget_window))
+            .collect();
+        let figure = format!(
+            "{} of {} automatic switches in {}",
+            spent.len(),
+            policy.budget,
+            words(policy.budget_window)
+        );
+        let mut reading =
+            RuleReading::new(Rule::Budget, spent.len() < policy.budget as usize, figure);
         if !reading.permits() {
             reading.clears_at = spent.first().map(|at| at.after(policy.budget_window));
         }
@@ -201,13 +260,25 @@ impl State {
         let leaving: Vec<&RegionName> = self
             .services
             .values()
-            .filter_map(|service| service.target().filter(|active| service.verdict(active) == Verdict::Down))
+            .filter_map(|service| {
+                service
+                    .target()
+                    .filter(|active| service.verdict(active) == Verdict::Down)
+            })
             .collect();
         let regions: BTreeSet<_> = leaving.iter().collect();
         let all = self.services.len();
         let open = leaving.len() >= BREAKER_LEAST && leaving.len() * 2 > all && regions.len() > 1;
-        let figure = format!("{} of {all} services want to leave {} regions", leaving.len(), regions.len());
-        let figure = if open { format!("{figure}: the fault is probably ours; {name} stays") } else { figure };
+        let figure = format!(
+            "{} of {all} services want to leave {} regions",
+            leaving.len(),
+            regions.len()
+        );
+        let figure = if open {
+            format!("{figure}: the fault is probably ours; {name} stays")
+        } else {
+            figure
+        };
         RuleReading::new(Rule::Breaker, !open, figure)
     }
 
@@ -218,8 +289,11 @@ impl State {
         let failing = self.failing_dependencies(service, from);
         let there = self.failing_dependencies(service, &to.name);
         let shared: Vec<_> = failing.intersection(&there).copied().collect();
-        let figure =
-            if shared.is_empty() { "none fails in both".into() } else { format!("{} in both", shared.join(", ")) };
+        let figure = if shared.is_empty() {
+            "none fails in both".into()
+        } else {
+            format!("{} in both", shared.join(", "))
+        };
         RuleReading::new(Rule::SharedDependency, shared.is_empty(), figure)
     }
 
@@ -227,7 +301,11 @@ impl State {
         match service.verdicts.get(&to.name) {
             Some(standing) if standing.verdict == Verdict::Up => {
                 let until = standing.since.after(service.service.policy.dwell);
-                let over = format!("{} up for {}", to.name, words(self.log_time.since(standing.since)));
+                let over = format!(
+                    "{} up for {}",
+                    to.name,
+                    words(self.log_time.since(standing.since))
+                );
                 RuleReading::timed(Rule::Dwell, self.log_time, until, &over)
             }
             _ => RuleReading::new(Rule::Dwell, false, format!("{} is not up", to.name)),
@@ -241,10 +319,16 @@ impl State {
         }
         if self.wall == 0 {
             let unknown = RuleReading::new(Rule::Window, false, "no wall time is known yet");
-            return RuleReading { outcome: RuleOutcome::Unknown, ..unknown };
+            return RuleReading {
+                outcome: RuleOutcome::Unknown,
+                ..unknown
+            };
         }
         let Some((open, until)) = open_window(windows, self.wall) else {
-            let next = windows.iter().filter_map(|window| window.opens_after(self.wall)).min();
+            let next = windows
+                .iter()
+                .filter_map(|window| window.opens_after(self.wall))
+                .min();
             let figure = next.map_or_else(
                 || "all maintenance windows are over".into(),
                 |at| format!("none open, the next at {}", instant(at)),
@@ -252,9 +336,16 @@ impl State {
             return RuleReading::new(Rule::Window, true, figure);
         };
         let left = Duration::from_millis(until.saturating_sub(self.wall));
-        let figure = format!("`{open}` is open until {}, {} left", instant(until), words(left));
+        let figure = format!(
+            "`{open}` is open until {}, {} left",
+            instant(until),
+            words(left)
+        );
         let clears_at = Some(self.log_time.after(left));
-        RuleReading { clears_at, ..RuleReading::new(Rule::Window, false, figure) }
+        RuleReading {
+            clears_at,
+            ..RuleReading::new(Rule::Window, false, figure)
+        }
     }
 }
 
@@ -263,7 +354,11 @@ fn failback(service: &ServiceState) -> RuleReading {
     RuleReading::new(
         Rule::Failback,
         automatic,
-        if automatic { "automatic" } else { "manual: `quoratectl switch start`" },
+        if automatic {
+            "automatic"
+        } else {
+            "manual: `quoratectl switch start`"
+        },
     )
 }
 

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DriftPolicy, Failback, GateUnknown, Quorum, Record, Region, RegionName, ServiceName, Window};
+use super::{
+    DriftPolicy, Failback, GateUnknown, Quorum, Record, Region, RegionName, ServiceName, Window,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {

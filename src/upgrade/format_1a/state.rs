@@ -6,8 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Audit, Calm, EndpointId, Epoch, Freeze, Gauged, HISTORY, Hash, LogTime, NodeId, Opinion, Position, Probe, Record,
-    Refusal, RegionName, RrSet, Service, ServiceName, Site, Stamp, Switch, Tally, Verdict, View, is_default, seal,
+    Audit, Calm, EndpointId, Epoch, Freeze, Gauged, HISTORY, Hash, LogTime, NodeId, Opinion,
+    Position, Probe, Record, Refusal, RegionName, RrSet, Service, ServiceName, Site, Stamp, Switch,
+    Tally, Verdict, View, is_default, seal,
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,20 +66,34 @@ pub struct Standing {
 
 impl ServiceState {
     pub fn target(&self) -> Option<&RegionName> {
-        self.open.as_ref().map(|open| &open.to).or(self.active.as_ref())
+        self.open
+            .as_ref()
+            .map(|open| &open.to)
+            .or(self.active.as_ref())
     }
 
     pub fn before_open(&self) -> Result<&RegionName, Refusal> {
-        let open = self.open.as_ref().ok_or(Refusal::NothingToAbort(self.epoch))?;
-        self.active.as_ref().filter(|active| **active != open.to).ok_or(Refusal::NothingToGoBackTo(open.epoch))
+        let open = self
+            .open
+            .as_ref()
+            .ok_or(Refusal::NothingToAbort(self.epoch))?;
+        self.active
+            .as_ref()
+            .filter(|active| **active != open.to)
+            .ok_or(Refusal::NothingToGoBackTo(open.epoch))
     }
 
     pub fn verdict(&self, region: &RegionName) -> Verdict {
-        self.verdicts.get(region).map(|standing| standing.verdict).unwrap_or_default()
+        self.verdicts
+            .get(region)
+            .map(|standing| standing.verdict)
+            .unwrap_or_default()
     }
 
     pub fn answers(&self, region: &RegionName) -> Vec<(Record, RrSet)> {
-        let Some(region) = self.service.region(region) else { return vec![] };
+        let Some(region) = self.service.region(region) else {
+            return vec![];
+        };
         let of = |record: &Record| Some((record.clone(), region.rrset(record)?));
         self.service.records.iter().filter_map(of).collect()
     }
@@ -88,13 +103,21 @@ impl ServiceState {
     }
 
     pub fn prefers(&self, region: &RegionName) -> bool {
-        let place = |name: &RegionName| self.service.regions.iter().position(|region| region.name == *name);
+        let place = |name: &RegionName| {
+            self.service
+                .regions
+                .iter()
+                .position(|region| region.name == *name)
+        };
         let target = self.target().and_then(place);
         target.is_some_and(|target| place(region).is_some_and(|place| place < target))
     }
 
     pub fn ttl(&self, probe: &Probe) -> Duration {
-        self.service.policy.opinion_ttl.unwrap_or(probe.interval * 3 + probe.timeout)
+        self.service
+            .policy
+            .opinion_ttl
+            .unwrap_or(probe.interval * 3 + probe.timeout)
     }
 
     pub fn keep(&mut self, switch: Switch) {
@@ -106,7 +129,9 @@ impl ServiceState {
 
     /// The hash of the last ended switch.
     pub fn head(&self) -> Option<Hash> {
-        let next = |previous: Option<Hash>, switch| Some(seal(&self.service.name, previous.as_ref(), switch));
+        let next = |previous: Option<Hash>, switch| {
+            Some(seal(&self.service.name, previous.as_ref(), switch))
+        };
         self.history.iter().fold(self.anchor.clone(), next)
     }
 
@@ -144,7 +169,9 @@ impl State {
             for (region, ids) in of.endpoints.iter().enumerate() {
                 count += ids.len();
                 let known = |(probe, id): (usize, &EndpointId)| {
-                    self.endpoints.get(id).is_some_and(|at| (&at.0, at.1, at.2) == (name, region, probe))
+                    self.endpoints
+                        .get(id)
+                        .is_some_and(|at| (&at.0, at.1, at.2) == (name, region, probe))
                 };
                 if !ids.iter().enumerate().all(known) {
                     return Err(format!("an endpoint of service `{name}` is another's"));
@@ -163,37 +190,93 @@ impl State {
     }
 
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        Tally::count(&self.site_opinions(service, region), service.service.policy.quorum)
+        Tally::count(
+            &self.site_opinions(service, region),
+            service.service.policy.quorum,
+        )
     }
 
-    pub fn site_opinions(&self, service: &ServiceState, region: &RegionName) -> BTreeMap<&Site, Opinion> {
+    pub fn site_opinions(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeMap<&Site, Opinion> {
         let mut by_site: BTreeMap<&Site, Vec<Opinion>> = BTreeMap::new();
         for (node, site) in &self.voters {
-            by_site.entry(site).or_default().push(self.node_opinion(*node, service, region));
+            by_site
+                .entry(site)
+                .or_default()
+                .push(self.node_opinion(*node, service, region));
         }
-        by_site.into_iter().map(|(site, opinions)| (site, Opinion::from_nodes(opinions))).collect()
+        by_site
+            .into_iter()
+            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+            .collect()
     }
 
-    pub fn node_opinion(&self, node: NodeId, service: &ServiceState, region: &RegionName) -> Opinion {
-        let Some(view) = self.current_view(node) else { return Opinion::Unknown };
-        let Some((i, region)) = service.service.regions.iter().enumerate().find(|(_, r)| r.name == *region) else {
+    pub fn node_opinion(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Opinion {
+        let Some(view) = self.current_view(node) else {
             return Opinion::Unknown;
         };
-        Opinion::from_probes(region.probes.iter().zip(&service.endpoints[i]).map(|(probe, id)| {
-            let fresh = self.log_time <= view.logged.after(service.ttl(probe));
-            view.runs.get(id).filter(|_| fresh).map_or(Opinion::Unknown, |held| held.opinion)
-        }))
+        let Some((i, region)) = service
+            .service
+            .regions
+            .iter()
+            .enumerate()
+            .find(|(_, r)| r.name == *region)
+        else {
+            return Opinion::Unknown;
+        };
+        Opinion::from_probes(
+            region
+                .probes
+                .iter()
+                .zip(&service.endpoints[i])
+                .map(|(probe, id)| {
+                    let fresh = self.log_time <= view.logged.after(service.ttl(probe));
+                    view.runs
+                        .get(id)
+                        .filter(|_| fresh)
+                        .map_or(Opinion::Unknown, |held| held.opinion)
+                }),
+        )
     }
 
     pub fn current_view(&self, node: NodeId) -> Option<&View> {
         let of_this_term = |view: &View| view.term == self.position.term;
-        self.views.get(&node).filter(|view| of_this_term(view) && view.blind.is_none())
+        self.views
+            .get(&node)
+            .filter(|view| of_this_term(view) && view.blind.is_none())
     }
 
-    pub fn failing_dependencies(&self, service: &ServiceState, region: &RegionName) -> BTreeSet<&str> {
-        let Some(i) = service.service.regions.iter().position(|r| r.name == *region) else { return BTreeSet::new() };
-        let views = self.voters.keys().filter_map(|node| self.current_view(*node));
-        let held = views.flat_map(|view| service.endpoints[i].iter().filter_map(|id| view.runs.get(id)));
-        held.flat_map(|held| held.dependencies.iter().map(String::as_str)).collect()
+    pub fn failing_dependencies(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeSet<&str> {
+        let Some(i) = service
+            .service
+            .regions
+            .iter()
+            .position(|r| r.name == *region)
+        else {
+            return BTreeSet::new();
+        };
+        let views = self
+            .voters
+            .keys()
+            .filter_map(|node| self.current_view(*node));
+        let held = views.flat_map(|view| {
+            service.endpoints[i]
+                .iter()
+                .filter_map(|id| view.runs.get(id))
+        });
+        held.flat_map(|held| held.dependencies.iter().map(String::as_str))
+            .collect()
     }
 }

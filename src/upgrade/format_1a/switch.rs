@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Behind, Epoch, Hash, NameserverLine, NodeId, Opinion, RegionName, Rule, RuleReading, RunEvidence,
-    SelfCheckEvidence, ServiceName, Site, Stamp, Tally,
+    Behind, Epoch, Hash, NameserverLine, NodeId, Opinion, RegionName, Rule, RuleReading,
+    RunEvidence, SelfCheckEvidence, ServiceName, Site, Stamp, Tally,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,9 +22,18 @@ pub enum Cause {
     Adopt,
     Failover,
     Failback,
-    Manual { by: String, reason: String, overrides: BTreeSet<Rule> },
-    Revise { by: String },
-    Abort { by: String, reason: String },
+    Manual {
+        by: String,
+        reason: String,
+        overrides: BTreeSet<Rule>,
+    },
+    Revise {
+        by: String,
+    },
+    Abort {
+        by: String,
+        reason: String,
+    },
 }
 
 impl Cause {

@@ -11,7 +11,13 @@ use crate::upgrade::format_1b::tests::{Step, converted_heads, exactly, replay, s
 use crate::upgrade::format_1b::{self as next, Outcome, Position, Verdict};
 
 const RELEASE: &str = "3003dda";
-const RETIRED: [&str; 5] = ["cooldown", "budget", "breaker", "shared-dependency", "dwell"];
+const RETIRED: [&str; 5] = [
+    "cooldown",
+    "budget",
+    "breaker",
+    "shared-dependency",
+    "dwell",
+];
 
 static STATES: LazyLock<Vec<State>> = LazyLock::new(|| replay!(State, RELEASE));
 
@@ -19,28 +25,49 @@ static STATES: LazyLock<Vec<State>> = LazyLock::new(|| replay!(State, RELEASE));
 fn each_entry_has_the_result_that_the_release_gave_it() {
     // The log is long enough for what the state drops.
     let last = STATES.last().unwrap();
-    assert!(last.audit.forgotten > 0 && last.services.values().any(|service| service.anchor.is_some()));
+    assert!(
+        last.audit.forgotten > 0
+            && last
+                .services
+                .values()
+                .any(|service| service.anchor.is_some())
+    );
 }
 
 /// The same JSON with these keys and variants renamed, at any depth.
 fn renamed(value: Value, names: &[(&str, &str)]) -> Value {
-    let name = |old: String| names.iter().find(|(from, _)| *from == old).map_or(old, |(_, to)| (*to).to_owned());
+    let name = |old: String| {
+        names
+            .iter()
+            .find(|(from, _)| *from == old)
+            .map_or(old, |(_, to)| (*to).to_owned())
+    };
     match value {
         Value::String(text) => name(text).into(),
         Value::Array(items) => items.into_iter().map(|item| renamed(item, names)).collect(),
-        Value::Object(fields) => fields.into_iter().map(|(key, field)| (name(key), renamed(field, names))).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(key, field)| (name(key), renamed(field, names)))
+            .collect(),
         other => other,
     }
 }
 
 fn drop_retired(list: Option<&mut Value>) {
     if let Some(Value::Array(items)) = list {
-        items.retain(|item| !RETIRED.iter().any(|rule| item == rule || item["rule"] == *rule));
+        items.retain(|item| {
+            !RETIRED
+                .iter()
+                .any(|rule| item == rule || item["rule"] == *rule)
+        });
     }
 }
 
 fn expected_switch(switch: &Switch) -> Value {
-    let mut switch = renamed(json!(switch), &[("figure", "detail"), ("sight", "self_checks")]);
+    let mut switch = renamed(
+        json!(switch),
+        &[("figure", "detail"), ("sight", "self_checks")],
+    );
     drop_retired(switch.pointer_mut("/evidence/rules"));
     drop_retired(switch.pointer_mut("/cause/Manual/overrides"));
     switch
@@ -48,7 +75,8 @@ fn expected_switch(switch: &Switch) -> Value {
 
 fn expect_new_policy(service: &mut Value) {
     let policy = service["policy"].as_object_mut().unwrap();
-    policy.retain(|key, _| !["cooldown", "budget", "budget_window", "dwell"].contains(&key.as_str()));
+    policy
+        .retain(|key, _| !["cooldown", "budget", "budget_window", "dwell"].contains(&key.as_str()));
     policy.insert("steady".to_owned(), json!(Duration::from_secs(15)));
 }
 
@@ -65,44 +93,93 @@ fn a_converted_state_has_lost_nothing() {
         let converted = state.to_next();
         assert_eq!(converted.check(), Ok(()));
         let (mut old, new) = (json!(state), json!(converted));
-        for key in ["log_time", "position", "voters", "freeze", "catalogue_at", "next_endpoint", "wall"] {
+        for key in [
+            "log_time",
+            "position",
+            "voters",
+            "freeze",
+            "catalogue_at",
+            "next_endpoint",
+            "wall",
+        ] {
             assert_eq!(old[key], new[key], "{key}");
         }
-        let views = renamed(old["views"].take(), &[("logged", "received_at"), ("sight", "self_check")]);
+        let views = renamed(
+            old["views"].take(),
+            &[("logged", "received_at"), ("sight", "self_check")],
+        );
         assert_eq!(views, new["observations"]);
 
-        let names = [("act", "action"), ("settled", "ended"), ("Member", "Membership"), ("Begun", "Started")];
+        let names = [
+            ("act", "action"),
+            ("settled", "ended"),
+            ("Member", "Membership"),
+            ("Begun", "Started"),
+        ];
         let mut audit = renamed(old["audit"].take(), &names);
         for entry in audit["entries"].as_array_mut().unwrap() {
             expect_field(entry, "/action/Membership/Transfer", "reason", json!(""));
         }
         assert_eq!(audit, new["audit"]);
 
-        assert!(state.retired.iter().eq(converted.removed.iter().map(|(name, removed)| (name, &removed.epoch))));
-        let heads = converted.removed.iter().filter_map(|(name, removed)| Some((name, removed.head.as_ref()?)));
+        assert!(
+            state.retired.iter().eq(converted
+                .removed
+                .iter()
+                .map(|(name, removed)| (name, &removed.epoch)))
+        );
+        let heads = converted
+            .removed
+            .iter()
+            .filter_map(|(name, removed)| Some((name, removed.head.as_ref()?)));
         assert!(state.anchors.iter().eq(heads));
 
         assert!(state.services.keys().eq(converted.services.keys()));
         for (name, service) in &state.services {
-            let (old, new) = (&mut old["services"][name.to_string()], &new["services"][name.to_string()]);
+            let (old, new) = (
+                &mut old["services"][name.to_string()],
+                &new["services"][name.to_string()],
+            );
             expect_new_policy(&mut old["service"]);
-            let kept = "service source revision endpoints epoch active frozen written drift anchor files";
+            let kept =
+                "service source revision endpoints epoch active frozen written drift anchor files";
             for key in kept.split(' ') {
                 assert_eq!(old[key], new[key], "{key} of {name}");
             }
             assert_eq!(old["trouble"], new["stalled"]);
-            assert_eq!(renamed(old["gauges"].take(), &[("gauge", "sample")]), new["replication_samples"]);
-            assert_eq!(json!(service.open.as_ref().map(expected_switch)), new["open"]);
-            assert_eq!(service.history.iter().map(expected_switch).collect::<Value>(), new["history"]);
+            assert_eq!(
+                renamed(old["gauges"].take(), &[("gauge", "sample")]),
+                new["replication_samples"]
+            );
+            assert_eq!(
+                json!(service.open.as_ref().map(expected_switch)),
+                new["open"]
+            );
+            assert_eq!(
+                service
+                    .history
+                    .iter()
+                    .map(expected_switch)
+                    .collect::<Value>(),
+                new["history"]
+            );
 
             let new = &converted.services[name];
             assert_eq!(new.has_foreign_values, service.drift.is_some());
-            let last_automatic = service.switches().find(|switch| switch.cause.is_automatic());
-            assert_eq!(new.recent.automatic.back(), last_automatic.map(|switch| &switch.authorised.at));
+            let last_automatic = service
+                .switches()
+                .find(|switch| switch.cause.is_automatic());
+            assert_eq!(
+                new.recent.automatic.back(),
+                last_automatic.map(|switch| &switch.authorised.at)
+            );
             for (region, standing) in &service.verdicts {
                 assert_eq!(new.verdict(region), standing.verdict);
                 let since = |verdict| (standing.verdict == verdict).then_some(standing.since);
-                assert_eq!((new.up_since(region), new.down_since(region)), (since(Verdict::Up), since(Verdict::Down)));
+                assert_eq!(
+                    (new.up_since(region), new.down_since(region)),
+                    (since(Verdict::Up), since(Verdict::Down))
+                );
             }
         }
     }
@@ -112,12 +189,25 @@ fn a_converted_state_has_lost_nothing() {
 #[test]
 fn the_states_have_everything_that_could_be_lost() {
     let services = || STATES.iter().flat_map(|state| state.services.values());
-    assert!(STATES.iter().any(|state| state.freeze.is_some()) && STATES.iter().any(|state| !state.anchors.is_empty()));
-    assert!(services().any(|service| service.open.is_some()) && services().any(|service| service.frozen.is_some()));
-    assert!(services().any(|service| service.drift.is_some()) && services().any(|service| service.trouble.is_some()));
+    assert!(
+        STATES.iter().any(|state| state.freeze.is_some())
+            && STATES.iter().any(|state| !state.anchors.is_empty())
+    );
+    assert!(
+        services().any(|service| service.open.is_some())
+            && services().any(|service| service.frozen.is_some())
+    );
+    assert!(
+        services().any(|service| service.drift.is_some())
+            && services().any(|service| service.trouble.is_some())
+    );
     assert!(services().any(|service| !service.gauges.is_empty()));
     let audit = json!(STATES.last().unwrap().to_next().audit).to_string();
-    assert!(RETIRED.iter().all(|rule| audit.contains(&format!("\"{rule}\""))));
+    assert!(
+        RETIRED
+            .iter()
+            .all(|rule| audit.contains(&format!("\"{rule}\"")))
+    );
 }
 
 #[test]
@@ -131,7 +221,9 @@ fn a_converted_command_says_the_same() {
         ("begun", "started"),
     ];
     for step in steps(RELEASE) {
-        let Step::Entry { command, .. } = step else { continue };
+        let Step::Entry { command, .. } = step else {
+            continue;
+        };
         let command: Command = exactly(&command);
         let mut expected = renamed(json!(command), &names);
         if let Some(apply) = expected.pointer_mut("/a/Audited/action/ApplyService") {
@@ -140,7 +232,12 @@ fn a_converted_command_says_the_same() {
             apply["confirmed"] = json!("");
         }
         drop_retired(expected.pointer_mut("/a/Audited/action/Authorise/cause/Manual/overrides"));
-        expect_field(&mut expected, "/a/Audited/action/MembershipChangeStarted/Transfer", "reason", json!(""));
+        expect_field(
+            &mut expected,
+            "/a/Audited/action/MembershipChangeStarted/Transfer",
+            "reason",
+            json!(""),
+        );
         let has_drift = expected["a"]["Drift"]["text"].is_string();
         expect_field(&mut expected, "/a/Drift", "is_foreign", json!(has_drift));
         assert_eq!(json!(command.to_next()), expected);
@@ -150,7 +247,14 @@ fn a_converted_command_says_the_same() {
 #[test]
 fn the_chains_keep_their_heads_in_the_core() {
     for state in STATES.iter().step_by(8) {
-        assert_eq!(converted_heads(state), state.services.values().map(ServiceState::head).collect::<Vec<_>>());
+        assert_eq!(
+            converted_heads(state),
+            state
+                .services
+                .values()
+                .map(ServiceState::head)
+                .collect::<Vec<_>>()
+        );
     }
 }
 
@@ -163,15 +267,29 @@ fn a_state_fits_only_its_own_format() {
 
 /// Applies an action in the term after that of `before`.
 fn apply_later(state: &mut next::State, before: &State, action: next::Action) -> bool {
-    let position = Position { term: before.position.term + 1, index: state.position.index + 1 };
-    state.apply(position, &next::Command { at: state.log_time, wall: 0, action })
+    let position = Position {
+        term: before.position.term + 1,
+        index: state.position.index + 1,
+    };
+    state.apply(
+        position,
+        &next::Command {
+            at: state.log_time,
+            wall: 0,
+            action,
+        },
+    )
 }
 
 /// Every voter reports that the probes of one region fail, and that all others pass.
 fn outage(state: &next::State, region: &next::RegionName) -> next::Action {
     let run = |(endpoint, probe): (&next::EndpointId, &next::EndpointState)| next::Run {
         endpoint: *endpoint,
-        outcome: if probe.region == *region { Outcome::Fail } else { Outcome::Pass },
+        outcome: if probe.region == *region {
+            Outcome::Fail
+        } else {
+            Outcome::Pass
+        },
         number: 1,
         count: 10,
         before: None,
@@ -193,8 +311,13 @@ fn a_region_that_never_passes_after_the_conversion_fails_over() {
     for before in STATES.iter().filter(|state| state.freeze.is_none()) {
         for (name, service) in &before.services {
             let (regions, policy) = (&service.service.regions, &service.service.policy);
-            let Some(active) = service.target() else { continue };
-            let other = regions.iter().find(|region| region.name != *active).unwrap();
+            let Some(active) = service.target() else {
+                continue;
+            };
+            let other = regions
+                .iter()
+                .find(|region| region.name != *active)
+                .unwrap();
             if service.frozen.is_some() || !policy.windows.is_empty() || other.dynamodb.is_some() {
                 continue;
             }
@@ -207,7 +330,10 @@ fn a_region_that_never_passes_after_the_conversion_fails_over() {
             }
             let intent = state.services[name].next_intent(&other.name, next::Cause::Failover);
             let rules = state.check_rules(&intent);
-            assert!(apply_later(&mut state, before, next::Action::Authorise(intent)), "{rules:?}");
+            assert!(
+                apply_later(&mut state, before, next::Action::Authorise(intent)),
+                "{rules:?}"
+            );
             assert_eq!(state.services[name].epoch, service.epoch.next());
             failovers += 1;
         }

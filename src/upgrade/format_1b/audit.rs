@@ -19,12 +19,30 @@ pub struct Actor {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipChange {
-    Init { members: Vec<(NodeId, Site, String)> },
-    Add { id: NodeId, site: Site, address: String },
-    Promote { id: NodeId },
-    Remove { id: NodeId },
-    Replace { old: NodeId, id: NodeId, site: Site, address: String },
-    Transfer { to: NodeId, reason: String },
+    Init {
+        members: Vec<(NodeId, Site, String)>,
+    },
+    Add {
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    Promote {
+        id: NodeId,
+    },
+    Remove {
+        id: NodeId,
+    },
+    Replace {
+        old: NodeId,
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    Transfer {
+        to: NodeId,
+        reason: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,13 +131,23 @@ impl Audit {
             self.entries.pop_front();
             self.forgotten += 1;
         }
-        self.entries.push_back(AuditEntry { at, by: by.clone(), action, outcome: outcome.bounded(), ended: None });
+        self.entries.push_back(AuditEntry {
+            at,
+            by: by.clone(),
+            action,
+            outcome: outcome.bounded(),
+            ended: None,
+        });
     }
 
     /// Records how the action of entry `started` ended. False if the entry is gone or has its outcome already.
     pub fn record_end(&mut self, at: Stamp, started: u64, outcome: AuditOutcome) -> bool {
-        let is_open = |entry: &&mut AuditEntry| entry.at.index == started && entry.outcome == AuditOutcome::Started;
-        let Some(entry) = self.entries.iter_mut().rev().find(is_open) else { return false };
+        let is_open = |entry: &&mut AuditEntry| {
+            entry.at.index == started && entry.outcome == AuditOutcome::Started
+        };
+        let Some(entry) = self.entries.iter_mut().rev().find(is_open) else {
+            return false;
+        };
         entry.outcome = outcome.bounded();
         entry.ended = Some(at);
         true
@@ -129,7 +157,9 @@ impl Audit {
 impl AuditOutcome {
     fn bounded(mut self) -> Self {
         match &mut self {
-            Self::Refused(why) | Self::Unknown(why) => why.truncate(why.floor_char_boundary(REASON_LIMIT)),
+            Self::Refused(why) | Self::Unknown(why) => {
+                why.truncate(why.floor_char_boundary(REASON_LIMIT))
+            }
             // A service file can change many records.
             Self::Forbidden(Refusal::Unconfirmed(effect)) => {
                 effect.answers.truncate(3);

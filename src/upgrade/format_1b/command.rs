@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Actor, AuditAction, AuditOutcome, Cause, Effect, Epoch, Hash, Holder, Intent, LogTime, MembershipChange,
-    NameserverLine, NodeId, Record, RegionName, ReplicationSample, Report, RolloutChange, Rule, Sentence, Service,
-    ServiceName, Topic, changed_lines,
+    Actor, AuditAction, AuditOutcome, Cause, Effect, Epoch, Hash, Holder, Intent, LogTime,
+    MembershipChange, NameserverLine, NodeId, Record, RegionName, ReplicationSample, Report,
+    RolloutChange, Rule, Sentence, Service, ServiceName, Topic, changed_lines,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,39 +102,85 @@ pub enum Action {
 
 impl Action {
     /// What the audit log keeps of this action; `None` if no person asked for it. `file` has the present file of each service.
-    pub fn to_audit<'f>(&self, file: impl Fn(&ServiceName) -> Option<&'f str>) -> Option<AuditAction> {
+    pub fn to_audit<'f>(
+        &self,
+        file: impl Fn(&ServiceName) -> Option<&'f str>,
+    ) -> Option<AuditAction> {
         Some(match self {
-            Self::ApplyService { service, source, .. } => {
-                let changes = file(&service.name).map(|old| changed_lines(old, source)).unwrap_or_default();
-                AuditAction::ApplyService { service: service.name.clone(), changes }
+            Self::ApplyService {
+                service, source, ..
+            } => {
+                let changes = file(&service.name)
+                    .map(|old| changed_lines(old, source))
+                    .unwrap_or_default();
+                AuditAction::ApplyService {
+                    service: service.name.clone(),
+                    changes,
+                }
             }
-            Self::RemoveService { service } => AuditAction::RemoveService { service: service.clone() },
-            Self::Authorise(Intent { service, epoch, to, cause }) => {
+            Self::RemoveService { service } => AuditAction::RemoveService {
+                service: service.clone(),
+            },
+            Self::Authorise(Intent {
+                service,
+                epoch,
+                to,
+                cause,
+            }) => {
                 let (service, to, epoch) = (service.clone(), to.clone(), *epoch);
                 match cause {
-                    Cause::Manual { reason, overrides, .. } => {
+                    Cause::Manual {
+                        reason, overrides, ..
+                    } => {
                         let overrides = overrides.iter().map(ToString::to_string).collect();
-                        AuditAction::Switch { service, to, epoch, overrides, reason: reason.clone() }
+                        AuditAction::Switch {
+                            service,
+                            to,
+                            epoch,
+                            overrides,
+                            reason: reason.clone(),
+                        }
                     }
-                    Cause::Abort { reason, .. } => AuditAction::Abort { service, to, epoch, reason: reason.clone() },
+                    Cause::Abort { reason, .. } => AuditAction::Abort {
+                        service,
+                        to,
+                        epoch,
+                        reason: reason.clone(),
+                    },
                     _ => return None,
                 }
             }
             Self::Freeze { service, freeze } => {
                 // The release takes a freeze only from a person, whose reason is a text.
-                let reason = if let Sentence::Text(text) = &freeze.reason { text.clone() } else { String::new() };
-                AuditAction::Freeze { service: service.clone(), reason }
+                let reason = if let Sentence::Text(text) = &freeze.reason {
+                    text.clone()
+                } else {
+                    String::new()
+                };
+                AuditAction::Freeze {
+                    service: service.clone(),
+                    reason,
+                }
             }
-            Self::Unfreeze { service } => AuditAction::Unfreeze { service: service.clone() },
-            Self::Rollout { change: RolloutChange::Complete | RolloutChange::Guard { .. }, .. } => return None,
-            Self::Rollout { service, change } => {
-                AuditAction::Rollout { service: service.clone(), change: change.clone() }
-            }
+            Self::Unfreeze { service } => AuditAction::Unfreeze {
+                service: service.clone(),
+            },
+            Self::Rollout {
+                change: RolloutChange::Complete | RolloutChange::Guard { .. },
+                ..
+            } => return None,
+            Self::Rollout { service, change } => AuditAction::Rollout {
+                service: service.clone(),
+                change: change.clone(),
+            },
             Self::MembershipChangeStarted(change) => AuditAction::Membership(change.clone()),
-            Self::Revoke { holder, reason, .. } => {
-                AuditAction::Revoke { holder: holder.clone(), reason: reason.clone() }
-            }
-            Self::Reinstate { holder } => AuditAction::Reinstate { holder: holder.clone() },
+            Self::Revoke { holder, reason, .. } => AuditAction::Revoke {
+                holder: holder.clone(),
+                reason: reason.clone(),
+            },
+            Self::Reinstate { holder } => AuditAction::Reinstate {
+                holder: holder.clone(),
+            },
             _ => return None,
         })
     }
@@ -168,10 +214,19 @@ impl Response {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     NoService(ServiceName),
-    NoRegion { service: ServiceName, region: RegionName },
-    Epoch { expected: Epoch, current: Epoch },
+    NoRegion {
+        service: ServiceName,
+        region: RegionName,
+    },
+    Epoch {
+        expected: Epoch,
+        current: Epoch,
+    },
     AlreadyActive(RegionName),
-    Rule { rule: Rule, detail: Sentence },
+    Rule {
+        rule: Rule,
+        detail: Sentence,
+    },
     NotOpen(Epoch),
     SwitchOpen(Epoch),
     ActiveRegionRemoved(RegionName),
@@ -180,9 +235,17 @@ pub enum Refusal {
     TooManyEndpoints(usize),
     NothingToAbort(Epoch),
     NothingToGoBackTo(Epoch),
-    RecordConflict { service: ServiceName, record: Box<Record>, owner: ServiceName, owner_record: Box<Record> },
+    RecordConflict {
+        service: ServiceName,
+        record: Box<Record>,
+        owner: ServiceName,
+        owner_record: Box<Record>,
+    },
     Unconfirmed(Effect),
-    UnderWay { epoch: Epoch, to: RegionName },
+    UnderWay {
+        epoch: Epoch,
+        to: RegionName,
+    },
     ImpossibleTime(Duration),
     IsMember(NodeId),
     TooManyRevocations,
@@ -190,7 +253,10 @@ pub enum Refusal {
     NoRollout(ServiceName),
     RolloutUnderWay(RegionName),
     WouldFailBack(RegionName),
-    TooLong { length: usize, limit: usize },
+    TooLong {
+        length: usize,
+        limit: usize,
+    },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,17 +22,25 @@ pub struct AnswerChange {
 impl Effect {
     /// Identifies the effect, so that a caller can confirm it. Empty if nothing changes.
     pub fn digest(&self) -> Hash {
-        if *self == Self::default() { Hash::new() } else { hash(self) }
+        if *self == Self::default() {
+            Hash::new()
+        } else {
+            hash(self)
+        }
     }
 }
 
 impl State {
     /// What applying `service` would change now.
     pub fn effect(&self, service: &Service) -> Effect {
-        let Some(before) = self.services.get(&service.name) else { return Effect::default() };
+        let Some(before) = self.services.get(&service.name) else {
+            return Effect::default();
+        };
         if before.service.observe_only || service.observe_only {
             let has_new_mode = before.service.observe_only != service.observe_only;
-            let target = before.target().filter(|_| has_new_mode && !service.observe_only);
+            let target = before
+                .target()
+                .filter(|_| has_new_mode && !service.observe_only);
             let failback = target.and_then(|target| failback(service, target)).cloned();
             return Effect {
                 failback,
@@ -40,21 +48,37 @@ impl State {
                 ..Effect::default()
             };
         }
-        let Some(target) = before.target() else { return Effect::default() };
+        let Some(target) = before.target() else {
+            return Effect::default();
+        };
         // A file without the target is refused for another reason.
-        let Some(region) = service.region(target) else { return Effect::default() };
+        let Some(region) = service.region(target) else {
+            return Effect::default();
+        };
         let mut dropped = before.answers(target);
         let mut answers = vec![];
         for record in &service.records {
             let place = dropped.iter().position(|(old, _)| old.is_same(record));
             let old = place.map(|place| dropped.remove(place).1);
-            let Some(new) = region.rrset(record) else { continue };
+            let Some(new) = region.rrset(record) else {
+                continue;
+            };
             if old.as_ref() != Some(&new) {
-                answers.push(AnswerChange { record: record.clone(), old, new });
+                answers.push(AnswerChange {
+                    record: record.clone(),
+                    old,
+                    new,
+                });
             }
         }
-        let failback = failback(service, target).filter(|to| failback(&before.service, target) != Some(to));
-        Effect { answers, dropped, failback: failback.cloned(), begins_to_write: None }
+        let failback =
+            failback(service, target).filter(|to| failback(&before.service, target) != Some(to));
+        Effect {
+            answers,
+            dropped,
+            failback: failback.cloned(),
+            begins_to_write: None,
+        }
     }
 }
 

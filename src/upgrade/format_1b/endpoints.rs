@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::{
-    EndpointId, EndpointState, NodeId, Opinion, Outcome, Probe, Run, Service, ServiceName, ServiceState, Site, State,
-    Thresholds,
+    EndpointId, EndpointState, NodeId, Opinion, Outcome, Probe, Run, Service, ServiceName,
+    ServiceState, Site, State, Thresholds,
 };
 
 impl EndpointState {
     /// Whether the probe has passed from a majority of the sites.
     fn is_proven(&self, sites: &BTreeSet<Site>) -> bool {
-        let passed = sites.iter().filter(|site| !self.unproven.contains(*site)).count();
+        let passed = sites
+            .iter()
+            .filter(|site| !self.unproven.contains(*site))
+            .count();
         passed * 2 > sites.len()
     }
 }
@@ -21,7 +24,11 @@ impl State {
     pub fn check(&self) -> Result<(), String> {
         let mut used = BTreeSet::new();
         for (name, state) in &self.services {
-            let probes = state.service.regions.iter().map(|region| region.probes.len());
+            let probes = state
+                .service
+                .regions
+                .iter()
+                .map(|region| region.probes.len());
             if state.service.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
                 return Err(format!("service `{name}` does not fit its own endpoints"));
             }
@@ -31,7 +38,9 @@ impl State {
                         (&found.service, &found.region, &found.probe) == (name, &region.name, probe)
                     };
                     let Some(endpoint) = self.endpoints.get(id).filter(fits) else {
-                        return Err(format!("an endpoint of service `{name}` belongs to another probe"));
+                        return Err(format!(
+                            "an endpoint of service `{name}` belongs to another probe"
+                        ));
                     };
                     used.insert(*id);
                     used.extend(endpoint.replaces);
@@ -50,7 +59,11 @@ impl State {
     }
 
     /// Numbers the endpoints of a new service file. An unchanged probe keeps its number and with it its runs.
-    pub fn number_endpoints(&mut self, before: Option<&ServiceState>, service: &Service) -> Vec<Vec<EndpointId>> {
+    pub fn number_endpoints(
+        &mut self,
+        before: Option<&ServiceState>,
+        service: &Service,
+    ) -> Vec<Vec<EndpointId>> {
         let sites = self.sites();
         let mut numbers = Vec::with_capacity(service.regions.len());
         for region in &service.regions {
@@ -79,9 +92,23 @@ impl State {
                     let replaces = old.and_then(|old| self.proven_ancestor(old, &sites));
                     let id = EndpointId(self.next_endpoint);
                     self.next_endpoint += 1;
-                    let (service, region, probe) = (service.name.clone(), region.name.clone(), probe.clone());
-                    let unproven = if has_moved { BTreeSet::new() } else { sites.clone() };
-                    self.endpoints.insert(id, EndpointState { service, region, probe, unproven, replaces });
+                    let (service, region, probe) =
+                        (service.name.clone(), region.name.clone(), probe.clone());
+                    let unproven = if has_moved {
+                        BTreeSet::new()
+                    } else {
+                        sites.clone()
+                    };
+                    self.endpoints.insert(
+                        id,
+                        EndpointState {
+                            service,
+                            region,
+                            probe,
+                            unproven,
+                            replaces,
+                        },
+                    );
                     id
                 });
                 new_ids.push(id);
@@ -94,15 +121,25 @@ impl State {
     /// The endpoint itself if it is proven, or else the one that it follows.
     fn proven_ancestor(&self, id: EndpointId, sites: &BTreeSet<Site>) -> Option<EndpointId> {
         let endpoint = self.endpoints.get(&id)?;
-        if endpoint.is_proven(sites) { Some(id) } else { endpoint.replaces }
+        if endpoint.is_proven(sites) {
+            Some(id)
+        } else {
+            endpoint.replaces
+        }
     }
 
     /// Forgets the endpoints of a service that no probe needs any more, and their runs.
     pub fn forget_endpoints(&mut self, name: &ServiceName) {
-        let current =
-            self.services.get(name).into_iter().flat_map(|service| service.endpoints.iter().flatten().copied());
+        let current = self
+            .services
+            .get(name)
+            .into_iter()
+            .flat_map(|service| service.endpoints.iter().flatten().copied());
         let current: BTreeSet<EndpointId> = current.collect();
-        let followed = current.iter().filter_map(|id| self.endpoints.get(id)?.replaces).collect::<BTreeSet<_>>();
+        let followed = current
+            .iter()
+            .filter_map(|id| self.endpoints.get(id)?.replaces)
+            .collect::<BTreeSet<_>>();
         let observations = &mut self.observations;
         self.endpoints.retain(|id, endpoint| {
             let stays = endpoint.service != *name || current.contains(id) || followed.contains(id);
@@ -117,10 +154,17 @@ impl State {
 
     /// Notes from where probes have passed. A probe that a quorum has seen pass no longer needs the one that it replaces.
     pub fn prove(&mut self, node: NodeId, runs: &[Run], index: u64) {
-        let Some(site) = self.voters.get(&node).cloned() else { return };
+        let Some(site) = self.voters.get(&node).cloned() else {
+            return;
+        };
         let mut replaced = vec![];
-        for run in runs.iter().filter(|run| run.outcome == Outcome::Pass || run.before.is_some()) {
-            let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else { continue };
+        for run in runs
+            .iter()
+            .filter(|run| run.outcome == Outcome::Pass || run.before.is_some())
+        {
+            let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else {
+                continue;
+            };
             if endpoint.unproven.remove(&site) && endpoint.replaces.is_some() {
                 replaced.push(run.endpoint);
             }
@@ -130,7 +174,11 @@ impl State {
         }
         let sites = self.sites();
         for id in replaced {
-            let Some(endpoint) = self.endpoints.get_mut(&id).filter(|endpoint| endpoint.is_proven(&sites)) else {
+            let Some(endpoint) = self
+                .endpoints
+                .get_mut(&id)
+                .filter(|endpoint| endpoint.is_proven(&sites))
+            else {
                 continue;
             };
             endpoint.replaces = None;
@@ -144,7 +192,11 @@ impl State {
     pub fn change_sites(&mut self, before: &BTreeSet<Site>) {
         let sites = self.sites();
         let added: Vec<&Site> = sites.difference(before).collect();
-        for endpoint in self.endpoints.values_mut().filter(|endpoint| !endpoint.unproven.is_empty()) {
+        for endpoint in self
+            .endpoints
+            .values_mut()
+            .filter(|endpoint| !endpoint.unproven.is_empty())
+        {
             if !endpoint.is_proven(before) {
                 endpoint.unproven.extend(added.iter().copied().cloned());
             }
@@ -158,10 +210,16 @@ impl State {
 
     /// Computes the opinions of a service again after its thresholds changed.
     pub fn refresh_opinions(&mut self, name: &ServiceName) {
-        let Some(service) = self.services.get(name) else { return };
+        let Some(service) = self.services.get(name) else {
+            return;
+        };
         let thresholds = thresholds(service);
         for id in service.endpoints.iter().flatten() {
-            for run in self.observations.values_mut().filter_map(|node| node.runs.get_mut(id)) {
+            for run in self
+                .observations
+                .values_mut()
+                .filter_map(|node| node.runs.get_mut(id))
+            {
                 run.opinion = run.opinion.after(run.outcome, run.count, thresholds);
             }
         }
@@ -174,17 +232,24 @@ impl State {
         id: EndpointId,
         formed: impl Fn(EndpointId, &Probe) -> Opinion,
     ) -> Opinion {
-        let Some(endpoint) = self.endpoints.get(&id) else { return Opinion::Unknown };
+        let Some(endpoint) = self.endpoints.get(&id) else {
+            return Opinion::Unknown;
+        };
         let opinion = formed(id, &endpoint.probe);
         if opinion == Opinion::Up || !endpoint.unproven.contains(site) {
             return opinion;
         }
-        let Some((old_id, old)) = endpoint.replaces.and_then(|id| Some((id, self.endpoints.get(&id)?))) else {
+        let Some((old_id, old)) = endpoint
+            .replaces
+            .and_then(|id| Some((id, self.endpoints.get(&id)?)))
+        else {
             return Opinion::Unknown;
         };
         match formed(old_id, &old.probe) {
             Opinion::Up => Opinion::Up,
-            Opinion::Down if opinion == Opinion::Down && !old.unproven.contains(site) => Opinion::Down,
+            Opinion::Down if opinion == Opinion::Down && !old.unproven.contains(site) => {
+                Opinion::Down
+            }
             Opinion::Down | Opinion::Unknown => Opinion::Unknown,
         }
     }
@@ -193,5 +258,8 @@ impl State {
 /// How many equal observations in a row form an opinion on the service's regions.
 pub fn thresholds(service: &ServiceState) -> Thresholds {
     let policy = &service.service.policy;
-    Thresholds { fall: policy.fall, rise: policy.rise }
+    Thresholds {
+        fall: policy.fall,
+        rise: policy.rise,
+    }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cause, Intent, LagBound, LogTime, Region, RegionName, Rule, RuleResult, Sentence, ServiceName, ServiceState, Stamp,
-    State, Table,
+    Cause, Intent, LagBound, LogTime, Region, RegionName, Rule, RuleResult, Sentence, ServiceName,
+    ServiceState, Stamp, State, Table,
 };
 
 /// For how long (in log time) a sample counts.
@@ -60,7 +60,8 @@ pub struct LoggedSample {
 impl ReplicationSample {
     /// The sample with bounded texts: a provider wrote them, and they are replicated.
     pub fn bounded(mut self) -> Self {
-        let (Replica::Usable(text) | Replica::Unusable(text) | Replica::Unknown(text)) = &mut self.replica;
+        let (Replica::Usable(text) | Replica::Unusable(text) | Replica::Unknown(text)) =
+            &mut self.replica;
         shorten(text);
         if let Lag::Unknown(text) = &mut self.lag {
             shorten(text);
@@ -83,11 +84,21 @@ impl State {
     /// Keeps the samples of tables that some service has.
     pub fn record_replication_samples(&mut self, stamp: Stamp, samples: &[ReplicationSample]) {
         for sample in samples {
-            let Some(state) = self.services.get_mut(&sample.service) else { continue };
-            let has_table = state.service.region(&sample.region).is_some_and(|region| region.dynamodb.is_some());
+            let Some(state) = self.services.get_mut(&sample.service) else {
+                continue;
+            };
+            let has_table = state
+                .service
+                .region(&sample.region)
+                .is_some_and(|region| region.dynamodb.is_some());
             if has_table && state.service.region(&sample.through).is_some() {
-                let logged = LoggedSample { sample: sample.clone().bounded(), stamp };
-                state.replication_samples.insert(sample.region.clone(), logged);
+                let logged = LoggedSample {
+                    sample: sample.clone().bounded(),
+                    stamp,
+                };
+                state
+                    .replication_samples
+                    .insert(sample.region.clone(), logged);
             }
         }
     }
@@ -98,21 +109,35 @@ impl State {
         service: &'a ServiceState,
         region: &RegionName,
     ) -> Result<&'a LoggedSample, Sentence> {
-        let logged = service.replication_samples.get(region).ok_or(Sentence::NotRead)?;
+        let logged = service
+            .replication_samples
+            .get(region)
+            .ok_or(Sentence::NotRead)?;
         if logged.stamp.term != self.position.term {
             return Err(Sentence::NotReadInTerm);
         }
-        if let Some(active) = service.target().filter(|active| **active != logged.sample.through) {
+        if let Some(active) = service
+            .target()
+            .filter(|active| **active != logged.sample.through)
+        {
             return Err(Sentence::NotReadSince(active.clone()));
         }
         let age = self.log_time.since(logged.stamp.at);
-        if age > SAMPLE_TTL { Err(Sentence::LastRead(age)) } else { Ok(logged) }
+        if age > SAMPLE_TTL {
+            Err(Sentence::LastRead(age))
+        } else {
+            Ok(logged)
+        }
     }
 
     /// How far a region's replica lags behind the active region.
     pub fn lag_bound(&self, service: &ServiceState, region: &RegionName) -> LagBound {
         let unknown = |text| LagBound { bound: None, text };
-        let Some(table) = service.service.region(region).and_then(|region| region.dynamodb.as_ref()) else {
+        let Some(table) = service
+            .service
+            .region(region)
+            .and_then(|region| region.dynamodb.as_ref())
+        else {
             return unknown(Sentence::NoTable(region.clone()));
         };
         let logged = match self.current_sample(service, region) {
@@ -126,21 +151,38 @@ impl State {
         let active = &logged.sample.through;
         let (until, age) = match (failing, service.down_since(active)) {
             // The region may have written between this sample and its death.
-            (None, Some(down)) if logged.stamp.at < down => (down, Sentence::OlderThanVerdict(active.clone())),
+            (None, Some(down)) if logged.stamp.at < down => {
+                (down, Sentence::OlderThanVerdict(active.clone()))
+            }
             (None, _) => (logged.stamp.at, Sentence::Old),
-            (Some(failing), Some(down)) if failing.after(detection_time(service, active)) >= down => {
+            (Some(failing), Some(down))
+                if failing.after(detection_time(service, active)) >= down =>
+            {
                 (failing, Sentence::OlderThanOutage)
             }
             // The region served on after its table stopped taking heartbeats, so its later writes count too.
             (Some(_), Some(down)) => (down, Sentence::MuchOlderThanOutage),
             (Some(failing), None) => {
                 let silent = self.log_time.since(failing);
-                (self.log_time, Sentence::OldAndRefused { region: active.clone(), silent })
+                (
+                    self.log_time,
+                    Sentence::OldAndRefused {
+                        region: active.clone(),
+                        silent,
+                    },
+                )
             }
         };
         let bound = until.since(seen);
-        let text = Sentence::Heartbeat { region: table.region.clone(), bound, age: Box::new(age) };
-        LagBound { bound: Some(bound), text }
+        let text = Sentence::Heartbeat {
+            region: table.region.clone(),
+            bound,
+            age: Box::new(age),
+        };
+        LagBound {
+            bound: Some(bound),
+            text,
+        }
     }
 
     /// What a switch away from the active region may lose.
@@ -160,28 +202,51 @@ impl State {
 
     /// The gates of a region; none if it has no table.
     pub fn gates(&self, service: &ServiceState, to: &Region) -> Vec<RuleResult> {
-        let Some(table) = &to.dynamodb else { return vec![] };
-        vec![self.replica_gate(service, to, table), self.lag_gate(service, to)]
+        let Some(table) = &to.dynamodb else {
+            return vec![];
+        };
+        vec![
+            self.replica_gate(service, to, table),
+            self.lag_gate(service, to),
+        ]
     }
 
     fn replica_gate(&self, service: &ServiceState, to: &Region, table: &Table) -> RuleResult {
         let (table, region) = (table.table.clone(), table.region.clone());
-        let why = match self.current_sample(service, &to.name).map(|logged| &logged.sample.replica) {
+        let why = match self
+            .current_sample(service, &to.name)
+            .map(|logged| &logged.sample.replica)
+        {
             Ok(replica @ (Replica::Usable(status) | Replica::Unusable(status))) => {
                 let is_usable = matches!(replica, Replica::Usable(_));
-                let detail = Sentence::Replica { table, region, status: status.clone() };
+                let detail = Sentence::Replica {
+                    table,
+                    region,
+                    status: status.clone(),
+                };
                 return RuleResult::new(Rule::GateReplica, is_usable, detail);
             }
             Ok(Replica::Unknown(why)) => why.into(),
             Err(why) => why,
         };
-        RuleResult::unknown(Rule::GateReplica, Sentence::UnknownReplica { table, region, why: Box::new(why) })
+        RuleResult::unknown(
+            Rule::GateReplica,
+            Sentence::UnknownReplica {
+                table,
+                region,
+                why: Box::new(why),
+            },
+        )
     }
 
     fn lag_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
         let LagBound { bound, text } = self.lag_bound(service, &to.name);
         let limit = service.service.policy.max_replication_lag;
-        let detail = Sentence::Lag { bound, limit, text: Box::new(text) };
+        let detail = Sentence::Lag {
+            bound,
+            limit,
+            text: Box::new(text),
+        };
         match (bound, limit) {
             (Some(bound), Some(limit)) => RuleResult::new(Rule::GateLag, bound <= limit, detail),
             (None, Some(_)) => RuleResult::unknown(Rule::GateLag, detail),
@@ -196,7 +261,12 @@ fn detection_time(service: &ServiceState, region: &RegionName) -> Duration {
     let fall = service.service.policy.fall;
     let slowest = service
         .probes(region)
-        .map(|(probe, _)| probe.interval.saturating_mul(fall).saturating_add(probe.timeout))
+        .map(|(probe, _)| {
+            probe
+                .interval
+                .saturating_mul(fall)
+                .saturating_add(probe.timeout)
+        })
         .max();
     slowest.unwrap_or_default().saturating_add(OUTAGE_SLACK)
 }

@@ -37,14 +37,21 @@ pub struct Invalid {
 
 impl Invalid {
     pub fn new(what: &'static str, text: &str) -> Self {
-        Self { what, text: clip(text, 80) }
+        Self {
+            what,
+            text: clip(text, 80),
+        }
     }
 }
 
 fn parse_name(what: &'static str, text: &str) -> Result<SmolStr, Invalid> {
     let is_allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let has_good_length = (1..=63).contains(&text.len());
-    if has_good_length && text.bytes().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-') {
+    if has_good_length
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+    {
         Ok(text.into())
     } else {
         Err(Invalid::new(what, text))
@@ -87,7 +94,19 @@ name!(GuardName, "guard name");
 
 macro_rules! number {
     ($type:ident, $int:ty) => {
-        #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(
+            Debug,
+            Default,
+            Clone,
+            Copy,
+            PartialEq,
+            Eq,
+            PartialOrd,
+            Ord,
+            Hash,
+            Serialize,
+            Deserialize,
+        )]
         #[serde(transparent)]
         pub struct $type(pub $int);
 

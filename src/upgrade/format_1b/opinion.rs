@@ -120,14 +120,22 @@ impl Opinion {
             any = true;
             all_up &= opinion == Self::Up;
         }
-        if any && all_up { Self::Up } else { Self::Unknown }
+        if any && all_up {
+            Self::Up
+        } else {
+            Self::Unknown
+        }
     }
 
     /// A site's opinion, from those of its nodes: unknown unless they agree.
     pub fn from_nodes(nodes: impl IntoIterator<Item = Self>) -> Self {
         let mut nodes = nodes.into_iter();
         let first = nodes.next().unwrap_or_default();
-        if nodes.all(|opinion| opinion == first) { first } else { Self::Unknown }
+        if nodes.all(|opinion| opinion == first) {
+            first
+        } else {
+            Self::Unknown
+        }
     }
 }
 
@@ -173,7 +181,12 @@ impl NodeObservations {
     ) -> bool {
         let accepted = match report.base {
             None => report.seq > self.seq,
-            Some(base) => self.term == term && base == self.seq && report.seq > base && self.all_runs_covered(report),
+            Some(base) => {
+                self.term == term
+                    && base == self.seq
+                    && report.seq > base
+                    && self.all_runs_covered(report)
+            }
         };
         if !accepted {
             return false;
@@ -184,12 +197,20 @@ impl NodeObservations {
         if new_term || self.blind.is_some() || report.blind.is_some() {
             known.clear();
         }
-        let mut runs = if is_full { BTreeMap::new() } else { std::mem::take(&mut known) };
+        let mut runs = if is_full {
+            BTreeMap::new()
+        } else {
+            std::mem::take(&mut known)
+        };
         for run in &report.runs {
-            let Some(thresholds) = thresholds(run.endpoint) else { continue };
+            let Some(thresholds) = thresholds(run.endpoint) else {
+                continue;
+            };
             let before = match runs.remove(&run.endpoint) {
                 Some(before) => Some(before),
-                None => known.remove(&run.endpoint).filter(|before| before.continues_as(run)),
+                None => known
+                    .remove(&run.endpoint)
+                    .filter(|before| before.continues_as(run)),
             };
             let opinion = before.map_or(Opinion::Unknown, |before| before.opinion);
             let logged = LoggedRun {
@@ -207,10 +228,20 @@ impl NodeObservations {
         for lost in &report.lost {
             runs.remove(lost);
         }
-        let self_check = report.self_check.clone().or_else(|| self.self_check.take().filter(|_| !is_full));
+        let self_check = report
+            .self_check
+            .clone()
+            .or_else(|| self.self_check.take().filter(|_| !is_full));
         // The wait for a quorum counts towards a report's age: a leader that was cut off must not treat it as fresh.
         let received_at = LogTime(now.0.saturating_sub(report.waited));
-        *self = Self { seq: report.seq, term, received_at, blind: report.blind.clone(), runs, self_check };
+        *self = Self {
+            seq: report.seq,
+            term,
+            received_at,
+            blind: report.blind.clone(),
+            runs,
+            self_check,
+        };
         true
     }
 
@@ -220,9 +251,14 @@ impl NodeObservations {
             return true;
         }
         let is_named = |endpoint: &EndpointId| {
-            report.lost.contains(endpoint) || report.runs.iter().any(|run| run.endpoint == *endpoint)
+            report.lost.contains(endpoint)
+                || report.runs.iter().any(|run| run.endpoint == *endpoint)
         };
-        let named = if report.is_heartbeat() { 0 } else { self.runs.keys().filter(|id| is_named(id)).count() };
+        let named = if report.is_heartbeat() {
+            0
+        } else {
+            self.runs.keys().filter(|id| is_named(id)).count()
+        };
         self.runs.len() - named <= report.unchanged as usize
     }
 }

@@ -30,7 +30,10 @@ impl FromStr for DomainName {
 fn is_label(text: &str) -> bool {
     let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-' || c == b'_';
     let has_good_length = (1..=63).contains(&text.len());
-    has_good_length && text.bytes().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-')
+    has_good_length
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
 }
 
 stored_as_text!(DomainName);
@@ -115,7 +118,11 @@ pub struct Record {
 impl Record {
     /// Whether both are the same record, whatever their TTLs.
     pub fn is_same(&self, other: &Self) -> bool {
-        *self == Self { ttl: self.ttl, ..other.clone() }
+        *self
+            == Self {
+                ttl: self.ttl,
+                ..other.clone()
+            }
     }
 }
 
@@ -138,6 +145,9 @@ impl RrSet {
             return self;
         }
         let part = |percent, values| RecordValue::Part(Part { percent, values });
-        Self { values: [part(100 - percent, self.values), part(percent, others)].into(), ..self }
+        Self {
+            values: [part(100 - percent, self.values), part(percent, others)].into(),
+            ..self
+        }
     }
 }

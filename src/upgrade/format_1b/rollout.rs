@@ -8,8 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cause, Epoch, Failback, Guard, GuardName, Intent, Invalid, LogTime, Refusal, RegionName, Response, Rule,
-    RuleOutcome, RuleResult, Sentence, ServiceName, ServiceState, Site, State, Verdict, stored_as_text,
+    Cause, Epoch, Failback, Guard, GuardName, Intent, Invalid, LogTime, Refusal, RegionName,
+    Response, Rule, RuleOutcome, RuleResult, Sentence, ServiceName, ServiceState, Site, State,
+    Verdict, stored_as_text,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,15 +39,31 @@ impl FromStr for Steps {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let steps: Result<Vec<u8>, _> = text.split(',').map(|step| step.trim().trim_end_matches('%').parse()).collect();
-        let rises = |steps: &Vec<u8>| steps.is_sorted_by(|a, b| a < b) && steps[0] > 0 && steps.last() == Some(&100);
-        steps.ok().filter(rises).map(Self).ok_or_else(|| Invalid::new("list of steps", text))
+        let steps: Result<Vec<u8>, _> = text
+            .split(',')
+            .map(|step| step.trim().trim_end_matches('%').parse())
+            .collect();
+        let rises = |steps: &Vec<u8>| {
+            steps.is_sorted_by(|a, b| a < b) && steps[0] > 0 && steps.last() == Some(&100)
+        };
+        steps
+            .ok()
+            .filter(rises)
+            .map(Self)
+            .ok_or_else(|| Invalid::new("list of steps", text))
     }
 }
 
 impl fmt::Display for Steps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(u8::to_string).collect::<Vec<_>>().join(","))
+        f.write_str(
+            &self
+                .0
+                .iter()
+                .map(u8::to_string)
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 }
 
@@ -102,7 +119,8 @@ const GUARD_TTL: u32 = 3;
 impl ServiceState {
     /// The rollout that has not ended.
     pub fn running_rollout(&self) -> Option<&Rollout> {
-        let is_running = |it: &&Rollout| matches!(it.status, RolloutStatus::Running | RolloutStatus::Paused);
+        let is_running =
+            |it: &&Rollout| matches!(it.status, RolloutStatus::Running | RolloutStatus::Paused);
         self.rollout.as_ref().filter(is_running)
     }
 
@@ -117,15 +135,29 @@ impl ServiceState {
     /// What the new region of a rollout gets by the next step; `None` if it gets everything.
     pub fn next_share(&self) -> Option<Share> {
         let rollout = self.running_rollout()?;
-        let percent = rollout.plan.steps.get(rollout.done).filter(|percent| *percent < 100)?;
-        Some(Share { region: rollout.plan.to.clone(), percent })
+        let percent = rollout
+            .plan
+            .steps
+            .get(rollout.done)
+            .filter(|percent| *percent < 100)?;
+        Some(Share {
+            region: rollout.plan.to.clone(),
+            percent,
+        })
     }
 }
 
 impl State {
-    pub fn change_rollout(&mut self, name: &ServiceName, change: &RolloutChange) -> Result<Response, Refusal> {
+    pub fn change_rollout(
+        &mut self,
+        name: &ServiceName,
+        change: &RolloutChange,
+    ) -> Result<Response, Refusal> {
         let now = self.log_time;
-        let service = self.services.get(name).ok_or_else(|| Refusal::NoService(name.clone()))?;
+        let service = self
+            .services
+            .get(name)
+            .ok_or_else(|| Refusal::NoService(name.clone()))?;
         let no_rollout = || Refusal::NoRollout(name.clone());
         let mut rollout = match change {
             RolloutChange::Start(plan) => self.new_rollout(service, plan)?,
@@ -135,17 +167,33 @@ impl State {
             RolloutChange::Start(_) => {}
             RolloutChange::Pause => rollout.status = RolloutStatus::Paused,
             RolloutChange::Resume => rollout.status = RolloutStatus::Running,
-            RolloutChange::Complete if self.is_rollout_over(service) => rollout.status = RolloutStatus::Complete,
+            RolloutChange::Complete if self.is_rollout_over(service) => {
+                rollout.status = RolloutStatus::Complete
+            }
             RolloutChange::Complete => return Err(no_rollout()),
-            RolloutChange::Guard { since, .. } if *since != rollout.since => return Err(no_rollout()),
+            RolloutChange::Guard { since, .. } if *since != rollout.since => {
+                return Err(no_rollout());
+            }
             RolloutChange::Guard { result, .. } => {
-                rollout.guards.insert(result.guard.clone(), (result.clone(), now));
-                rollout.guards.retain(|name, _| service.service.guards.iter().any(|guard| guard.name == *name));
+                rollout
+                    .guards
+                    .insert(result.guard.clone(), (result.clone(), now));
+                rollout.guards.retain(|name, _| {
+                    service
+                        .service
+                        .guards
+                        .iter()
+                        .any(|guard| guard.name == *name)
+                });
             }
         }
         let is_new = service.rollout.as_ref() != Some(&rollout);
         self.service_mut(name)?.rollout = Some(rollout);
-        Ok(if is_new { Response::Done } else { Response::Unchanged })
+        Ok(if is_new {
+            Response::Done
+        } else {
+            Response::Unchanged
+        })
     }
 
     fn new_rollout(&self, service: &ServiceState, plan: &RolloutPlan) -> Result<Rollout, Refusal> {
@@ -154,7 +202,10 @@ impl State {
             return Err(Refusal::RolloutUnderWay(running.plan.to.clone()));
         }
         if service.service.region(to).is_none() {
-            return Err(Refusal::NoRegion { service: name.clone(), region: to.clone() });
+            return Err(Refusal::NoRegion {
+                service: name.clone(),
+                region: to.clone(),
+            });
         }
         if service.is_only_observed() {
             return Err(Refusal::ObserveOnly(name.clone()));
@@ -162,7 +213,10 @@ impl State {
         if let Some(open) = &service.open {
             return Err(Refusal::SwitchOpen(open.epoch));
         }
-        let not_adopted = || Refusal::Rule { rule: Rule::Drift, detail: Sentence::NotAdopted };
+        let not_adopted = || Refusal::Rule {
+            rule: Rule::Drift,
+            detail: Sentence::NotAdopted,
+        };
         let from = service.active.clone().ok_or_else(not_adopted)?;
         if from == *to {
             return Err(Refusal::AlreadyActive(from));
@@ -171,7 +225,14 @@ impl State {
             return Err(Refusal::WouldFailBack(from));
         }
         let (guards, status) = (BTreeMap::new(), RolloutStatus::Running);
-        Ok(Rollout { plan: plan.clone(), from, done: 0, since: self.log_time, status, guards })
+        Ok(Rollout {
+            plan: plan.clone(),
+            from,
+            done: 0,
+            since: self.log_time,
+            status,
+            guards,
+        })
     }
 
     /// What a rollout asks for now: its next step, or the way back.
@@ -183,7 +244,12 @@ impl State {
         }
     }
 
-    fn take_back(&self, service: &ServiceState, rollout: &Rollout, why: Sentence) -> Option<Intent> {
+    fn take_back(
+        &self,
+        service: &ServiceState,
+        rollout: &Rollout,
+        why: Sentence,
+    ) -> Option<Intent> {
         if service.verdict(&rollout.from) == Verdict::Down || self.why_frozen(service).is_some() {
             return None;
         }
@@ -191,7 +257,10 @@ impl State {
     }
 
     fn permitted(&self, intent: Intent) -> Option<Intent> {
-        self.check_rules(&intent).iter().all(RuleResult::permits).then_some(intent)
+        self.check_rules(&intent)
+            .iter()
+            .all(RuleResult::permits)
+            .then_some(intent)
     }
 
     /// Why the new region must not keep its traffic.
@@ -206,17 +275,25 @@ impl State {
         let fails = |guard: &&Guard| match self.guard_outcome(rollout, guard) {
             RuleOutcome::Fail => true,
             // The first results after a step take a moment.
-            RuleOutcome::Unknown => guard.unknown_returns && rollout.guards.contains_key(&guard.name),
+            RuleOutcome::Unknown => {
+                guard.unknown_returns && rollout.guards.contains_key(&guard.name)
+            }
             RuleOutcome::Pass => false,
         };
         let guard = service.service.guards.iter().find(fails)?;
         let (GuardResult { site, detail, .. }, _) = rollout.guards.get(&guard.name)?.clone();
-        Some(Sentence::Guard { guard: guard.name.clone(), region: to.clone(), site, detail })
+        Some(Sentence::Guard {
+            guard: guard.name.clone(),
+            region: to.clone(),
+            site,
+            detail,
+        })
     }
 
     /// The last result of a guard, if it is recent.
     fn guard_outcome(&self, rollout: &Rollout, guard: &Guard) -> RuleOutcome {
-        let is_recent = |at: LogTime| self.log_time <= at.after(guard.interval.saturating_mul(GUARD_TTL));
+        let is_recent =
+            |at: LogTime| self.log_time <= at.after(guard.interval.saturating_mul(GUARD_TTL));
         match rollout.guards.get(&guard.name) {
             Some((result, at)) if is_recent(*at) => result.outcome,
             _ => RuleOutcome::Unknown,
@@ -224,16 +301,31 @@ impl State {
     }
 
     fn next_step(&self, service: &ServiceState, rollout: &Rollout) -> Option<Intent> {
-        let percent = rollout.plan.steps.get(rollout.done).filter(|_| !self.step_waits(service, rollout))?;
-        let to = if percent == 100 { &rollout.plan.to } else { &rollout.from };
+        let percent = rollout
+            .plan
+            .steps
+            .get(rollout.done)
+            .filter(|_| !self.step_waits(service, rollout))?;
+        let to = if percent == 100 {
+            &rollout.plan.to
+        } else {
+            &rollout.from
+        };
         let RolloutPlan { by, reason, .. } = rollout.plan.clone();
         self.permitted(service.next_intent(to, Cause::Rollout { by, reason }))
     }
 
     fn step_waits(&self, service: &ServiceState, rollout: &Rollout) -> bool {
         // Only the results of guards since the last step count.
-        let found = |guard: &Guard| rollout.guards.get(&guard.name).filter(|(_, at)| *at >= rollout.since);
-        let blocks = |guard: &Guard| found(guard).is_none() || self.guard_outcome(rollout, guard) != RuleOutcome::Pass;
+        let found = |guard: &Guard| {
+            rollout
+                .guards
+                .get(&guard.name)
+                .filter(|(_, at)| *at >= rollout.since)
+        };
+        let blocks = |guard: &Guard| {
+            found(guard).is_none() || self.guard_outcome(rollout, guard) != RuleOutcome::Pass
+        };
         rollout.status == RolloutStatus::Paused
             || service.open.is_some()
             || service.drift.is_some()

@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cause, Failback, Freeze, GateUnknown, Intent, Invalid, LogTime, Region, Sentence, ServiceState, State, Verdict,
-    open_window, stored_as_text,
+    Cause, Failback, Freeze, GateUnknown, Intent, Invalid, LogTime, Region, Sentence, ServiceState,
+    State, Verdict, open_window, stored_as_text,
 };
 
 macro_rules! rules {
@@ -80,12 +80,25 @@ pub struct RuleResult {
 
 impl RuleResult {
     pub fn new(rule: Rule, passes: bool, detail: Sentence) -> Self {
-        let outcome = if passes { RuleOutcome::Pass } else { RuleOutcome::Fail };
-        Self { rule, outcome, detail, clears_at: None, overridden: false }
+        let outcome = if passes {
+            RuleOutcome::Pass
+        } else {
+            RuleOutcome::Fail
+        };
+        Self {
+            rule,
+            outcome,
+            detail,
+            clears_at: None,
+            overridden: false,
+        }
     }
 
     pub fn unknown(rule: Rule, detail: Sentence) -> Self {
-        Self { outcome: RuleOutcome::Unknown, ..Self::new(rule, false, detail) }
+        Self {
+            outcome: RuleOutcome::Unknown,
+            ..Self::new(rule, false, detail)
+        }
     }
 
     /// Whether it lets the switch through.
@@ -97,25 +110,44 @@ impl RuleResult {
 impl State {
     /// The answer of every rule that applies to a switch, in the order of the evidence.
     pub fn check_rules(&self, intent: &Intent) -> Vec<RuleResult> {
-        let Some(service) = self.services.get(&intent.service) else { return vec![] };
+        let Some(service) = self.services.get(&intent.service) else {
+            return vec![];
+        };
         // A step of a rollout is about the new region, also while the old one keeps most of the traffic.
-        let step = service.running_rollout().filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
+        let step = service
+            .running_rollout()
+            .filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
         let to = step.map_or(&intent.to, |rollout| &rollout.plan.to);
-        let Some(to) = service.service.region(to) else { return vec![] };
+        let Some(to) = service.service.region(to) else {
+            return vec![];
+        };
         let mut results = match intent.cause {
             Cause::Adopt | Cause::Revise { .. } | Cause::Outside | Cause::Withdraw => return vec![],
             // While the old region has traffic, it has the data too.
             Cause::TakeBack { .. } if service.target() == Some(&to.name) => return vec![],
             Cause::TakeBack { .. } => vec![],
-            Cause::Rollout { .. } => vec![self.candidate_up(service, to), self.frozen(service), drift(service)],
+            Cause::Rollout { .. } => vec![
+                self.candidate_up(service, to),
+                self.frozen(service),
+                drift(service),
+            ],
             Cause::Failover => vec![self.active_down(service)],
             Cause::Failback => vec![failback(service)],
             Cause::Practice { .. } => {
-                vec![self.candidate_up(service, to), self.frozen(service), self.window(service), drift(service)]
+                vec![
+                    self.candidate_up(service, to),
+                    self.frozen(service),
+                    self.window(service),
+                    drift(service),
+                ]
             }
             Cause::Manual { .. } => vec![self.candidate_up(service, to), drift(service)],
             Cause::Abort { .. } => vec![self.candidate_up(service, to)],
-            Cause::Restore { .. } => vec![self.candidate_up(service, to), self.frozen(service), self.window(service)],
+            Cause::Restore { .. } => vec![
+                self.candidate_up(service, to),
+                self.frozen(service),
+                self.window(service),
+            ],
         };
         if intent.cause.is_automatic() {
             results.extend([
@@ -144,29 +176,56 @@ impl State {
         let tally = self.tally(service, active);
         let latest = self.latest_results(service, active);
         if tally.verdict() == Verdict::Down && latest.verdict() == Verdict::Up {
-            return RuleResult::new(Rule::ActiveDown, false, Sentence::ComesBack(active.clone(), latest));
+            return RuleResult::new(
+                Rule::ActiveDown,
+                false,
+                Sentence::ComesBack(active.clone(), latest),
+            );
         }
-        RuleResult::new(Rule::ActiveDown, tally.verdict() == Verdict::Down, Sentence::SitesDown(active.clone(), tally))
+        RuleResult::new(
+            Rule::ActiveDown,
+            tally.verdict() == Verdict::Down,
+            Sentence::SitesDown(active.clone(), tally),
+        )
     }
 
     fn candidate_up(&self, service: &ServiceState, to: &Region) -> RuleResult {
-        let (tally, latest) = (self.tally(service, &to.name), self.latest_results(service, &to.name));
+        let (tally, latest) = (
+            self.tally(service, &to.name),
+            self.latest_results(service, &to.name),
+        );
         if tally.verdict() == Verdict::Up && latest.verdict() == Verdict::Down {
-            return RuleResult::new(Rule::CandidateUp, false, Sentence::BeginsToFail(to.name.clone(), latest));
+            return RuleResult::new(
+                Rule::CandidateUp,
+                false,
+                Sentence::BeginsToFail(to.name.clone(), latest),
+            );
         }
-        RuleResult::new(Rule::CandidateUp, tally.verdict() == Verdict::Up, Sentence::SitesUp(to.name.clone(), tally))
+        RuleResult::new(
+            Rule::CandidateUp,
+            tally.verdict() == Verdict::Up,
+            Sentence::SitesUp(to.name.clone(), tally),
+        )
     }
 
     fn frozen(&self, service: &ServiceState) -> RuleResult {
         let frozen = self.why_frozen(service);
-        RuleResult::new(Rule::Frozen, frozen.is_none(), frozen.unwrap_or(Sentence::NotFrozen))
+        RuleResult::new(
+            Rule::Frozen,
+            frozen.is_none(),
+            frozen.unwrap_or(Sentence::NotFrozen),
+        )
     }
 
     /// Why automatic switches of a service are stopped.
     pub fn why_frozen(&self, service: &ServiceState) -> Option<Sentence> {
         let is_whole_cluster = service.frozen.is_none();
         let Freeze { by, reason } = service.frozen.as_ref().or(self.freeze.as_ref())?.clone();
-        Some(Sentence::Frozen { is_whole_cluster, by, reason: Box::new(reason) })
+        Some(Sentence::Frozen {
+            is_whole_cluster,
+            by,
+            reason: Box::new(reason),
+        })
     }
 
     /// Whether the candidate has been up long enough.
@@ -179,19 +238,36 @@ impl State {
         let at = if *cause == Cause::Failback {
             recent.failback_at(self.log_time, steady, up_since)
         } else {
-            let down_since = service.target().and_then(|active| service.down_since(active));
-            recent.failover_at(self.log_time, steady, up_since, down_since.unwrap_or(self.log_time))
+            let down_since = service
+                .target()
+                .and_then(|active| service.down_since(active));
+            recent.failover_at(
+                self.log_time,
+                steady,
+                up_since,
+                down_since.unwrap_or(self.log_time),
+            )
         };
         // Log time 0 marks a region that was never down.
         let was_never_down = up_since == LogTime::default() && *cause == Cause::Failover;
         // A rollout gave it a part of the traffic: it can have the rest too.
-        let has_traffic = service.share.as_ref().is_some_and(|share| share.region == to.name);
+        let has_traffic = service
+            .share
+            .as_ref()
+            .is_some_and(|share| share.region == to.name);
         if was_never_down || has_traffic || self.log_time >= at {
             return RuleResult::new(Rule::Steady, true, Sentence::Steady(to.name.clone()));
         }
         let (region, left) = (to.name.clone(), at.since(self.log_time));
-        let detail = Sentence::NotSteady { region, left, switches: recent.in_last_hour(self.log_time) };
-        RuleResult { clears_at: Some(at), ..RuleResult::new(Rule::Steady, false, detail) }
+        let detail = Sentence::NotSteady {
+            region,
+            left,
+            switches: recent.in_last_hour(self.log_time),
+        };
+        RuleResult {
+            clears_at: Some(at),
+            ..RuleResult::new(Rule::Steady, false, detail)
+        }
     }
 
     /// Compares the windows with the wall time of the last command.
@@ -205,12 +281,26 @@ impl State {
         }
         if let Some((window, until)) = open_window(windows, self.wall) {
             let left = Duration::from_millis(until.saturating_sub(self.wall));
-            let detail = Sentence::WindowOpen { window: window.clone(), until, left };
+            let detail = Sentence::WindowOpen {
+                window: window.clone(),
+                until,
+                left,
+            };
             let clears_at = Some(self.log_time.after(left));
-            return RuleResult { clears_at, ..RuleResult::new(Rule::Window, false, detail) };
+            return RuleResult {
+                clears_at,
+                ..RuleResult::new(Rule::Window, false, detail)
+            };
         }
-        let next = windows.iter().filter_map(|window| window.opens_after(self.wall)).min();
-        RuleResult::new(Rule::Window, true, next.map_or(Sentence::WindowsOver, Sentence::NextWindow))
+        let next = windows
+            .iter()
+            .filter_map(|window| window.opens_after(self.wall))
+            .min();
+        RuleResult::new(
+            Rule::Window,
+            true,
+            next.map_or(Sentence::WindowsOver, Sentence::NextWindow),
+        )
     }
 }
 
@@ -222,8 +312,15 @@ fn failback(service: &ServiceState) -> RuleResult {
 }
 
 fn drift(service: &ServiceState) -> RuleResult {
-    let drift = service.drift.as_deref().filter(|_| service.has_foreign_values);
-    RuleResult::new(Rule::Drift, drift.is_none(), drift.map_or(Sentence::NoForeignValues, Sentence::from))
+    let drift = service
+        .drift
+        .as_deref()
+        .filter(|_| service.has_foreign_values);
+    RuleResult::new(
+        Rule::Drift,
+        drift.is_none(),
+        drift.map_or(Sentence::NoForeignValues, Sentence::from),
+    )
 }
 
 /// How many automatic switches are remembered.
@@ -259,7 +356,13 @@ impl RecentSwitches {
     }
 
     /// The earliest time for a failover. The candidate is up since `up_since`, the active region down since `down_since`.
-    pub fn failover_at(&self, now: LogTime, steady: Duration, up_since: LogTime, down_since: LogTime) -> LogTime {
+    pub fn failover_at(
+        &self,
+        now: LogTime,
+        steady: Duration,
+        up_since: LogTime,
+        down_since: LogTime,
+    ) -> LogTime {
         let since = up_since.min(down_since.max(self.last));
         since.after(steady.saturating_mul(FAILOVER_WAIT.min(1 << self.in_last_hour(now).min(2))))
     }
@@ -267,7 +370,9 @@ impl RecentSwitches {
     /// The earliest time for an automatic failback to a region that is up since `up_since`.
     pub fn failback_at(&self, now: LogTime, steady: Duration, up_since: LogTime) -> LogTime {
         let doublings = self.count(now, DAY).saturating_sub(1).min(15);
-        up_since.max(self.last).after(failback_wait(steady).saturating_mul(1 << doublings))
+        up_since
+            .max(self.last)
+            .after(failback_wait(steady).saturating_mul(1 << doublings))
     }
 
     fn count(&self, now: LogTime, window: Duration) -> u32 {

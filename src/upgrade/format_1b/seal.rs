@@ -18,7 +18,10 @@ pub fn seal(service: &ServiceName, previous: Option<&Hash>, switch: &impl Serial
     let mut bundle = serde_json::to_value(switch).unwrap_or_default();
     if let Value::Object(fields) = &mut bundle {
         fields.insert("service".to_owned(), Value::from(service.to_string()));
-        fields.insert("previous".to_owned(), previous.map_or(Value::Null, |hash| Value::from(hash.as_str())));
+        fields.insert(
+            "previous".to_owned(),
+            previous.map_or(Value::Null, |hash| Value::from(hash.as_str())),
+        );
     }
     hash(&sums(&bundle))
 }
@@ -61,5 +64,7 @@ fn collect_sums(value: &Value, pointer: String, depth: usize, sums: &mut BTreeMa
 
 /// JSON without blanks, keys sorted. It cannot fail: everything that is sealed has texts and numbers as keys.
 fn canonical(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_value(value).and_then(|sorted| serde_json::to_vec(&sorted)).unwrap_or_default()
+    serde_json::to_value(value)
+        .and_then(|sorted| serde_json::to_vec(&sorted))
+        .unwrap_or_default()
 }

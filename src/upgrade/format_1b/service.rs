@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DomainName, GuardName, Record, RecordType, RecordValue, RegionName, RrSet, ServiceName, Window};
+use super::{
+    DomainName, GuardName, Record, RecordType, RecordValue, RegionName, RrSet, ServiceName, Window,
+};
 
 /// The longest time that a service file may name.
 pub const LONGEST_TIME: Duration = Duration::from_hours(366 * 24);
@@ -41,7 +43,10 @@ pub struct Region {
 impl Region {
     /// The values and TTL of `record` while this region is active.
     pub fn rrset(&self, record: &Record) -> Option<RrSet> {
-        Some(RrSet { ttl: record.ttl, values: self.values.get(&record.rtype)?.clone() })
+        Some(RrSet {
+            ttl: record.ttl,
+            values: self.values.get(&record.rtype)?.clone(),
+        })
     }
 }
 
@@ -182,9 +187,13 @@ pub enum DriftPolicy {
 }
 
 /// The first of `records` that shares its fence with one of `others`, and that other one.
-pub fn conflict<'r>(records: &'r [Record], others: &'r [Record]) -> Option<(&'r Record, &'r Record)> {
+pub fn conflict<'r>(
+    records: &'r [Record],
+    others: &'r [Record],
+) -> Option<(&'r Record, &'r Record)> {
     records.iter().find_map(|record| {
-        let has_same_fence = |other: &&Record| (&other.provider, &other.name) == (&record.provider, &record.name);
+        let has_same_fence =
+            |other: &&Record| (&other.provider, &other.name) == (&record.provider, &record.name);
         Some((record, others.iter().find(has_same_fence)?))
     })
 }
@@ -199,7 +208,11 @@ pub struct Guard {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardSource {
-    Json { path: String, pointer: String, limit: Limit },
+    Json {
+        path: String,
+        pointer: String,
+        limit: Limit,
+    },
     Program,
 }
 

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::{
-    Cause, ENDPOINTS_LIMIT, Epoch, Evidence, Failback, LONGEST_TIME, Policy, RecentSwitches, Refusal, RegionName,
-    RemovedService, Response, Service, ServiceName, ServiceState, Stamp, State, Switch, conflict,
+    Cause, ENDPOINTS_LIMIT, Epoch, Evidence, Failback, LONGEST_TIME, Policy, RecentSwitches,
+    Refusal, RegionName, RemovedService, Response, Service, ServiceName, ServiceState, Stamp,
+    State, Switch, conflict,
 };
 
 impl State {
@@ -39,7 +40,12 @@ impl State {
         self.forget_endpoints(&service.name);
         self.refresh_opinions(&service.name);
         // The new file may have changed what the active region answers.
-        let opened = |state: &&ServiceState| state.open.as_ref().is_some_and(|open| open.authorised == stamp);
+        let opened = |state: &&ServiceState| {
+            state
+                .open
+                .as_ref()
+                .is_some_and(|open| open.authorised == stamp)
+        };
         if let Some(state) = self.services.get(&service.name).filter(opened) {
             let evidence = self.evidence(state, vec![]);
             let state = self.service_mut(&service.name)?;
@@ -55,7 +61,12 @@ impl State {
 
     /// Refuses a service that has a record of another service, or more probes than the others leave room for.
     pub fn check_beside_others(&self, service: &Service) -> Result<(), Refusal> {
-        for other in self.services.values().map(|state| &state.service).filter(|other| other.name != service.name) {
+        for other in self
+            .services
+            .values()
+            .map(|state| &state.service)
+            .filter(|other| other.name != service.name)
+        {
             if let Some((record, owner_record)) = conflict(&service.records, &other.records) {
                 return Err(Refusal::RecordConflict {
                     service: service.name.clone(),
@@ -65,9 +76,16 @@ impl State {
                 });
             }
         }
-        let replaced = self.services.get(&service.name).map_or(0, |before| probe_count(&before.service));
+        let replaced = self
+            .services
+            .get(&service.name)
+            .map_or(0, |before| probe_count(&before.service));
         let total = self.endpoints.len() + probe_count(service) - replaced;
-        if total > ENDPOINTS_LIMIT { Err(Refusal::TooManyEndpoints(total)) } else { Ok(()) }
+        if total > ENDPOINTS_LIMIT {
+            Err(Refusal::TooManyEndpoints(total))
+        } else {
+            Ok(())
+        }
     }
 
     fn new_service(&self, stamp: Stamp, service: &Service, source: &str) -> ServiceState {
@@ -77,7 +95,10 @@ impl State {
             source: source.to_owned(),
             revision: stamp.index,
             endpoints: vec![],
-            epoch: removed.map(|removed| removed.epoch).unwrap_or_default().max(Epoch(self.incarnation.start())),
+            epoch: removed
+                .map(|removed| removed.epoch)
+                .unwrap_or_default()
+                .max(Epoch(self.incarnation.start())),
             active: None,
             share: None,
             open: None,
@@ -98,12 +119,19 @@ impl State {
         }
     }
 
-    pub fn remove_service(&mut self, stamp: Stamp, name: &ServiceName) -> Result<Response, Refusal> {
+    pub fn remove_service(
+        &mut self,
+        stamp: Stamp,
+        name: &ServiceName,
+    ) -> Result<Response, Refusal> {
         let state = self.service_mut(name)?;
         if let Some(rollout) = state.running_rollout() {
             return Err(Refusal::RolloutUnderWay(rollout.plan.to.clone()));
         }
-        let removed = RemovedService { epoch: state.epoch, head: state.head() };
+        let removed = RemovedService {
+            epoch: state.epoch,
+            head: state.head(),
+        };
         self.services.remove(name);
         self.removed.insert(name.clone(), removed);
         self.forget_endpoints(name);
@@ -114,18 +142,39 @@ impl State {
 
 /// Checks that the nodes can add every time of the service to an instant, and that none is zero that must not be.
 fn check_times(service: &Service) -> Result<(), Refusal> {
-    let Policy { confirm, steady, opinion_ttl, max_replication_lag, reconcile, .. } = &service.policy;
+    let Policy {
+        confirm,
+        steady,
+        opinion_ttl,
+        max_replication_lag,
+        reconcile,
+        ..
+    } = &service.policy;
     let probes = service.regions.iter().flat_map(|region| &region.probes);
-    let intervals: Vec<_> =
-        probes.flat_map(|probe| [probe.interval, probe.timeout]).chain([*reconcile]).chain(*confirm).collect();
-    let others = [Some(*steady), *opinion_ttl, *max_replication_lag].into_iter().flatten();
+    let intervals: Vec<_> = probes
+        .flat_map(|probe| [probe.interval, probe.timeout])
+        .chain([*reconcile])
+        .chain(*confirm)
+        .collect();
+    let others = [Some(*steady), *opinion_ttl, *max_replication_lag]
+        .into_iter()
+        .flatten();
     let zero = intervals.iter().copied().find(Duration::is_zero);
-    let too_long = intervals.iter().copied().chain(others).find(|time| *time > LONGEST_TIME);
-    zero.or(too_long).map_or(Ok(()), |time| Err(Refusal::ImpossibleTime(time)))
+    let too_long = intervals
+        .iter()
+        .copied()
+        .chain(others)
+        .find(|time| *time > LONGEST_TIME);
+    zero.or(too_long)
+        .map_or(Ok(()), |time| Err(Refusal::ImpossibleTime(time)))
 }
 
 fn probe_count(service: &Service) -> usize {
-    service.regions.iter().map(|region| region.probes.len()).sum()
+    service
+        .regions
+        .iter()
+        .map(|region| region.probes.len())
+        .sum()
 }
 
 /// The state of a service whose file changed. An open switch continues under a new epoch if the file changes what it writes.
@@ -140,23 +189,43 @@ fn revise(
     state.service = service.clone();
     source.clone_into(&mut state.source);
     state.revision = stamp.index;
-    state.verdicts.retain(|region, _| service.region(region).is_some());
+    state
+        .verdicts
+        .retain(|region, _| service.region(region).is_some());
     // Samples of a replaced table say nothing about the new one.
     let has_same_table = |name: &RegionName| {
-        let table = |service: &Service| service.region(name).and_then(|region| region.dynamodb.clone());
+        let table = |service: &Service| {
+            service
+                .region(name)
+                .and_then(|region| region.dynamodb.clone())
+        };
         table(service) == table(&before.service)
     };
-    state.replication_samples.retain(|region, logged| has_same_table(region) && has_same_table(&logged.sample.through));
+    state
+        .replication_samples
+        .retain(|region, logged| has_same_table(region) && has_same_table(&logged.sample.through));
     let in_dns = |service: &Service| {
-        let regions = service.regions.iter().map(|region| (region.name.clone(), region.values.clone()));
-        (service.observe_only, service.records.clone(), regions.collect::<Vec<_>>())
+        let regions = service
+            .regions
+            .iter()
+            .map(|region| (region.name.clone(), region.values.clone()));
+        (
+            service.observe_only,
+            service.records.clone(),
+            regions.collect::<Vec<_>>(),
+        )
     };
-    if let Some(rollout) = before.running_rollout().filter(|_| in_dns(service) != in_dns(&before.service)) {
+    if let Some(rollout) = before
+        .running_rollout()
+        .filter(|_| in_dns(service) != in_dns(&before.service))
+    {
         // Before its first step a rollout has changed nothing, so the file may change. The rollout may even need this change.
         if rollout.done > 0 {
             return Err(Refusal::RolloutUnderWay(rollout.plan.to.clone()));
         }
-        state.rollout = state.rollout.filter(|_| service.region(&rollout.plan.to).is_some());
+        state.rollout = state
+            .rollout
+            .filter(|_| service.region(&rollout.plan.to).is_some());
     }
     if let Some(rollout) = state.running_rollout()
         && service.policy.failback == Failback::Automatic
@@ -169,7 +238,9 @@ fn revise(
     if has_new_mode && let Some(open) = &before.open {
         return Err(Refusal::SwitchOpen(open.epoch));
     }
-    let Some(target) = before.target() else { return Ok(state) };
+    let Some(target) = before.target() else {
+        return Ok(state);
+    };
     if has_new_mode || service.observe_only && state.answers(target) != before.answers(target) {
         // The leader reads the records to see which region they answer, as it does for a new service.
         state.adopt_again();

@@ -6,9 +6,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Audit, Cause, ClusterVersion, CurrentVerdict, Decided, EndpointId, Epoch, Freeze, Hash, Incarnation, Intent,
-    LogTime, LoggedSample, NodeId, NodeObservations, Notices, Position, Probe, RecentSwitches, Record, Refusal,
-    RegionName, Revocation, Rollout, RrSet, Sentence, Service, ServiceName, Share, Site, Stamp, Switch, Verdict, seal,
+    Audit, Cause, ClusterVersion, CurrentVerdict, Decided, EndpointId, Epoch, Freeze, Hash,
+    Incarnation, Intent, LogTime, LoggedSample, NodeId, NodeObservations, Notices, Position, Probe,
+    RecentSwitches, Record, Refusal, RegionName, Revocation, Rollout, RrSet, Sentence, Service,
+    ServiceName, Share, Site, Stamp, Switch, Verdict, seal,
 };
 
 /// How many ended switches of a service are kept with their evidence.
@@ -110,7 +111,10 @@ impl ServiceState {
 
     /// The region that the record answers, or will answer once the open switch is through.
     pub fn target(&self) -> Option<&RegionName> {
-        self.open.as_ref().map(|open| &open.to).or(self.active.as_ref())
+        self.open
+            .as_ref()
+            .map(|open| &open.to)
+            .or(self.active.as_ref())
     }
 
     /// The region that an abort of the rollout or of the open switch leads back to.
@@ -118,26 +122,40 @@ impl ServiceState {
         if let Some(rollout) = self.running_rollout() {
             return Ok(&rollout.from);
         }
-        let open = self.open.as_ref().ok_or(Refusal::NothingToAbort(self.epoch))?;
-        self.active.as_ref().filter(|active| **active != open.to).ok_or(Refusal::NothingToGoBackTo(open.epoch))
+        let open = self
+            .open
+            .as_ref()
+            .ok_or(Refusal::NothingToAbort(self.epoch))?;
+        self.active
+            .as_ref()
+            .filter(|active| **active != open.to)
+            .ok_or(Refusal::NothingToGoBackTo(open.epoch))
     }
 
     /// Why the service cannot switch to its own target.
     pub fn refuse_target(&self, target: &RegionName) -> Refusal {
         match &self.open {
-            Some(open) => Refusal::UnderWay { epoch: open.epoch, to: target.clone() },
+            Some(open) => Refusal::UnderWay {
+                epoch: open.epoch,
+                to: target.clone(),
+            },
             None => Refusal::AlreadyActive(target.clone()),
         }
     }
 
     /// The verdict on a region.
     pub fn verdict(&self, region: &RegionName) -> Verdict {
-        self.verdicts.get(region).map(|current| current.verdict).unwrap_or_default()
+        self.verdicts
+            .get(region)
+            .map(|current| current.verdict)
+            .unwrap_or_default()
     }
 
     /// Since when the region is up, if a quorum reported it so last.
     pub fn up_since(&self, region: &RegionName) -> Option<LogTime> {
-        self.decided(region).filter(|decided| decided.is_up).map(|decided| decided.since)
+        self.decided(region)
+            .filter(|decided| decided.is_up)
+            .map(|decided| decided.since)
     }
 
     /// Since when the region is down, if a quorum reported it so last.
@@ -151,17 +169,29 @@ impl ServiceState {
 
     /// What each record answers while `region` is active.
     pub fn answers(&self, region: &RegionName) -> Vec<(Record, RrSet)> {
-        let Some(region) = self.service.region(region) else { return vec![] };
+        let Some(region) = self.service.region(region) else {
+            return vec![];
+        };
         let answer = |record: &Record| Some((record.clone(), region.rrset(record)?));
         self.service.records.iter().filter_map(answer).collect()
     }
 
     /// As `Self::answers`, when another region has a share of the traffic.
-    pub fn divided_answers(&self, region: &RegionName, share: Option<&Share>) -> Vec<(Record, RrSet)> {
-        let Some(share) = share else { return self.answers(region) };
-        let others = self.answers(&share.region).into_iter().map(|(_, rrset)| rrset.values);
+    pub fn divided_answers(
+        &self,
+        region: &RegionName,
+        share: Option<&Share>,
+    ) -> Vec<(Record, RrSet)> {
+        let Some(share) = share else {
+            return self.answers(region);
+        };
+        let others = self
+            .answers(&share.region)
+            .into_iter()
+            .map(|(_, rrset)| rrset.values);
         let both = self.answers(region).into_iter().zip(others);
-        both.map(|((record, rrset), others)| (record, rrset.divided(share.percent, others))).collect()
+        both.map(|((record, rrset), others)| (record, rrset.divided(share.percent, others)))
+            .collect()
     }
 
     /// The open switch and the ended ones, the newest first.
@@ -171,7 +201,12 @@ impl ServiceState {
 
     /// Whether `region` comes before the target in the order of preference.
     pub fn prefers(&self, region: &RegionName) -> bool {
-        let place = |name: &RegionName| self.service.regions.iter().position(|region| region.name == *name);
+        let place = |name: &RegionName| {
+            self.service
+                .regions
+                .iter()
+                .position(|region| region.name == *name)
+        };
         match (place(region), self.target().and_then(place)) {
             (Some(region), Some(target)) => region < target,
             _ => false,
@@ -180,19 +215,33 @@ impl ServiceState {
 
     /// For how long (in log time) an observation of this probe counts.
     pub fn ttl(&self, probe: &Probe) -> Duration {
-        self.service.policy.opinion_ttl.unwrap_or(probe.interval.saturating_mul(3).saturating_add(probe.timeout))
+        self.service.policy.opinion_ttl.unwrap_or(
+            probe
+                .interval
+                .saturating_mul(3)
+                .saturating_add(probe.timeout),
+        )
     }
 
     /// The probes of a region with their endpoints.
     pub fn probes(&self, region: &RegionName) -> impl Iterator<Item = (&Probe, &EndpointId)> {
         let regions = self.service.regions.iter().zip(&self.endpoints);
-        let region = regions.into_iter().find(|(candidate, _)| candidate.name == *region);
-        region.into_iter().flat_map(|(region, endpoints)| region.probes.iter().zip(endpoints))
+        let region = regions
+            .into_iter()
+            .find(|(candidate, _)| candidate.name == *region);
+        region
+            .into_iter()
+            .flat_map(|(region, endpoints)| region.probes.iter().zip(endpoints))
     }
 
     /// The intent to switch to `to` under the next epoch.
     pub fn next_intent(&self, to: &RegionName, cause: Cause) -> Intent {
-        Intent { service: self.service.name.clone(), epoch: self.epoch.next(), to: to.clone(), cause }
+        Intent {
+            service: self.service.name.clone(),
+            epoch: self.epoch.next(),
+            to: to.clone(),
+            cause,
+        }
     }
 
     /// Ends the open switch, because a later epoch replaces it.
@@ -207,7 +256,9 @@ impl ServiceState {
     ///
     /// The active region follows the record, which another system moves. So a switch of Quorate's own is only noted.
     pub fn end_unwritten(&mut self, stamp: Stamp) {
-        let Some(mut open) = self.open.take() else { return };
+        let Some(mut open) = self.open.take() else {
+            return;
+        };
         if open.cause.is_automatic() {
             open.simulated = true;
         } else {
@@ -229,7 +280,10 @@ impl ServiceState {
 
     /// Keeps the service file with this hash, and those behind the known switches.
     pub fn keep_file(&mut self, file: &Hash) {
-        let mut used: Vec<Hash> = self.switches().map(|switch| switch.evidence.file.clone()).collect();
+        let mut used: Vec<Hash> = self
+            .switches()
+            .map(|switch| switch.evidence.file.clone())
+            .collect();
         used.push(file.clone());
         self.files.insert(file.clone(), self.source.clone());
         self.files.retain(|file, _| used.contains(file));
@@ -237,14 +291,23 @@ impl ServiceState {
 
     /// The hash of the last ended switch; `None` if there was none.
     pub fn head(&self) -> Option<Hash> {
-        let next = |previous: Option<Hash>, switch| Some(seal(&self.service.name, previous.as_ref(), switch));
+        let next = |previous: Option<Hash>, switch| {
+            Some(seal(&self.service.name, previous.as_ref(), switch))
+        };
         self.history.iter().fold(self.anchor.clone(), next)
     }
 
     /// Prevents any further practice in the window that is open at `wall`.
     pub fn end_practice(&mut self, wall: u64) {
-        let window = self.service.policy.practice.as_ref().map(|practice| &practice.window);
-        self.practised = window.and_then(|window| window.open_at(wall)).unwrap_or(self.practised);
+        let window = self
+            .service
+            .policy
+            .practice
+            .as_ref()
+            .map(|practice| &practice.window);
+        self.practised = window
+            .and_then(|window| window.open_at(wall))
+            .unwrap_or(self.practised);
     }
 
     /// Whether Quorate has corrected a change to this region already since the region is down.

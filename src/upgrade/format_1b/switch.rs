@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Epoch, Hash, LogTime, NodeId, Opinion, Outcome, RegionName, Rule, RuleResult, Sentence, ServiceName, Share, Site,
-    Tally,
+    Epoch, Hash, LogTime, NodeId, Opinion, Outcome, RegionName, Rule, RuleResult, Sentence,
+    ServiceName, Share, Site, Tally,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,15 +23,34 @@ pub enum Cause {
     Adopt,
     Failover,
     Failback,
-    Manual { by: String, reason: String, overrides: BTreeSet<Rule> },
-    Revise { by: String },
-    Abort { by: String, reason: String },
-    Rollout { by: String, reason: String },
-    TakeBack { why: Sentence },
-    Practice { by: String, is_return: bool },
+    Manual {
+        by: String,
+        reason: String,
+        overrides: BTreeSet<Rule>,
+    },
+    Revise {
+        by: String,
+    },
+    Abort {
+        by: String,
+        reason: String,
+    },
+    Rollout {
+        by: String,
+        reason: String,
+    },
+    TakeBack {
+        why: Sentence,
+    },
+    Practice {
+        by: String,
+        is_return: bool,
+    },
     Withdraw,
     Outside,
-    Restore { changed_to: RegionName },
+    Restore {
+        changed_to: RegionName,
+    },
 }
 
 impl Cause {

@@ -36,15 +36,26 @@ pub enum Step {
 }
 
 pub fn steps(release: &str) -> Vec<Step> {
-    let path = format!("{}/tests/fixtures/released/{release}/log.cbor.gz", env!("CARGO_MANIFEST_DIR"));
-    let unpacked = process::Command::new("gzip").args(["-dc", &path]).output().unwrap();
-    assert!(unpacked.status.success(), "{}", String::from_utf8_lossy(&unpacked.stderr));
+    let path = format!(
+        "{}/tests/fixtures/released/{release}/log.cbor.gz",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let unpacked = process::Command::new("gzip")
+        .args(["-dc", &path])
+        .output()
+        .unwrap();
+    assert!(
+        unpacked.status.success(),
+        "{}",
+        String::from_utf8_lossy(&unpacked.stderr)
+    );
     cbor::decode("log", &unpacked.stdout).unwrap()
 }
 
 /// The value of these bytes, which must also be its encoding.
 pub fn exactly<T: Serialize + DeserializeOwned>(bytes: &Value) -> T {
-    cbor::decode_exactly(bytes.as_bytes().unwrap()).expect("the frozen type has the bytes of the release")
+    cbor::decode_exactly(bytes.as_bytes().unwrap())
+        .expect("the frozen type has the bytes of the release")
 }
 
 /// Replays the log of a release on a state of its format, and gives the state at each check.
@@ -60,16 +71,30 @@ macro_rules! replay {
                 Step::Start(bytes) => state = exactly(&bytes),
                 Step::Term(position) => state.enter_term(position),
                 Step::Voters(position, voters) => state.set_voters(position, voters),
-                Step::Entry { position, command, is_accepted } => {
+                Step::Entry {
+                    position,
+                    command,
+                    is_accepted,
+                } => {
                     let command = exactly(&command);
-                    assert_eq!(state.apply(position, &command), is_accepted, "{position:?}: {command:?}");
+                    assert_eq!(
+                        state.apply(position, &command),
+                        is_accepted,
+                        "{position:?}: {command:?}"
+                    );
                 }
                 Step::Check { state: hash, heads } => {
                     let bytes = cbor::encode(&state);
                     assert_eq!(digest(&bytes), hash, "the state at {:?}", state.position);
-                    assert!(cbor::decode("state", &bytes) == Ok(state.clone()), "it reads back");
+                    assert!(
+                        cbor::decode("state", &bytes) == Ok(state.clone()),
+                        "it reads back"
+                    );
                     assert_eq!(state.check(), Ok(()));
-                    let own = state.services.iter().map(|(name, service)| (name.to_string(), service.head()));
+                    let own = state
+                        .services
+                        .iter()
+                        .map(|(name, service)| (name.to_string(), service.head()));
                     assert_eq!(own.collect::<Heads>(), heads);
                     checked.push(state.clone());
                 }
@@ -86,18 +111,38 @@ pub static STATES: LazyLock<Vec<State>> = LazyLock::new(|| replay!(State, "7eae4
 fn each_entry_has_the_result_that_the_release_gave_it() {
     // The log is long enough for what the state drops.
     let last = STATES.last().unwrap();
-    assert!(last.audit.forgotten > 0 && last.services.values().any(|service| service.anchor.is_some()));
+    assert!(
+        last.audit.forgotten > 0
+            && last
+                .services
+                .values()
+                .any(|service| service.anchor.is_some())
+    );
 }
 
 /// The heads of a state of either format, once it is converted to the types of `core`.
 pub fn converted_heads(state: &impl Serialize) -> Vec<Option<Hash>> {
-    let converted = EarlierState::decode(&cbor::encode(state)).unwrap().convert().unwrap();
-    converted.services.values().map(crate::core::ServiceState::head).collect()
+    let converted = EarlierState::decode(&cbor::encode(state))
+        .unwrap()
+        .convert()
+        .unwrap();
+    converted
+        .services
+        .values()
+        .map(crate::core::ServiceState::head)
+        .collect()
 }
 
 #[test]
 fn the_chains_keep_their_heads_in_the_core() {
     for state in STATES.iter().step_by(8) {
-        assert_eq!(converted_heads(state), state.services.values().map(ServiceState::head).collect::<Vec<_>>());
+        assert_eq!(
+            converted_heads(state),
+            state
+                .services
+                .values()
+                .map(ServiceState::head)
+                .collect::<Vec<_>>()
+        );
     }
 }

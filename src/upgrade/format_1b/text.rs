@@ -7,8 +7,15 @@ const EXCERPT_LIMIT: usize = 300;
 
 /// The beginning of a text that came from outside, fit for one line of a message: without line breaks and control characters.
 fn excerpt(text: &str) -> String {
-    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ").chars().take(EXCERPT_LIMIT).collect()
+    let words = text
+        .split(|c: char| c.is_whitespace() || c.is_control())
+        .filter(|word| !word.is_empty());
+    words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .chars()
+        .take(EXCERPT_LIMIT)
+        .collect()
 }
 
 /// The first `length` characters of a text that others wrote, so that an error message stays readable.
@@ -18,9 +25,16 @@ pub fn clip(text: &str, length: usize) -> String {
 
 /// The lines that a file lost and got: `-fall = 3, +fall = 2`. It does not mention lines that only moved.
 pub fn changed_lines(old: &str, new: &str) -> String {
-    let lost = missing_lines(old, new).into_iter().map(|line| format!("-{line}"));
-    let got = missing_lines(new, old).into_iter().map(|line| format!("+{line}"));
-    clip(&lost.chain(got).collect::<Vec<_>>().join(", "), EXCERPT_LIMIT)
+    let lost = missing_lines(old, new)
+        .into_iter()
+        .map(|line| format!("-{line}"));
+    let got = missing_lines(new, old)
+        .into_iter()
+        .map(|line| format!("+{line}"));
+    clip(
+        &lost.chain(got).collect::<Vec<_>>().join(", "),
+        EXCERPT_LIMIT,
+    )
 }
 
 /// The lines of `text` that `other` lacks.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    EndpointId, LogTime, LoggedRun, NodeId, NodeObservations, Opinion, Outcome, Probe, Quorum, RegionName,
-    ServiceState, Site, State,
+    EndpointId, LogTime, LoggedRun, NodeId, NodeObservations, Opinion, Outcome, Probe, Quorum,
+    RegionName, ServiceState, Site, State,
 };
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,16 +41,27 @@ impl CurrentVerdict {
         };
         let decided = match (is_up, decided) {
             // A region that was never down may take over at once.
-            (Some(true), None) => Some(Decided { is_up: true, since: LogTime::default() }),
-            (Some(is_up), last) if last.is_none_or(|last| last.is_up != is_up) => Some(Decided { is_up, since }),
+            (Some(true), None) => Some(Decided {
+                is_up: true,
+                since: LogTime::default(),
+            }),
+            (Some(is_up), last) if last.is_none_or(|last| last.is_up != is_up) => {
+                Some(Decided { is_up, since })
+            }
             _ => decided,
         };
-        Self { verdict, since, decided }
+        Self {
+            verdict,
+            since,
+            decided,
+        }
     }
 
     /// Since when the region is down, if a quorum reported it so last.
     pub fn down_since(&self) -> Option<LogTime> {
-        self.decided.filter(|decided| !decided.is_up).map(|decided| decided.since)
+        self.decided
+            .filter(|decided| !decided.is_up)
+            .map(|decided| decided.since)
     }
 }
 
@@ -86,7 +97,12 @@ impl Tally {
                 Opinion::Unknown => {}
             }
         }
-        Self { up, down, sites, needed: quorum.size(sites) }
+        Self {
+            up,
+            down,
+            sites,
+            needed: quorum.size(sites),
+        }
     }
 
     /// The verdict. An empty electorate decides nothing, because it still needs one site.
@@ -104,18 +120,34 @@ impl Tally {
 impl State {
     /// Counts the sites' opinions on a region.
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        Tally::count(&self.site_opinions(service, region), service.service.policy.quorum)
+        Tally::count(
+            &self.site_opinions(service, region),
+            service.service.policy.quorum,
+        )
     }
 
     /// Counts how each site saw the region last. An opinion changes only after several equal results; this shows earlier that a
     /// region is coming back, or that a candidate begins to fail.
     pub fn latest_results(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        let latest = |run: &LoggedRun| if run.outcome == Outcome::Pass { Opinion::Up } else { Opinion::Down };
-        Tally::count(&self.opinions_by_site(service, region, latest), Quorum::Majority)
+        let latest = |run: &LoggedRun| {
+            if run.outcome == Outcome::Pass {
+                Opinion::Up
+            } else {
+                Opinion::Down
+            }
+        };
+        Tally::count(
+            &self.opinions_by_site(service, region, latest),
+            Quorum::Majority,
+        )
     }
 
     /// The opinion of each site of the electorate on a region.
-    pub fn site_opinions(&self, service: &ServiceState, region: &RegionName) -> BTreeMap<&Site, Opinion> {
+    pub fn site_opinions(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeMap<&Site, Opinion> {
         self.opinions_by_site(service, region, |run| run.opinion)
     }
 
@@ -128,14 +160,25 @@ impl State {
         let mut by_site: BTreeMap<&Site, Vec<Opinion>> = BTreeMap::new();
         for (node, site) in &self.voters {
             // A silent site stays in the electorate.
-            by_site.entry(site).or_default().push(self.opinion_of(*node, service, region, opinion));
+            by_site
+                .entry(site)
+                .or_default()
+                .push(self.opinion_of(*node, service, region, opinion));
         }
-        by_site.into_iter().map(|(site, opinions)| (site, Opinion::from_nodes(opinions))).collect()
+        by_site
+            .into_iter()
+            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+            .collect()
     }
 
     /// One node's opinion on a region. It is unknown unless the node reported in this term, is not blind, and the report is
     /// fresh (invariants 3 and 4).
-    pub fn node_opinion(&self, node: NodeId, service: &ServiceState, region: &RegionName) -> Opinion {
+    pub fn node_opinion(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Opinion {
         self.opinion_of(node, service, region, |run| run.opinion)
     }
 
@@ -146,14 +189,24 @@ impl State {
         region: &RegionName,
         opinion: impl Fn(&LoggedRun) -> Opinion,
     ) -> Opinion {
-        let (Some(observations), Some(site)) = (self.current_observations(node), self.voters.get(&node)) else {
+        let (Some(observations), Some(site)) =
+            (self.current_observations(node), self.voters.get(&node))
+        else {
             return Opinion::Unknown;
         };
         let formed = |id: EndpointId, probe: &Probe| {
             let is_fresh = self.is_fresh(observations, service, probe);
-            observations.runs.get(&id).filter(|_| is_fresh).map_or(Opinion::Unknown, &opinion)
+            observations
+                .runs
+                .get(&id)
+                .filter(|_| is_fresh)
+                .map_or(Opinion::Unknown, &opinion)
         };
-        Opinion::from_probes(service.probes(region).map(|(_, id)| self.endpoint_opinion(site, *id, formed)))
+        Opinion::from_probes(
+            service
+                .probes(region)
+                .map(|(_, id)| self.endpoint_opinion(site, *id, formed)),
+        )
     }
 
     /// A node's observations, unless they are of an earlier term or the node is blind.
@@ -164,7 +217,12 @@ impl State {
     }
 
     /// Whether a node reported recently enough for its observation of this probe to count.
-    fn is_fresh(&self, observations: &NodeObservations, service: &ServiceState, probe: &Probe) -> bool {
+    fn is_fresh(
+        &self,
+        observations: &NodeObservations,
+        service: &ServiceState,
+        probe: &Probe,
+    ) -> bool {
         self.log_time <= observations.received_at.after(service.ttl(probe))
     }
 
@@ -174,7 +232,11 @@ impl State {
         for (name, service) in &self.services {
             for region in &service.service.regions {
                 let verdict = self.tally(service, &region.name).verdict();
-                if service.verdicts.get(&region.name).is_none_or(|current| current.verdict != verdict) {
+                if service
+                    .verdicts
+                    .get(&region.name)
+                    .is_none_or(|current| current.verdict != verdict)
+                {
                     changes.push((name.clone(), region.name.clone(), verdict));
                 }
             }
@@ -192,7 +254,12 @@ impl State {
     pub fn ttl_range(&self) -> (Duration, Duration) {
         let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
         for service in self.services.values() {
-            for probe in service.service.regions.iter().flat_map(|region| &region.probes) {
+            for probe in service
+                .service
+                .regions
+                .iter()
+                .flat_map(|region| &region.probes)
+            {
                 let ttl = service.ttl(probe);
                 (shortest, longest) = (shortest.min(ttl), longest.max(ttl));
             }
@@ -204,10 +271,15 @@ impl State {
     ///
     /// While this set stays the same and no run changes, no opinion changes either. That spares the count of every region at
     /// every heartbeat.
-    pub fn fresh_nodes(&self, (shortest, longest): (Duration, Duration)) -> Option<BTreeSet<NodeId>> {
+    pub fn fresh_nodes(
+        &self,
+        (shortest, longest): (Duration, Duration),
+    ) -> Option<BTreeSet<NodeId>> {
         let mut fresh = BTreeSet::new();
         for node in self.voters.keys() {
-            let Some(observations) = self.current_observations(*node) else { continue };
+            let Some(observations) = self.current_observations(*node) else {
+                continue;
+            };
             if self.log_time <= observations.received_at.after(shortest) {
                 fresh.insert(*node);
             } else if self.log_time <= observations.received_at.after(longest) {

@@ -32,7 +32,10 @@ impl Window {
                 let today = wall / DAY_MS;
                 let days = (today.saturating_sub(1)..=today).filter(|day| self.has_day(*day));
                 let spans = days.map(|day| (at_minute(day, start), at_minute(day, start + length)));
-                spans.filter(|(from, until)| (*from..*until).contains(&wall)).map(|(_, until)| until).max()
+                spans
+                    .filter(|(from, until)| (*from..*until).contains(&wall))
+                    .map(|(_, until)| until)
+                    .max()
             }
         }
     }
@@ -44,7 +47,8 @@ impl Window {
             Self::Weekly { start, .. } => {
                 let today = wall / DAY_MS;
                 let days = (today..=today.saturating_add(7)).filter(|day| self.has_day(*day));
-                days.map(|day| at_minute(day, start)).find(|from| *from > wall)
+                days.map(|day| at_minute(day, start))
+                    .find(|from| *from > wall)
             }
         }
     }
@@ -61,16 +65,23 @@ fn weekday(day: u64) -> u64 {
 
 /// The instant so many minutes after the midnight at which a day begins. It saturates, because any clock can be wrong.
 fn at_minute(day: u64, minute: u64) -> u64 {
-    day.saturating_mul(DAY_MS).saturating_add(minute * MINUTE_MS)
+    day.saturating_mul(DAY_MS)
+        .saturating_add(minute * MINUTE_MS)
 }
 
 /// The window that is open at `wall`, and when it closes. Windows that follow without a gap count as one.
 pub fn open_window(windows: &[Window], wall: u64) -> Option<(&Window, u64)> {
-    let latest =
-        |at| windows.iter().filter_map(|window| Some((window, window.open_at(at)?))).max_by_key(|(_, until)| *until);
+    let latest = |at| {
+        windows
+            .iter()
+            .filter_map(|window| Some((window, window.open_at(at)?)))
+            .max_by_key(|(_, until)| *until)
+    };
     let (first, mut until) = latest(wall)?;
     for _ in 0..CHAIN {
-        let Some((_, later)) = latest(until) else { break };
+        let Some((_, later)) = latest(until) else {
+            break;
+        };
         until = later;
     }
     Some((first, until))
@@ -85,7 +96,11 @@ pub fn instant(wall: u64) -> String {
 fn stamp(wall: u64, between: char) -> String {
     let (year, month, day) = civil(wall / DAY_MS);
     let minute = wall % DAY_MS / MINUTE_MS;
-    format!("{year:04}-{month:02}-{day:02}{between}{:02}:{:02}", minute / 60, minute % 60)
+    format!(
+        "{year:04}-{month:02}-{day:02}{between}{:02}:{:02}",
+        minute / 60,
+        minute % 60
+    )
 }
 
 /// Year, month and day of a day since 1970.
@@ -96,13 +111,21 @@ fn civil(days: u64) -> (u64, u64, u64) {
     let day_of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * from_march + 2) / 5 + 1;
-    let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
+    let month = if from_march < 10 {
+        from_march + 3
+    } else {
+        from_march - 9
+    };
     (year_of_era + era * 400 + u64::from(month <= 2), month, day)
 }
 
 /// The day since 1970 of a date; `None` if the date does not exist.
 fn day_of(year: u64, month: u64, day: u64) -> Option<u64> {
-    let shifted = if month <= 2 { year.checked_sub(1)? } else { year };
+    let shifted = if month <= 2 {
+        year.checked_sub(1)?
+    } else {
+        year
+    };
     let (era, year_of_era) = (shifted / 400, shifted % 400);
     let from_march = if month > 2 { month - 3 } else { month + 9 };
     let day_of_year = (153 * from_march + 2) / 5 + day - 1;
@@ -115,7 +138,11 @@ impl FromStr for Window {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let window = if text.contains('/') { once(text) } else { weekly(text) };
+        let window = if text.contains('/') {
+            once(text)
+        } else {
+            weekly(text)
+        };
         window.ok_or_else(|| Invalid::new("window", text))
     }
 }
@@ -124,11 +151,26 @@ impl FromStr for Window {
 fn weekly(text: &str) -> Option<Window> {
     let (days, times) = text.split_once(' ')?;
     let (start, end) = times.split_once('-')?;
-    let (start, end) = (minute_of(start).filter(|start| *start < DAY)?, minute_of(end)?);
-    let length = if end > start { end - start } else { end + DAY - start };
+    let (start, end) = (
+        minute_of(start).filter(|start| *start < DAY)?,
+        minute_of(end)?,
+    );
+    let length = if end > start {
+        end - start
+    } else {
+        end + DAY - start
+    };
     let add = |days, name| Some(days | 1 << DAYS.iter().position(|day| *day == name)?);
-    let days = if days == "daily" { 0x7f } else { days.split(',').try_fold(0, add)? };
-    (start != end).then_some(Window::Weekly { days, start, length })
+    let days = if days == "daily" {
+        0x7f
+    } else {
+        days.split(',').try_fold(0, add)?
+    };
+    (start != end).then_some(Window::Weekly {
+        days,
+        start,
+        length,
+    })
 }
 
 fn minute_of(text: &str) -> Option<u64> {
@@ -147,11 +189,18 @@ fn once(text: &str) -> Option<Window> {
 fn instant_of(text: &str) -> Option<u64> {
     let (date, time) = text.strip_suffix('Z')?.split_once('T')?;
     let mut date = date.splitn(3, '-');
-    let (year, month, day) = (digits(date.next()?, 4)?, digits(date.next()?, 2)?, digits(date.next()?, 2)?);
+    let (year, month, day) = (
+        digits(date.next()?, 4)?,
+        digits(date.next()?, 2)?,
+        digits(date.next()?, 2)?,
+    );
     if !(1..=12).contains(&month) || day == 0 {
         return None;
     }
-    Some(at_minute(day_of(year, month, day)?, minute_of(time).filter(|minute| *minute < DAY)?))
+    Some(at_minute(
+        day_of(year, month, day)?,
+        minute_of(time).filter(|minute| *minute < DAY)?,
+    ))
 }
 
 fn digits(text: &str, count: usize) -> Option<u64> {
@@ -162,12 +211,30 @@ impl fmt::Display for Window {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Once { from, until } => write!(f, "{}Z/{}Z", stamp(from, 'T'), stamp(until, 'T')),
-            Self::Weekly { days, start, length } => {
-                let named: Vec<_> = (0..7).filter(|i| days >> i & 1 == 1).map(|i| DAYS[i]).collect();
-                let days = if named.len() == 7 { "daily".to_owned() } else { named.join(",") };
+            Self::Weekly {
+                days,
+                start,
+                length,
+            } => {
+                let named: Vec<_> = (0..7)
+                    .filter(|i| days >> i & 1 == 1)
+                    .map(|i| DAYS[i])
+                    .collect();
+                let days = if named.len() == 7 {
+                    "daily".to_owned()
+                } else {
+                    named.join(",")
+                };
                 let end = start + length;
                 let end = if end > DAY { end - DAY } else { end };
-                write!(f, "{days} {:02}:{:02}-{:02}:{:02}", start / 60, start % 60, end / 60, end % 60)
+                write!(
+                    f,
+                    "{days} {:02}:{:02}-{:02}:{:02}",
+                    start / 60,
+                    start % 60,
+                    end / 60,
+                    end % 60
+                )
             }
         }
     }

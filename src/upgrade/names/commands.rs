@@ -19,12 +19,21 @@ struct RenamedCommand {
 }
 
 const fn renamed(outdated: &'static str, current: &'static str) -> RenamedCommand {
-    RenamedCommand { outdated, current, argument_flag: None, arguments: "" }
+    RenamedCommand {
+        outdated,
+        current,
+        argument_flag: None,
+        arguments: "",
+    }
 }
 
 impl RenamedCommand {
     const fn with_arguments(self, flag: &'static str, arguments: &'static str) -> Self {
-        Self { argument_flag: Some(flag), arguments, ..self }
+        Self {
+            argument_flag: Some(flag),
+            arguments,
+            ..self
+        }
     }
 }
 
@@ -48,8 +57,10 @@ const RENAMED_GROUPS: [RenamedCommand; 4] = [
 ];
 
 /// The command, the outdated flag and the current one.
-const RENAMED_FLAGS: [(&str, &str, &str); 2] =
-    [("history export", "--from", "--since"), ("history export", "--to", "--until")];
+const RENAMED_FLAGS: [(&str, &str, &str); 2] = [
+    ("history export", "--from", "--since"),
+    ("history export", "--to", "--until"),
+];
 
 /// `replay --from cluster` reads what `history replay` reads without an argument.
 const DEFAULT_RECORDING: (&str, &str) = ("replay", "cluster");
@@ -78,34 +89,49 @@ pub fn translate(words: Vec<OsString>, program: &clap::Command) -> Translation {
     let mut translation = Translation::default();
 
     let places = line.command_places(program);
-    let names: Vec<_> = places.iter().map(|place| line.words[*place].to_string_lossy().into_owned()).collect();
+    let names: Vec<_> = places
+        .iter()
+        .map(|place| line.words[*place].to_string_lossy().into_owned())
+        .collect();
     let command = typed_command(&names, program);
     if line.asks_command_for_version(&places, program) {
         line.words.splice(1.., ["--version".into()]);
         translation.words = line.words;
-        translation.warnings.push("`--version` after a command is outdated: use `quoratectl --version`".to_owned());
+        translation
+            .warnings
+            .push("`--version` after a command is outdated: use `quoratectl --version`".to_owned());
         return translation;
     }
 
     let is_dry_run = line.words.iter().any(|word| word == "--dry-run");
     translation.outdated_keys = OutdatedKeys::of_command(&command, is_dry_run);
 
-    if let Some(renamed) = RENAMED_COMMANDS.iter().chain(&RENAMED_GROUPS).find(|renamed| renamed.outdated == command) {
+    if let Some(renamed) = RENAMED_COMMANDS
+        .iter()
+        .chain(&RENAMED_GROUPS)
+        .find(|renamed| renamed.outdated == command)
+    {
         line.rename_command(&places, renamed);
-        let RenamedCommand { current, arguments, .. } = renamed;
-        translation.warnings.push(format!("`{command}` is outdated: use `quoratectl {current}{arguments}`"));
+        let RenamedCommand {
+            current, arguments, ..
+        } = renamed;
+        translation.warnings.push(format!(
+            "`{command}` is outdated: use `quoratectl {current}{arguments}`"
+        ));
     }
     for (_, outdated, current) in RENAMED_FLAGS.iter().filter(|(name, ..)| *name == command) {
         if line.rename_flag(outdated, current) {
-            translation.warnings.push(format!("`{command} {outdated}` is outdated: use `{current}`"));
+            translation.warnings.push(format!(
+                "`{command} {outdated}` is outdated: use `{current}`"
+            ));
         }
     }
     let (apply, skip) = SKIP_PROVIDER_CHECK;
     if command == apply && line.remove_word(skip) {
         translation.accepts_unread_records = true;
-        translation
-            .warnings
-            .push(format!("`{skip}` is outdated: look at the changes with `--dry-run`, then use `--yes`"));
+        translation.warnings.push(format!(
+            "`{skip}` is outdated: look at the changes with `--dry-run`, then use `--yes`"
+        ));
     }
 
     translation.words = line.into_words();
@@ -114,10 +140,18 @@ pub fn translate(words: Vec<OsString>, program: &clap::Command) -> Translation {
 
 /// The command that these words name, such as `audit list`. After `explain`, the second word is an argument.
 fn typed_command(names: &[String], program: &clap::Command) -> String {
-    let Some(first) = names.first() else { return String::new() };
-    let is_group = program.find_subcommand(first).is_some_and(clap::Command::has_subcommands)
+    let Some(first) = names.first() else {
+        return String::new();
+    };
+    let is_group = program
+        .find_subcommand(first)
+        .is_some_and(clap::Command::has_subcommands)
         || RENAMED_GROUPS.iter().any(|group| group.outdated == first);
-    if is_group { names.join(" ") } else { first.clone() }
+    if is_group {
+        names.join(" ")
+    } else {
+        first.clone()
+    }
 }
 
 /// A command line while it is translated.
@@ -163,10 +197,16 @@ impl Line {
     }
 
     fn asks_command_for_version(&self, places: &[usize], program: &clap::Command) -> bool {
-        let Some([name, rest @ ..]) = places.first().map(|place| &self.words[*place..]) else { return false };
+        let Some([name, rest @ ..]) = places.first().map(|place| &self.words[*place..]) else {
+            return false;
+        };
         let mut renamed = RENAMED_COMMANDS.iter().chain(&RENAMED_GROUPS);
-        let is_command = program.find_subcommand(name).is_some() || renamed.any(|renamed| name == renamed.outdated);
-        is_command && rest.iter().any(|word| VERSION_FLAGS.iter().any(|flag| word == flag))
+        let is_command = program.find_subcommand(name).is_some()
+            || renamed.any(|renamed| name == renamed.outdated);
+        is_command
+            && rest
+                .iter()
+                .any(|word| VERSION_FLAGS.iter().any(|flag| word == flag))
     }
 
     fn rename_command(&mut self, places: &[usize], renamed: &RenamedCommand) {
@@ -180,7 +220,9 @@ impl Line {
             self.words.insert(last + 1, name);
         }
 
-        let Some(flag) = renamed.argument_flag else { return };
+        let Some(flag) = renamed.argument_flag else {
+            return;
+        };
         let (replay, default_recording) = DEFAULT_RECORDING;
         while let Some(value) = self.take_value(flag) {
             if renamed.outdated != replay || value != default_recording {
@@ -191,7 +233,11 @@ impl Line {
 
     /// Removes the first `--flag VALUE` or `--flag=VALUE`, and returns the value.
     fn take_value(&mut self, flag: &str) -> Option<OsString> {
-        let (place, rest) = self.words.iter().enumerate().find_map(|(i, word)| Some((i, after_flag(word, flag)?)))?;
+        let (place, rest) = self
+            .words
+            .iter()
+            .enumerate()
+            .find_map(|(i, word)| Some((i, after_flag(word, flag)?)))?;
         if let Some(value) = rest.strip_prefix(b"=") {
             let value = OsStr::from_bytes(value).to_owned();
             self.words.remove(place);
@@ -227,14 +273,19 @@ impl Line {
 
 /// If the word is this flag, what follows its name: nothing, or `=VALUE`.
 fn after_flag<'w>(word: &'w OsStr, flag: &str) -> Option<&'w [u8]> {
-    word.as_bytes().strip_prefix(flag.as_bytes()).filter(|rest| rest.is_empty() || rest.starts_with(b"="))
+    word.as_bytes()
+        .strip_prefix(flag.as_bytes())
+        .filter(|rest| rest.is_empty() || rest.starts_with(b"="))
 }
 
 /// Whether the word is a global flag whose value is the next word.
 fn takes_next_word(word: &OsStr, program: &clap::Command) -> bool {
-    program.get_arguments().filter(|flag| flag.get_action().takes_values()).any(|flag| {
-        let long = flag.get_long().map(|long| format!("--{long}"));
-        let short = flag.get_short().map(|short| format!("-{short}"));
-        long.iter().chain(&short).any(|name| word == name.as_str())
-    })
+    program
+        .get_arguments()
+        .filter(|flag| flag.get_action().takes_values())
+        .any(|flag| {
+            let long = flag.get_long().map(|long| format!("--{long}"));
+            let short = flag.get_short().map(|short| format!("-{short}"));
+            long.iter().chain(&short).any(|name| word == name.as_str())
+        })
 }

@@ -47,7 +47,9 @@ pub fn round_trip(heartbeat: Option<Duration>, shortest_election: Option<Duratio
 /// The warning for [`HEARTBEAT`] or [`ELECTION`], on a node that uses this `round_trip`.
 pub fn timing_warning(key: &str, round_trip: Duration) -> String {
     let round_trip = humantime::format_duration(round_trip);
-    format!("`{key}` is outdated: remove it, and write `round_trip = \"{round_trip}\"`, which this node uses")
+    format!(
+        "`{key}` is outdated: remove it, and write `round_trip = \"{round_trip}\"`, which this node uses"
+    )
 }
 
 /// The key that names a secret as a credential of systemd (systemd.exec(5), "Credentials").
@@ -58,7 +60,9 @@ pub fn credential_key(secret: &str) -> String {
 /// The warning for a [`credential_key`].
 pub fn credential_warning(secret: &str) -> String {
     let key = credential_key(secret);
-    format!("`{key} = \"NAME\"` is outdated: write `{secret}_file = \"/run/credentials/quorated.service/NAME\"`")
+    format!(
+        "`{key} = \"NAME\"` is outdated: write `{secret}_file = \"/run/credentials/quorated.service/NAME\"`"
+    )
 }
 
 /// Why a credential has no file.
@@ -75,7 +79,10 @@ pub enum CredentialError {
 }
 
 /// The file in which systemd hands a credential to the node.
-pub fn credential_file(name: &str, environment: Environment<'_>) -> Result<PathBuf, CredentialError> {
+pub fn credential_file(
+    name: &str,
+    environment: Environment<'_>,
+) -> Result<PathBuf, CredentialError> {
     // Any other name could lead out of the directory.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.is_empty() || name.starts_with('.') || !name.chars().all(is_plain) {

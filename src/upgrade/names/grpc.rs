@@ -19,14 +19,35 @@ pub fn current_path(path: &str) -> &str {
 }
 
 /// Serves `Switch`. The node's log and the header `warning` of the answer name its successor.
-pub async fn switch(admin: &impl AdminService, request: Request<v1::SwitchRequest>) -> Reply<v1::SwitchResponse> {
+pub async fn switch(
+    admin: &impl AdminService,
+    request: Request<v1::SwitchRequest>,
+) -> Reply<v1::SwitchResponse> {
     warn!("{SWITCH_WARNING}");
-    let request = request.map(|v1::SwitchRequest { service, to, r#override, expected_epoch, reason }| {
-        v1::StartSwitchRequest { service, to, overrides: r#override, expected_epoch, reason }
-    });
+    let request = request.map(
+        |v1::SwitchRequest {
+             service,
+             to,
+             r#override,
+             expected_epoch,
+             reason,
+         }| {
+            v1::StartSwitchRequest {
+                service,
+                to,
+                overrides: r#override,
+                expected_epoch,
+                reason,
+            }
+        },
+    );
     let started = admin.start_switch(request).await?.into_inner();
-    let mut answer = Response::new(v1::SwitchResponse { epoch: started.epoch });
-    answer.metadata_mut().insert("warning", MetadataValue::from_static(SWITCH_WARNING));
+    let mut answer = Response::new(v1::SwitchResponse {
+        epoch: started.epoch,
+    });
+    answer
+        .metadata_mut()
+        .insert("warning", MetadataValue::from_static(SWITCH_WARNING));
     Ok(answer)
 }
 
@@ -34,7 +55,9 @@ pub async fn switch(admin: &impl AdminService, request: Request<v1::SwitchReques
 #[expect(deprecated, reason = "this serves it")]
 pub fn confirms_unread_records(request: &v1::ApplyServiceRequest) -> bool {
     if request.skip_provider_check {
-        warn!("ApplyServiceRequest.skip_provider_check is deprecated: call PreviewService, and set `confirmed`");
+        warn!(
+            "ApplyServiceRequest.skip_provider_check is deprecated: call PreviewService, and set `confirmed`"
+        );
     }
     request.skip_provider_check
 }
@@ -53,7 +76,15 @@ pub fn with_result_flags(answer: v1::ApplyServiceResponse) -> v1::ApplyServiceRe
 impl v1::ApplyServiceRequest {
     /// Applies a file and confirms all that its preview shows. A node of version 0.1.0 answers with the `effect` alone.
     pub fn confirming(toml: String, preview: &v1::PreviewServiceResponse) -> Self {
-        let confirmed = if preview.confirmation.is_empty() { &preview.effect } else { &preview.confirmation };
-        Self { toml, confirmed: confirmed.clone(), ..Self::default() }
+        let confirmed = if preview.confirmation.is_empty() {
+            &preview.effect
+        } else {
+            &preview.confirmation
+        };
+        Self {
+            toml,
+            confirmed: confirmed.clone(),
+            ..Self::default()
+        }
     }
 }

@@ -9,17 +9,33 @@ use serde_json::Value;
 #[derive(Debug, Clone, Copy)]
 enum Addition {
     /// The outdated key gets the value of the current one.
-    Key { at: &'static str, outdated: &'static str, current: &'static str },
+    Key {
+        at: &'static str,
+        outdated: &'static str,
+        current: &'static str,
+    },
     /// The key has an outdated word in the place of the current one.
-    Word { at: &'static str, key: &'static str, outdated: &'static str, current: &'static str },
+    Word {
+        at: &'static str,
+        key: &'static str,
+        outdated: &'static str,
+        current: &'static str,
+    },
     /// A list of what cannot happen any more.
-    EmptyList { at: &'static str, outdated: &'static str },
+    EmptyList {
+        at: &'static str,
+        outdated: &'static str,
+    },
     /// `dry_run` says whether the command line has `--dry-run`.
     DryRun,
 }
 
 const fn key(at: &'static str, outdated: &'static str, current: &'static str) -> Addition {
-    Addition::Key { at, outdated, current }
+    Addition::Key {
+        at,
+        outdated,
+        current,
+    }
 }
 
 /// The command whose JSON `/v1/verdicts` serves too.
@@ -32,7 +48,11 @@ const ADDITIONS: &[(&str, &[Addition])] = &[
     ("verdict watch", &[key("verdict", "trouble", "stalled")]),
     (
         "explain",
-        &[key("", "held_by", "blocked_by"), key("rules/*", "figure", "detail"), key("verdict", "trouble", "stalled")],
+        &[
+            key("", "held_by", "blocked_by"),
+            key("rules/*", "figure", "detail"),
+            key("verdict", "trouble", "stalled"),
+        ],
     ),
     (
         "evidence get",
@@ -47,26 +67,48 @@ const ADDITIONS: &[(&str, &[Addition])] = &[
         "drill",
         &[
             key("findings/*", "figure", "detail"),
-            Addition::Word { at: "findings/*", key: "subject", outdated: "rights", current: "permissions" },
+            Addition::Word {
+                at: "findings/*",
+                key: "subject",
+                outdated: "rights",
+                current: "permissions",
+            },
         ],
     ),
-    ("provider check", &[key("providers/*/findings/*", "figure", "detail")]),
-    ("provider list", &[key("providers/*", "least_ttl", "min_ttl")]),
+    (
+        "provider check",
+        &[key("providers/*/findings/*", "figure", "detail")],
+    ),
+    (
+        "provider list",
+        &[key("providers/*", "least_ttl", "min_ttl")],
+    ),
     (
         "audit list",
         &[
             key("entries/*", "act", "action"),
-            Addition::Word { at: "entries/*", key: "outcome", outdated: "begun", current: "started" },
+            Addition::Word {
+                at: "entries/*",
+                key: "outcome",
+                outdated: "begun",
+                current: "started",
+            },
         ],
     ),
     ("service apply", &[Addition::DryRun]),
     (
         "replay",
         &[
-            Addition::EmptyList { at: "recorded", outdated: "frozen" },
+            Addition::EmptyList {
+                at: "recorded",
+                outdated: "frozen",
+            },
             key("", "happened", "actual"),
             key("", "tried", "candidate"),
-            Addition::EmptyList { at: "tried", outdated: "frozen" },
+            Addition::EmptyList {
+                at: "tried",
+                outdated: "frozen",
+            },
             key("", "faithful", "reproduces_recording"),
             key("recording", "holes", "gaps"),
             key("policy/*", "tried", "candidate"),
@@ -109,7 +151,10 @@ impl OutdatedKeys {
     /// The keys for a command as it is typed, such as `evidence get`.
     pub(super) fn of_command(command: &str, is_dry_run: bool) -> Self {
         let found = ADDITIONS.iter().find(|(name, _)| *name == command);
-        Self { additions: found.map_or(&[], |(_, additions)| additions), is_dry_run }
+        Self {
+            additions: found.map_or(&[], |(_, additions)| additions),
+            is_dry_run,
+        }
     }
 
     /// The keys for `/v1/verdicts`.
@@ -125,20 +170,33 @@ impl OutdatedKeys {
     pub fn add_to(&self, answer: &mut Value) {
         for addition in self.additions {
             match *addition {
-                Addition::Key { at, outdated, current } => visit(answer, at, &|object| {
+                Addition::Key {
+                    at,
+                    outdated,
+                    current,
+                } => visit(answer, at, &|object| {
                     if let Some(value) = object.get(current).cloned() {
                         object[outdated] = value;
                     }
                 }),
-                Addition::Word { at, key, outdated, current } => visit(answer, at, &|object| {
+                Addition::Word {
+                    at,
+                    key,
+                    outdated,
+                    current,
+                } => visit(answer, at, &|object| {
                     if object.get(key).is_some_and(|word| word == current) {
                         object[key] = outdated.into();
                     }
                 }),
                 Addition::EmptyList { at, outdated } => {
-                    visit(answer, at, &|object| object[outdated] = Value::Array(Vec::new()));
+                    visit(answer, at, &|object| {
+                        object[outdated] = Value::Array(Vec::new())
+                    });
                 }
-                Addition::DryRun => visit(answer, "", &|object| object["dry_run"] = self.is_dry_run.into()),
+                Addition::DryRun => visit(answer, "", &|object| {
+                    object["dry_run"] = self.is_dry_run.into()
+                }),
             }
         }
     }

@@ -19,20 +19,29 @@ const OUTDATED_RULES: [(&str, Option<Rule>); 5] = [
 ///
 /// It warns in the node's log, because a client of gRPC has no stderr that Quorate writes to.
 pub fn current_name(name: &str) -> Option<&str> {
-    let Some((_, successor)) = OUTDATED_RULES.iter().find(|(outdated, _)| *outdated == name) else { return Some(name) };
+    let Some((_, successor)) = OUTDATED_RULES
+        .iter()
+        .find(|(outdated, _)| *outdated == name)
+    else {
+        return Some(name);
+    };
     warn!("{}", describe(name, *successor));
     successor.map(Rule::as_str)
 }
 
 /// The warning for an override, if it names an outdated rule.
 pub fn warning(name: &str) -> Option<String> {
-    let (_, successor) = OUTDATED_RULES.iter().find(|(outdated, _)| *outdated == name)?;
+    let (_, successor) = OUTDATED_RULES
+        .iter()
+        .find(|(outdated, _)| *outdated == name)?;
     Some(describe(name, *successor))
 }
 
 fn describe(name: &str, successor: Option<Rule>) -> String {
     match successor {
         Some(successor) => format!("the override `{name}` is outdated: use `{successor}`"),
-        None => format!("the override `{name}` is outdated: leave it out, because that rule blocks no switch any more"),
+        None => format!(
+            "the override `{name}` is outdated: leave it out, because that rule blocks no switch any more"
+        ),
     }
 }

@@ -67,7 +67,11 @@ struct State {
 
 impl State {
     fn may(&self, scope: Scope) -> Result<(), Refused> {
-        if self.scopes.contains(&scope) { Ok(()) } else { Err(UNAUTHORISED) }
+        if self.scopes.contains(&scope) {
+            Ok(())
+        } else {
+            Err(UNAUTHORISED)
+        }
     }
 
     fn fresh_id(&mut self) -> String {
@@ -143,7 +147,13 @@ impl FakeCloudflare {
     /// The values of one name and type, sorted.
     pub fn contents(&self, name: &str, rtype: &str) -> Vec<String> {
         let at = |record: &&FakeRecord| record.name == name && record.rtype == rtype;
-        let mut found: Vec<_> = self.state().records.iter().filter(at).map(|record| record.content.clone()).collect();
+        let mut found: Vec<_> = self
+            .state()
+            .records
+            .iter()
+            .filter(at)
+            .map(|record| record.content.clone())
+            .collect();
         found.sort();
         found
     }
@@ -151,20 +161,30 @@ impl FakeCloudflare {
     /// Edits a record's content in place, like a person in the dashboard.
     pub fn edit(&self, id: &str, content: &str) {
         let mut state = self.state();
-        let record = state.records.iter_mut().find(|record| record.id == id).expect("the record");
+        let record = state
+            .records
+            .iter_mut()
+            .find(|record| record.id == id)
+            .expect("the record");
         content.clone_into(&mut record.content);
     }
 
     /// Deletes the records of one name and type.
     pub fn remove(&self, name: &str, rtype: &str) {
-        self.state().records.retain(|record| record.name != name || record.rtype != rtype);
+        self.state()
+            .records
+            .retain(|record| record.name != name || record.rtype != rtype);
     }
 
     /// Deletes a record and creates it again, like other tools.
     pub fn remake(&self, id: &str) {
         let mut state = self.state();
         let fresh = state.fresh_id();
-        let record = state.records.iter_mut().find(|record| record.id == id).expect("the record");
+        let record = state
+            .records
+            .iter_mut()
+            .find(|record| record.id == id)
+            .expect("the record");
         record.id = fresh;
     }
 
@@ -186,7 +206,10 @@ impl FakeCloudflare {
 /// An error in Cloudflare's format.
 pub fn refusal(status: u16, code: i64, message: &str) -> Reply {
     let errors = json!([{ "code": code, "message": message }]);
-    reply(status, &json!({ "success": false, "errors": errors, "messages": [], "result": null }))
+    reply(
+        status,
+        &json!({ "success": false, "errors": errors, "messages": [], "result": null }),
+    )
 }
 
 fn reply(status: u16, body: &Value) -> Reply {
@@ -197,18 +220,35 @@ fn reply(status: u16, body: &Value) -> Reply {
 
 type Refused = (u16, i64, &'static str);
 const UNAUTHORISED: Refused = (403, 10_000, "Authentication error");
-const NO_ROUTE: Refused = (404, 7_003, "Could not route to the path, perhaps your object identifier is invalid?");
+const NO_ROUTE: Refused = (
+    404,
+    7_003,
+    "Could not route to the path, perhaps your object identifier is invalid?",
+);
 
 fn answer(call: &Call, state: &mut State) -> Result<Value, Refused> {
     let Some(token) = call.header("authorization").strip_prefix("Bearer ") else {
-        return Err((400, 9_106, "Missing X-Auth-Key, X-Auth-Email or Authorization headers"));
+        return Err((
+            400,
+            9_106,
+            "Missing X-Auth-Key, X-Auth-Email or Authorization headers",
+        ));
     };
     if token != TOKEN || state.token_status != "active" {
         return Err((401, 1_000, "Invalid API Token"));
     }
     let path = call.path.strip_prefix(ROOT).ok_or(NO_ROUTE)?;
-    let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
-    let call_of_zone = |zone: &str| if zone == ZONE_ID { Ok(()) } else { Err(NO_ROUTE) };
+    let segments: Vec<&str> = path
+        .split('/')
+        .filter(|segment| !segment.is_empty())
+        .collect();
+    let call_of_zone = |zone: &str| {
+        if zone == ZONE_ID {
+            Ok(())
+        } else {
+            Err(NO_ROUTE)
+        }
+    };
     match (call.method.as_str(), segments.as_slice()) {
         ("GET", ["user", "tokens", "verify"]) => {
             Ok(json!({ "id": "ed17574386854bf78a67040be0a770b0", "status": "active" }))
@@ -216,7 +256,11 @@ fn answer(call: &Call, state: &mut State) -> Result<Value, Refused> {
         ("GET", ["zones"]) => {
             state.may(Scope::ZoneRead)?;
             let wanted = call.query("name").is_none_or(|name| name == state.zone);
-            Ok(if wanted { json!([shown_zone(state)]) } else { json!([]) })
+            Ok(if wanted {
+                json!([shown_zone(state)])
+            } else {
+                json!([])
+            })
         }
         ("GET", ["zones", zone]) => {
             call_of_zone(zone)?;

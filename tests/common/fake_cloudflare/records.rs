@@ -20,7 +20,11 @@ pub struct FakeRecord {
 
 /// `/zones/{zone}/dns_records…`
 pub(super) fn of_zone(call: &Call, rest: &[&str], state: &mut State) -> Result<Value, Refused> {
-    let scope = if call.method == "GET" { Scope::DnsRead } else { Scope::DnsEdit };
+    let scope = if call.method == "GET" {
+        Scope::DnsRead
+    } else {
+        Scope::DnsEdit
+    };
     state.may(scope)?;
     match (call.method.as_str(), rest) {
         ("GET", []) => {
@@ -32,7 +36,12 @@ pub(super) fn of_zone(call: &Call, rest: &[&str], state: &mut State) -> Result<V
             };
             Ok(state.records.iter().filter(fits).map(shown).collect())
         }
-        ("GET", [id]) => state.records.iter().find(|record| record.id == *id).map(shown).ok_or(GONE),
+        ("GET", [id]) => state
+            .records
+            .iter()
+            .find(|record| record.id == *id)
+            .map(shown)
+            .ok_or(GONE),
         ("POST", ["batch"]) => batch(&call.json(), state),
         (method, rest) => {
             let mut body = call.json();
@@ -72,10 +81,19 @@ fn batch(body: &Value, state: &mut State) -> Result<Value, Refused> {
 fn carry_out(body: &Value, state: &mut State) -> Result<Value, Refused> {
     let items = |key: &str| body[key].as_array().cloned().unwrap_or_default();
     let position = |state: &State, item: &Value| {
-        state.records.iter().position(|record| item["id"] == json!(record.id)).ok_or(GONE)
+        state
+            .records
+            .iter()
+            .position(|record| item["id"] == json!(record.id))
+            .ok_or(GONE)
     };
     let mut done = json!({ "deletes": [], "patches": [], "puts": [], "posts": [] });
-    let mut say = |key: &str, record: &FakeRecord| done[key].as_array_mut().expect("a list").push(shown(record));
+    let mut say = |key: &str, record: &FakeRecord| {
+        done[key]
+            .as_array_mut()
+            .expect("a list")
+            .push(shown(record))
+    };
     for item in items("deletes") {
         let at = position(state, &item)?;
         say("deletes", &state.records.remove(at));
@@ -87,14 +105,20 @@ fn carry_out(body: &Value, state: &mut State) -> Result<Value, Refused> {
         for (key, value) in item.as_object().into_iter().flatten() {
             merged[key] = value.clone();
         }
-        let record = FakeRecord { id: old.id, ..made(&merged, state)? };
+        let record = FakeRecord {
+            id: old.id,
+            ..made(&merged, state)?
+        };
         say("patches", &record);
         state.records.insert(at, record);
     }
     for item in items("puts") {
         let at = position(state, &item)?;
         let old = state.records.remove(at);
-        let record = FakeRecord { id: old.id, ..made(&item, state)? };
+        let record = FakeRecord {
+            id: old.id,
+            ..made(&item, state)?
+        };
         say("puts", &record);
         state.records.insert(at, record);
     }
@@ -108,7 +132,13 @@ fn carry_out(body: &Value, state: &mut State) -> Result<Value, Refused> {
 
 /// Checks a new record against the existing ones, and gives it an id.
 pub(super) fn made(body: &Value, state: &mut State) -> Result<FakeRecord, Refused> {
-    let text = |key: &str| body[key].as_str().unwrap_or_default().trim_end_matches('.').to_owned();
+    let text = |key: &str| {
+        body[key]
+            .as_str()
+            .unwrap_or_default()
+            .trim_end_matches('.')
+            .to_owned()
+    };
     let (name, rtype, content) = (text("name"), text("type"), text("content"));
     let sound = match rtype.as_str() {
         "A" => content.parse::<std::net::Ipv4Addr>().is_ok(),
@@ -123,9 +153,17 @@ pub(super) fn made(body: &Value, state: &mut State) -> Result<FakeRecord, Refuse
         return Err((400, 9_000, "DNS name is invalid."));
     }
     let proxied = body["proxied"] == json!(true);
-    let ttl = if proxied { 1 } else { body["ttl"].as_u64().unwrap_or(1) };
+    let ttl = if proxied {
+        1
+    } else {
+        body["ttl"].as_u64().unwrap_or(1)
+    };
     if ttl != 1 && !(60..=86_400).contains(&ttl) {
-        return Err((400, 9_021, "Invalid TTL. Must be between 60 and 86400 seconds, or 1 for Automatic."));
+        return Err((
+            400,
+            9_021,
+            "Invalid TTL. Must be between 60 and 86400 seconds, or 1 for Automatic.",
+        ));
     }
     for other in state.records.iter().filter(|other| other.name == name) {
         if other.rtype == rtype && other.content == content {
@@ -134,12 +172,29 @@ pub(super) fn made(body: &Value, state: &mut State) -> Result<FakeRecord, Refuse
         let alias = |rtype: &str| rtype == "CNAME";
         let address = |rtype: &str| matches!(rtype, "A" | "AAAA" | "CNAME");
         if (alias(&rtype) && address(&other.rtype)) || (alias(&other.rtype) && address(&rtype)) {
-            return Err((400, 81_053, "An A, AAAA, or CNAME record with that host already exists."));
+            return Err((
+                400,
+                81_053,
+                "An A, AAAA, or CNAME record with that host already exists.",
+            ));
         }
     }
     let id = state.fresh_id();
-    let tags = if body["tags"].is_array() { body["tags"].clone() } else { json!([]) };
-    Ok(FakeRecord { id, rtype, name, content, ttl, proxied, comment: body["comment"].clone(), tags })
+    let tags = if body["tags"].is_array() {
+        body["tags"].clone()
+    } else {
+        json!([])
+    };
+    Ok(FakeRecord {
+        id,
+        rtype,
+        name,
+        content,
+        ttl,
+        proxied,
+        comment: body["comment"].clone(),
+        tags,
+    })
 }
 
 fn shown(record: &FakeRecord) -> Value {

@@ -31,9 +31,18 @@ pub struct FakeServer {
 impl FakeFarm {
     /// The names of the servers with traffic, sorted.
     pub fn taking(&self) -> Vec<String> {
-        let taking = self.servers.values().filter(|server| server.active && server.weight != Some(0));
-        let mut names: Vec<_> =
-            taking.map(|server| server.display_name.clone().unwrap_or_else(|| server.address.clone())).collect();
+        let taking = self
+            .servers
+            .values()
+            .filter(|server| server.active && server.weight != Some(0));
+        let mut names: Vec<_> = taking
+            .map(|server| {
+                server
+                    .display_name
+                    .clone()
+                    .unwrap_or_else(|| server.address.clone())
+            })
+            .collect();
         names.sort();
         names
     }
@@ -89,7 +98,11 @@ impl Balancer {
     /// Ends the tasks that have run long enough.
     pub fn advance(&mut self) {
         let takes = self.takes;
-        for task in self.tasks.values_mut().filter(|task| task.status == "todo" && task.began.elapsed() >= takes) {
+        for task in self
+            .tasks
+            .values_mut()
+            .filter(|task| task.status == "todo" && task.began.elapsed() >= takes)
+        {
             task.status = self.next_task;
             self.next_task = "done";
             if task.status == "done" {
@@ -120,14 +133,21 @@ impl Balancer {
             return error(409, "", "An operation is already running on this service");
         }
         let id = self.tasks.keys().max().map_or(7031, |id| id + 1);
-        let task = FakeTask { began: Instant::now(), status: "todo", farms: self.staged.clone(), edits: self.edits };
+        let task = FakeTask {
+            began: Instant::now(),
+            status: "todo",
+            farms: self.staged.clone(),
+            edits: self.edits,
+        };
         self.edits = 0;
         self.tasks.insert(id, task);
         self.task(id)
     }
 
     fn task(&self, id: u64) -> Answer {
-        let Some(task) = self.tasks.get(&id) else { return error(404, "", "This service does not exist") };
+        let Some(task) = self.tasks.get(&id) else {
+            return error(404, "", "This service does not exist");
+        };
         let progress = if task.status == "todo" { 0 } else { 100 };
         (
             200,
@@ -139,7 +159,10 @@ impl Balancer {
     pub(super) fn answer(&mut self, call: &Call<'_>, name: &str, rest: &[&str]) -> Answer {
         self.advance();
         match (call.method.as_str(), rest) {
-            ("GET", []) => (200, json!({ "serviceName": name, "state": "ok", "zone": ["gra"], "displayName": null })),
+            ("GET", []) => (
+                200,
+                json!({ "serviceName": name, "state": "ok", "zone": ["gra"], "displayName": null }),
+            ),
             ("GET", ["pendingChanges"]) => {
                 let pending = json!([{ "number": self.edits, "zone": "gra" }]);
                 (200, if self.edits == 0 { json!([]) } else { pending })
@@ -147,16 +170,34 @@ impl Balancer {
             ("POST", ["refresh"]) => self.refresh(),
             ("GET", ["task"]) => {
                 let wanted = |key: &str, value: &str| {
-                    call.query.split('&').all(|pair| pair.split_once('=').is_none_or(|(k, v)| k != key || v == value))
+                    call.query.split('&').all(|pair| {
+                        pair.split_once('=')
+                            .is_none_or(|(k, v)| k != key || v == value)
+                    })
                 };
-                let tasks = self.tasks.iter().filter(|(_, task)| wanted("status", task.status));
+                let tasks = self
+                    .tasks
+                    .iter()
+                    .filter(|(_, task)| wanted("status", task.status));
                 let ids: Vec<u64> = tasks.map(|(id, _)| *id).collect();
-                (200, if wanted("action", "refreshIplb") { ids.into() } else { json!([]) })
+                (
+                    200,
+                    if wanted("action", "refreshIplb") {
+                        ids.into()
+                    } else {
+                        json!([])
+                    },
+                )
             }
             ("GET", ["task", id]) => self.task(id.parse().unwrap_or_default()),
-            ("GET", [kind @ ("http" | "tcp" | "udp"), "farm"]) => {
-                (200, self.staged.keys().filter(|(of, _)| of == kind).map(|(_, id)| *id).collect())
-            }
+            ("GET", [kind @ ("http" | "tcp" | "udp"), "farm"]) => (
+                200,
+                self.staged
+                    .keys()
+                    .filter(|(of, _)| of == kind)
+                    .map(|(_, id)| *id)
+                    .collect(),
+            ),
             (_, [kind @ ("http" | "tcp" | "udp"), "farm", id, rest @ ..]) => {
                 let key = ((*kind).to_owned(), id.parse().unwrap_or_default());
                 if self.staged.contains_key(&key) {
@@ -179,7 +220,9 @@ impl Balancer {
                         "balance": "roundrobin", "stickiness": null, "vrackNetworkId": null }),
             ),
             ("PUT", []) => {
-                let Some(body) = object(call.body) else { return wrong_type() };
+                let Some(body) = object(call.body) else {
+                    return wrong_type();
+                };
                 for (field, value) in &body {
                     match (field.as_str(), value) {
                         ("displayName", Value::String(name)) => {
@@ -232,7 +275,9 @@ fn shown((kind, farm): &(String, u64), id: u64, server: &FakeServer) -> Value {
     if kind != "udp" {
         let more = json!({ "weight": server.weight, "probe": true, "ssl": false, "backup": false, "chain": null,
             "onMarkedDown": null, "proxyProtocolVersion": null });
-        let (Value::Object(shown), Value::Object(more)) = (&mut shown, more) else { unreachable!("objects") };
+        let (Value::Object(shown), Value::Object(more)) = (&mut shown, more) else {
+            unreachable!("objects")
+        };
         shown.extend(more);
     }
     shown

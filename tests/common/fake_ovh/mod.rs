@@ -32,7 +32,11 @@ pub const CLIENT_SECRET: &str = "fake-client-secret";
 #[derive(Debug, Clone)]
 pub enum Fault {
     /// An error in OVH's format; nothing is done.
-    Error { status: u16, code: &'static str, retry_after: Option<u32> },
+    Error {
+        status: u16,
+        code: &'static str,
+        retry_after: Option<u32>,
+    },
     /// A gateway's timeout: 408 with HTML, after the call was carried out or not.
     Html408 { applied: bool },
     /// 502 with HTML, after the call was carried out or not.
@@ -121,8 +125,16 @@ impl FakeOvh {
 
     /// The same on an address that clients in other namespaces reach.
     pub async fn start_on(ip: Ipv4Addr, zone: &str) -> Self {
-        let grants = ["GET", "PUT", "POST", "DELETE"].map(|method| (method.to_owned(), "/*".to_owned())).into();
-        let zones = BTreeMap::from([(zone.to_owned(), Zone { serial: 2_026_010_101, ..Zone::default() })]);
+        let grants = ["GET", "PUT", "POST", "DELETE"]
+            .map(|method| (method.to_owned(), "/*".to_owned()))
+            .into();
+        let zones = BTreeMap::from([(
+            zone.to_owned(),
+            Zone {
+                serial: 2_026_010_101,
+                ..Zone::default()
+            },
+        )]);
         let state: Shared = Arc::new(Mutex::new(State {
             zones,
             balancers: BTreeMap::new(),
@@ -148,7 +160,12 @@ impl FakeOvh {
             tokio::spawn(nameserver::serve_udp(udp, Arc::clone(&state))),
             tokio::spawn(nameserver::serve_tcp(tcp, Arc::clone(&state))),
         ];
-        Self { http, dns, state, tasks }
+        Self {
+            http,
+            dns,
+            state,
+            tasks,
+        }
     }
 
     /// The API's base URL.
@@ -161,27 +178,60 @@ impl FakeOvh {
     }
 
     /// Stages and publishes a record, as if it had always been there.
-    pub fn seed(&self, zone: &str, sub_domain: &str, field_type: &str, target: &str, ttl: u32) -> u64 {
+    pub fn seed(
+        &self,
+        zone: &str,
+        sub_domain: &str,
+        field_type: &str,
+        target: &str,
+        ttl: u32,
+    ) -> u64 {
         let id = self.stage(zone, sub_domain, field_type, target, ttl);
         self.publish(zone);
         id
     }
 
     /// Stages a record without publishing it: another person's half-done work.
-    pub fn stage(&self, zone: &str, sub_domain: &str, field_type: &str, target: &str, ttl: u32) -> u64 {
+    pub fn stage(
+        &self,
+        zone: &str,
+        sub_domain: &str,
+        field_type: &str,
+        target: &str,
+        ttl: u32,
+    ) -> u64 {
         let mut state = self.state();
         state.next_id += 1;
         let id = state.next_id;
-        let (sub_domain, field_type, target) = (sub_domain.to_owned(), field_type.to_owned(), target.to_owned());
-        let record = FakeRecord { id, field_type, sub_domain, target, ttl };
-        state.zones.get_mut(zone).expect("the zone").staged.insert(id, record);
+        let (sub_domain, field_type, target) = (
+            sub_domain.to_owned(),
+            field_type.to_owned(),
+            target.to_owned(),
+        );
+        let record = FakeRecord {
+            id,
+            field_type,
+            sub_domain,
+            target,
+            ttl,
+        };
+        state
+            .zones
+            .get_mut(zone)
+            .expect("the zone")
+            .staged
+            .insert(id, record);
         id
     }
 
     /// Changes a staged record directly.
     pub fn restage(&self, zone: &str, id: u64, target: &str) {
         let mut state = self.state();
-        let record = state.zones.get_mut(zone).and_then(|zone| zone.staged.get_mut(&id)).expect("the record");
+        let record = state
+            .zones
+            .get_mut(zone)
+            .and_then(|zone| zone.staged.get_mut(&id))
+            .expect("the record");
         target.clone_into(&mut record.target);
     }
 
@@ -216,16 +266,34 @@ impl FakeOvh {
     }
 
     /// A farm of a load balancer as it always was: name, and the servers' numbers, names and whether they are active.
-    pub fn seed_farm(&self, balancer: &str, farm: (&str, u64), name: &str, servers: &[(u64, &str, bool)]) {
+    pub fn seed_farm(
+        &self,
+        balancer: &str,
+        farm: (&str, u64),
+        name: &str,
+        servers: &[(u64, &str, bool)],
+    ) {
         let mut state = self.state();
         let balancer = state.balancers.entry(balancer.to_owned()).or_default();
         let server = |(id, name, active): &(u64, &str, bool)| {
             let weight = (farm.0 != "udp").then_some(1);
             let address = format!("192.0.2.{}", id % 250);
-            (*id, FakeServer { display_name: Some((*name).to_owned()), address, active: *active, weight })
+            (
+                *id,
+                FakeServer {
+                    display_name: Some((*name).to_owned()),
+                    address,
+                    active: *active,
+                    weight,
+                },
+            )
         };
         let servers = servers.iter().map(server).collect();
-        let made = FakeFarm { display_name: Some(name.to_owned()), zone: "gra".to_owned(), servers };
+        let made = FakeFarm {
+            display_name: Some(name.to_owned()),
+            zone: "gra".to_owned(),
+            servers,
+        };
         balancer.staged.insert((farm.0.to_owned(), farm.1), made);
         balancer.settle();
     }
@@ -250,7 +318,9 @@ impl FakeOvh {
 
     /// Makes the next call whose method and path match (`*`: any method; the path by a part of it) go wrong, once.
     pub fn fail_next(&self, method: &str, path: &str, fault: Fault) {
-        self.state().faults.push((method.to_owned(), path.to_owned(), fault));
+        self.state()
+            .faults
+            .push((method.to_owned(), path.to_owned(), fault));
     }
 
     /// Sets the errors in `status`.
@@ -266,7 +336,10 @@ impl FakeOvh {
 
     /// Replaces the access rules: method and path, where a final `*` stands for anything.
     pub fn set_grants(&self, grants: &[(&str, &str)]) {
-        self.state().grants = grants.iter().map(|(method, path)| ((*method).to_owned(), (*path).to_owned())).collect();
+        self.state().grants = grants
+            .iter()
+            .map(|(method, path)| ((*method).to_owned(), (*path).to_owned()))
+            .collect();
     }
 
     /// What `GET /auth/currentCredential` says of the key's status, and whether the key may call it at all.
@@ -313,7 +386,11 @@ impl Mirror {
     /// Replaces the record's answer.
     pub fn show(&self, zone: &str, id: u64, target: &str) {
         let mut state = self.0.lock().expect("no panic under the lock");
-        let record = state.zones.get_mut(zone).and_then(|zone| zone.staged.get_mut(&id)).expect("the record");
+        let record = state
+            .zones
+            .get_mut(zone)
+            .and_then(|zone| zone.staged.get_mut(&id))
+            .expect("the record");
         target.clone_into(&mut record.target);
         publish(&mut state, zone);
     }

@@ -15,14 +15,30 @@ use crate::fuzz::{Target, split_kind, with_kind};
 use crate::proto::v1;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "command-line", run: arguments, seeds: some_arguments },
-    Target { name: "cli-shown", run: shown, seeds: crate::api::grpc::fuzz::answers },
-    Target { name: "evidence-file", run: evidence_file, seeds: some_evidence },
+    Target {
+        name: "command-line",
+        run: arguments,
+        seeds: some_arguments,
+    },
+    Target {
+        name: "cli-shown",
+        run: shown,
+        seeds: crate::api::grpc::fuzz::answers,
+    },
+    Target {
+        name: "evidence-file",
+        run: evidence_file,
+        seeds: some_evidence,
+    },
 ];
 
 fn arguments(input: &[u8]) {
-    let Some((kind, bytes)) = split_kind(input) else { return };
-    let Ok(text) = std::str::from_utf8(bytes) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
+    let Ok(text) = std::str::from_utf8(bytes) else {
+        return;
+    };
     match kind {
         0 => drop(humantime::parse_duration(text)),
         1 => drop(text.parse::<MemberArgument>()),
@@ -45,14 +61,23 @@ fn some_arguments() -> Vec<Vec<u8>> {
         with_kind(3, "2026-11-23T00:00:00+23:59"),
         with_kind(3, "-9999-12-31T23:59:59Z"),
         with_kind(3, "999999999999y"),
-        with_kind(4, "[[outage]]\nregion = 'eu-west-3'\nfrom = 2026-11-23T00:00:00Z\nto = '2026-11-23T01:00'\n"),
-        with_kind(4, "{\"outage\": [{\"region\": \"eu-west-3\", \"service\": \"app\", \"from\": \"1h\"}]}"),
+        with_kind(
+            4,
+            "[[outage]]\nregion = 'eu-west-3'\nfrom = 2026-11-23T00:00:00Z\nto = '2026-11-23T01:00'\n",
+        ),
+        with_kind(
+            4,
+            "{\"outage\": [{\"region\": \"eu-west-3\", \"service\": \"app\", \"from\": \"1h\"}]}",
+        ),
     ]
 }
 
 fn harmless(shown: &str) {
     let wrong = |c: char| c.is_control() && c != '\n';
-    assert!(!shown.contains(wrong), "a terminal would obey this: {shown:?}");
+    assert!(
+        !shown.contains(wrong),
+        "a terminal would obey this: {shown:?}"
+    );
 }
 
 /// A file of evidence: verified, or refused with the places.
@@ -61,15 +86,23 @@ fn evidence_file(input: &[u8]) {
         Ok(summary) => evidence::describe("file", &summary),
         Err(faults) => {
             let mut shown = vec![];
-            evidence::wrong("file", &faults).print(super::Output::Table, &mut shown).expect("memory takes it");
+            evidence::wrong("file", &faults)
+                .print(super::Output::Table, &mut shown)
+                .expect("memory takes it");
             String::from_utf8_lossy(&shown).into_owned()
         }
     };
     harmless(&shown);
-    let Ok(text) = std::str::from_utf8(input) else { return };
+    let Ok(text) = std::str::from_utf8(input) else {
+        return;
+    };
     if crate::history::evidence::verify(input).is_ok() {
         let document = serde_json::from_str(text).expect("what verifies is JSON");
-        assert_eq!(crate::history::evidence::canonical_text(&document), text, "each byte counts");
+        assert_eq!(
+            crate::history::evidence::canonical_text(&document),
+            text,
+            "each byte counts"
+        );
     }
 }
 
@@ -85,16 +118,24 @@ fn some_evidence() -> Vec<Vec<u8>> {
     };
     let of = |service| {
         let mut text = vec![];
-        crate::history::evidence::export(&state, &exported, service, None, &mut text).expect("memory takes it");
+        crate::history::evidence::export(&state, &exported, service, None, &mut text)
+            .expect("memory takes it");
         text
     };
     let real = include_bytes!("../../fixtures/evidence/v1.json").to_vec();
-    vec![of(None), of(Some(&name)), real, b"{\"format\":\"quorate evidence\",\"version\":1}".to_vec()]
+    vec![
+        of(None),
+        of(Some(&name)),
+        real,
+        b"{\"format\":\"quorate evidence\",\"version\":1}".to_vec(),
+    ]
 }
 
 /// A node's evidence, or its refusal with all that it carries.
 fn shown(input: &[u8]) {
-    let Some((kind, bytes)) = split_kind(input) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
     if kind == 3 {
         if let Ok(answer) = v1::GetEvidenceResponse::decode(bytes) {
             harmless(&show::describe(&answer));
@@ -104,7 +145,11 @@ fn shown(input: &[u8]) {
     let status = Status::with_details(Code::FailedPrecondition, "no", bytes.to_vec().into());
     let failure = Failure::from_status(&status);
     let mut shown = Vec::new();
-    failure.print(super::Output::Table, &mut shown).expect("memory takes it");
+    failure
+        .print(super::Output::Table, &mut shown)
+        .expect("memory takes it");
     harmless(&String::from_utf8_lossy(&shown));
-    failure.print(super::Output::Json, &mut shown).expect("memory takes it");
+    failure
+        .print(super::Output::Json, &mut shown)
+        .expect("memory takes it");
 }

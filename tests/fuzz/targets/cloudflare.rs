@@ -11,10 +11,16 @@ use crate::core::{Epoch, Fence, Record, RecordType};
 use crate::fuzz::{Target, split_kind, with_kind};
 use crate::providers::http::{Answer, CallKind};
 
-pub(crate) const TARGETS: &[Target] = &[Target { name: "cloudflare-answer", run: answer, seeds: answers }];
+pub(crate) const TARGETS: &[Target] = &[Target {
+    name: "cloudflare-answer",
+    run: answer,
+    seeds: answers,
+}];
 
 fn answer(input: &[u8]) {
-    let Some((kind, body)) = split_kind(input) else { return };
+    let Some((kind, body)) = split_kind(input) else {
+        return;
+    };
     let status = if kind % 2 == 0 { 200 } else { 400 };
     let record = Record {
         provider: "main".parse().expect("a name"),
@@ -25,14 +31,30 @@ fn answer(input: &[u8]) {
     };
     match decoded::<Vec<Entry>>(status, body) {
         Ok(entries) => {
-            let _ =
-                (entry::fence(&entries), entries.iter().filter(|entry| entry.is_at("www.example.test", "A")).count());
+            let _ = (
+                entry::fence(&entries),
+                entries
+                    .iter()
+                    .filter(|entry| entry.is_at("www.example.test", "A"))
+                    .count(),
+            );
             if let Ok(Some(rrset)) = entry::rrset(&record, &entries) {
-                let fence = Fence { cluster: "prod".parse().expect("a name"), epoch: Epoch(1) };
+                let fence = Fence {
+                    cluster: "prod".parse().expect("a name"),
+                    epoch: Epoch(1),
+                };
                 let batch = Batch::new(&record, &entries, &[], &rrset, &fence);
-                assert_eq!(batch.deletes.len(), entries.len(), "each old value is a condition");
+                assert_eq!(
+                    batch.deletes.len(),
+                    entries.len(),
+                    "each old value is a condition"
+                );
                 let batch = Batch::new(&record, &entries, &entries[..1], &rrset, &fence);
-                assert_eq!(batch.patches.len(), rrset.values.len(), "values that stay are changed in place");
+                assert_eq!(
+                    batch.patches.len(),
+                    rrset.values.len(),
+                    "values that stay are changed in place"
+                );
             }
         }
         Err(said) => {
@@ -46,7 +68,11 @@ fn answer(input: &[u8]) {
 
 /// The result in a body, or its error in words.
 pub(crate) fn decoded<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, String> {
-    let answer = Answer { status, headers: HeaderMap::new(), body: body.to_vec() };
+    let answer = Answer {
+        status,
+        headers: HeaderMap::new(),
+        body: body.to_vec(),
+    };
     let read = client::read(&answer, "GET /zones/0/dns_records");
     read.map_err(|error| error.into_provider_error(CallKind::Write).to_string())
 }
@@ -55,9 +81,18 @@ fn answers() -> Vec<Vec<u8>> {
     let record = r#"{"id":"023e105f4ecef8ad9ca31a8372d0c353","type":"A","name":"www.example.test","content":"192.0.2.1",
         "ttl":60,"proxied":false,"comment":null,"tags":[],"settings":{}}"#;
     vec![
-        with_kind(0, format!(r#"{{"success":true,"errors":[],"messages":[],"result":[{record},{record}]}}"#)),
-        with_kind(0, r#"{"success":false,"errors":[{"code":81044,"message":"Record does not exist."}],"result":null}"#),
-        with_kind(1, r#"{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}"#),
+        with_kind(
+            0,
+            format!(r#"{{"success":true,"errors":[],"messages":[],"result":[{record},{record}]}}"#),
+        ),
+        with_kind(
+            0,
+            r#"{"success":false,"errors":[{"code":81044,"message":"Record does not exist."}],"result":null}"#,
+        ),
+        with_kind(
+            1,
+            r#"{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}"#,
+        ),
         with_kind(1, "<html>"),
         with_kind(2, "[".repeat(10_000)),
     ]

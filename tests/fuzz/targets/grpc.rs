@@ -11,19 +11,31 @@ use crate::fuzz::{Target, split_kind, with_kind};
 use crate::proto::v1;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "api-request", run: request, seeds: requests },
-    Target { name: "api-answer", run: answer, seeds: answers },
+    Target {
+        name: "api-request",
+        run: request,
+        seeds: requests,
+    },
+    Target {
+        name: "api-answer",
+        run: answer,
+        seeds: answers,
+    },
 ];
 
 /// A refusal names a field and fits into the headers that carry it.
 fn refused<T>(result: Result<T, Status>) -> Option<T> {
     result
-        .map_err(|status| assert!(!errors::violations(&status).is_empty() && status.details().len() < 256 * 1024))
+        .map_err(|status| {
+            assert!(!errors::violations(&status).is_empty() && status.details().len() < 256 * 1024)
+        })
         .ok()
 }
 
 fn request(input: &[u8]) {
-    let Some((kind, bytes)) = split_kind(input) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
     match kind {
         0 => {
             if let Ok(v1::AddMemberRequest { member }) = Message::decode(bytes)
@@ -33,25 +45,41 @@ fn request(input: &[u8]) {
             }
         }
         1 => {
-            let Ok(v1::StartSwitchRequest { service, to, overrides, reason, .. }) = Message::decode(bytes) else {
+            let Ok(v1::StartSwitchRequest {
+                service,
+                to,
+                overrides,
+                reason,
+                ..
+            }) = Message::decode(bytes)
+            else {
                 return;
             };
             let _ = refused(convert::name::<ServiceName>("service", &service));
             let _ = refused(convert::name::<RegionName>("to", &to));
-            let _: Vec<_> = overrides.iter().map(|rule| refused(convert::name::<Rule>("overrides", rule))).collect();
+            let _: Vec<_> = overrides
+                .iter()
+                .map(|rule| refused(convert::name::<Rule>("overrides", rule)))
+                .collect();
             let _ = refused(admin::bounded(reason));
         }
         2 => {
-            let Ok(v1::ApplyServiceRequest { toml, .. }) = Message::decode(bytes) else { return };
+            let Ok(v1::ApplyServiceRequest { toml, .. }) = Message::decode(bytes) else {
+                return;
+            };
             let _ = refused(admin::parse(&toml));
         }
         3 => {
-            let Ok(request) = v1::ListAuditLogRequest::decode(bytes) else { return };
+            let Ok(request) = v1::ListAuditLogRequest::decode(bytes) else {
+                return;
+            };
             let (state, _) = crate::fuzz::sample_state();
             let _ = refused(audit::page(&state, &request));
         }
         _ => {
-            let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else { return };
+            let Ok(v1::ListServicesRequest { consistency }) = Message::decode(bytes) else {
+                return;
+            };
             let _ = convert::consistency(consistency);
         }
     }
@@ -59,7 +87,11 @@ fn request(input: &[u8]) {
 
 fn requests() -> Vec<Vec<u8>> {
     let toml = include_str!("../../fixtures/services/ten-errors.toml").to_owned();
-    let member = v1::Member { id: 3, site: "rome".to_owned(), address: "[2001:db8::3]:7700".to_owned() };
+    let member = v1::Member {
+        id: 3,
+        site: "rome".to_owned(),
+        address: "[2001:db8::3]:7700".to_owned(),
+    };
     let switch = v1::StartSwitchRequest {
         service: "app".to_owned(),
         to: "us-east-1".to_owned(),
@@ -68,27 +100,61 @@ fn requests() -> Vec<Vec<u8>> {
         reason: "works".to_owned(),
     };
     vec![
-        with_kind(0, v1::AddMemberRequest { member: Some(member) }.encode_to_vec()),
+        with_kind(
+            0,
+            v1::AddMemberRequest {
+                member: Some(member),
+            }
+            .encode_to_vec(),
+        ),
         with_kind(1, switch.encode_to_vec()),
-        with_kind(2, v1::ApplyServiceRequest { toml, confirmed: "0f".into(), ..Default::default() }.encode_to_vec()),
+        with_kind(
+            2,
+            v1::ApplyServiceRequest {
+                toml,
+                confirmed: "0f".into(),
+                ..Default::default()
+            }
+            .encode_to_vec(),
+        ),
         with_kind(
             3,
-            v1::ListAuditLogRequest { service: "app".to_owned(), limit: 7, ..Default::default() }.encode_to_vec(),
+            v1::ListAuditLogRequest {
+                service: "app".to_owned(),
+                limit: 7,
+                ..Default::default()
+            }
+            .encode_to_vec(),
         ),
-        with_kind(4, v1::ListServicesRequest { consistency: 2 }.encode_to_vec()),
+        with_kind(
+            4,
+            v1::ListServicesRequest { consistency: 2 }.encode_to_vec(),
+        ),
     ]
 }
 
 /// Everything that the API says of a service.
 pub(crate) fn service_answers(state: &State, service: &ServiceState) -> Vec<Vec<u8>> {
     let name = &service.service.name;
-    let explained = state.explain(name, None).map(|of| convert::explanation(state, service, of));
-    let mut answers = vec![with_kind(0, convert::service_verdict(state, service).encode_to_vec())];
+    let explained = state
+        .explain(name, None)
+        .map(|of| convert::explanation(state, service, of));
+    let mut answers = vec![with_kind(
+        0,
+        convert::service_verdict(state, service).encode_to_vec(),
+    )];
     answers.extend(explained.map(|of| with_kind(1, of.encode_to_vec())));
     for switch in service.switches() {
         answers.push(with_kind(2, convert::switch(name, switch).encode_to_vec()));
         let evidence = Some(convert::evidence(switch));
-        answers.push(with_kind(3, v1::GetEvidenceResponse { evidence, ..Default::default() }.encode_to_vec()));
+        answers.push(with_kind(
+            3,
+            v1::GetEvidenceResponse {
+                evidence,
+                ..Default::default()
+            }
+            .encode_to_vec(),
+        ));
     }
     let _ = convert::find_switch(service, Epoch(1));
     answers
@@ -100,7 +166,9 @@ fn answer(input: &[u8]) {
             serde_json::to_vec(&message).expect("every message has its JSON");
         }
     }
-    let Some((kind, bytes)) = split_kind(input) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
     match kind {
         0 => serialise::<v1::ServiceVerdict>(bytes),
         1 => serialise::<v1::ExplainResponse>(bytes),
@@ -114,10 +182,19 @@ fn answer(input: &[u8]) {
 pub(crate) fn answers() -> Vec<Vec<u8>> {
     let (state, name) = crate::fuzz::sample_state();
     let details = [
-        errors::status(Code::Unavailable, "NO_LEADER", "no", [(errors::LEADER, "2".to_owned())]),
+        errors::status(
+            Code::Unavailable,
+            "NO_LEADER",
+            "no",
+            [(errors::LEADER, "2".to_owned())],
+        ),
         errors::invalid_field("to", "is no name"),
     ];
     let details = details.iter().map(|status| with_kind(4, status.details()));
-    let answers = state.services.get(&name).map(|service| service_answers(&state, service)).unwrap_or_default();
+    let answers = state
+        .services
+        .get(&name)
+        .map(|service| service_answers(&state, service))
+        .unwrap_or_default();
     answers.into_iter().chain(details).collect()
 }

@@ -6,24 +6,38 @@ use std::time::Duration;
 
 use super::drill::{Rehearsal, conclusion};
 use super::{
-    InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult, ProviderFindings, ProviderTraits,
-    RecordFindings,
+    InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult, ProviderFindings,
+    ProviderTraits, RecordFindings,
 };
 use crate::core::State;
 use crate::fuzz::{Target, split_kind, with_kind};
 use crate::providers::{Finding, Grade, Grant};
 
-pub(crate) const TARGETS: &[Target] = &[Target { name: "inspection", run: read, seeds }];
+pub(crate) const TARGETS: &[Target] = &[Target {
+    name: "inspection",
+    run: read,
+    seeds,
+}];
 
 fn read(input: &[u8]) {
-    let Some((kind, bytes)) = split_kind(input) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
     if kind == 0 {
         let _ = ciborium::from_reader::<InspectionRequest, _>(bytes);
         return;
     }
-    let Ok(found) = ciborium::from_reader::<NodeFindings, _>(bytes) else { return };
+    let Ok(found) = ciborium::from_reader::<NodeFindings, _>(bytes) else {
+        return;
+    };
     let site = "oslo".parse().expect("a name");
-    let answers = [NodeAnswer { node: 2, site, voter: true, found: Ok(found), took: Duration::MAX }];
+    let answers = [NodeAnswer {
+        node: 2,
+        site,
+        voter: true,
+        found: Ok(found),
+        took: Duration::MAX,
+    }];
     let state = State::default();
     let intent = crate::core::Intent {
         service: "app".parse().expect("a name"),
@@ -33,7 +47,13 @@ fn read(input: &[u8]) {
     };
     for leader in [None, Some(2)] {
         let confirmed = Err("no quorum".to_owned());
-        let rehearsal = Rehearsal { state: &state, intent: &intent, leader, confirmed, answers: &answers };
+        let rehearsal = Rehearsal {
+            state: &state,
+            intent: &intent,
+            leader,
+            confirmed,
+            answers: &answers,
+        };
         let _ = conclusion(&intent, &rehearsal.judge());
     }
 }
@@ -53,7 +73,10 @@ fn seeds() -> Vec<Vec<u8>> {
     let record = RecordFindings {
         service: inspection.service.clone(),
         record: "app.example.com A at main".into(),
-        findings: vec![Finding::pass("zone", "serial 7"), Finding::fail("permissions", "REFUSED", "grant it")],
+        findings: vec![
+            Finding::pass("zone", "serial 7"),
+            Finding::fail("permissions", "REFUSED", "grant it"),
+        ],
     };
     let access = ProviderTraits {
         kind: "ovh".into(),
@@ -66,9 +89,16 @@ fn seeds() -> Vec<Vec<u8>> {
         access: Some(access),
         services: inspection.service.clone().into_iter().collect(),
         records: vec![record],
-        policy: vec![Grant { place: "OVH".into(), text: "GET /x".into() }],
+        policy: vec![Grant {
+            place: "OVH".into(),
+            text: "GET /x".into(),
+        }],
     };
-    let probes = vec![ProbeResult { probe: 0, failure: Some("timeout".into()), took: Duration::from_millis(9) }];
+    let probes = vec![ProbeResult {
+        probe: 0,
+        failure: Some("timeout".into()),
+        took: Duration::from_millis(9),
+    }];
     let new_records = vec![
         Ok(NewRecord {
             answer: None,
@@ -90,7 +120,11 @@ fn seeds() -> Vec<Vec<u8>> {
         channels: vec![],
     };
     vec![
-        encode(0, &|bytes| ciborium::into_writer(&inspection, bytes).expect("it encodes")),
-        encode(1, &|bytes| ciborium::into_writer(&inspected, bytes).expect("it encodes")),
+        encode(0, &|bytes| {
+            ciborium::into_writer(&inspection, bytes).expect("it encodes")
+        }),
+        encode(1, &|bytes| {
+            ciborium::into_writer(&inspected, bytes).expect("it encodes")
+        }),
     ]
 }

@@ -16,12 +16,22 @@ use crate::providers::http::CallKind;
 pub(crate) use super::load_balancer::fuzz::TARGETS as BALANCER_TARGETS;
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "ovh-answer", run: answer, seeds: answers },
-    Target { name: "ovh-refusal", run: refusal, seeds: refusals },
+    Target {
+        name: "ovh-answer",
+        run: answer,
+        seeds: answers,
+    },
+    Target {
+        name: "ovh-refusal",
+        run: refusal,
+        seeds: refusals,
+    },
 ];
 
 fn answer(input: &[u8]) {
-    let Some((kind, body)) = split_kind(input) else { return };
+    let Some((kind, body)) = split_kind(input) else {
+        return;
+    };
     match kind {
         0 => drop(serde_json::from_slice::<Vec<u64>>(body)),
         1..=3 => {
@@ -33,7 +43,10 @@ fn answer(input: &[u8]) {
         4 => drop(serde_json::from_slice::<Status>(body)),
         5 => drop(serde_json::from_slice::<Soa>(body)),
         6 => drop(client::clock_difference(body)),
-        8 => drop((serde_json::from_slice::<Granted>(body), serde_json::from_slice::<Denied>(body))),
+        8 => drop((
+            serde_json::from_slice::<Granted>(body),
+            serde_json::from_slice::<Denied>(body),
+        )),
         _ => {
             if let Ok(text) = std::str::from_utf8(body) {
                 assert_eq!(entry::unquote(&entry::quote(text)), text);
@@ -51,11 +64,26 @@ fn staged(rtype: RecordType, entries: Vec<Entry>) {
         rtype,
         ttl: 60,
     };
-    let fence = FenceReading::from_texts(entries.iter().map(|entry| entry::unquote(&entry.target)).collect());
-    let _ = (fence, entries.iter().filter(|entry| entry.is_at("www", "A")).count());
+    let fence = FenceReading::from_texts(
+        entries
+            .iter()
+            .map(|entry| entry::unquote(&entry.target))
+            .collect(),
+    );
+    let _ = (
+        fence,
+        entries
+            .iter()
+            .filter(|entry| entry.is_at("www", "A"))
+            .count(),
+    );
     let before = entry::rrset(rtype, &record.zone, &entries);
     if let Ok(entries) = canonical(&record, entries) {
-        assert_eq!(entry::rrset(rtype, &record.zone, &entries), before, "another spelling is the same RRset");
+        assert_eq!(
+            entry::rrset(rtype, &record.zone, &entries),
+            before,
+            "another spelling is the same RRset"
+        );
     }
 }
 
@@ -74,32 +102,63 @@ fn answers() -> Vec<Vec<u8>> {
         with_kind(1, entries(["192.0.2.1", "192.0.2.2"], "A")),
         with_kind(2, entries(["2001:db8::1", "2001:DB8::2"], "AAAA")),
         with_kind(3, entries(["eu", "eu.example.net."], "CNAME")),
-        with_kind(1, entries(["\"v=1 cluster=prod epoch=42\"", "\"a\" \"b\\\"\""], "TXT")),
-        with_kind(4, r#"{"isDeployed": true, "errors": ["a"], "warnings": []}"#),
-        with_kind(5, r#"{"server": "dns1.example.", "serial": 2026112400, "ttl": 3600}"#),
+        with_kind(
+            1,
+            entries(["\"v=1 cluster=prod epoch=42\"", "\"a\" \"b\\\"\""], "TXT"),
+        ),
+        with_kind(
+            4,
+            r#"{"isDeployed": true, "errors": ["a"], "warnings": []}"#,
+        ),
+        with_kind(
+            5,
+            r#"{"server": "dns1.example.", "serial": 2026112400, "ttl": 3600}"#,
+        ),
         with_kind(6, "1795424645"),
         with_kind(6, "-9223372036854775808"),
         with_kind(7, r#"a "b" \c"#),
-        with_kind(8, r#"{"access_token": "eyJhbGciOi", "token_type": "Bearer", "expires_in": 3599, "scope": "all"}"#),
-        with_kind(8, r#"{"error": "invalid_client", "error_description": "no"}"#),
+        with_kind(
+            8,
+            r#"{"access_token": "eyJhbGciOi", "token_type": "Bearer", "expires_in": 3599, "scope": "all"}"#,
+        ),
+        with_kind(
+            8,
+            r#"{"error": "invalid_client", "error_description": "no"}"#,
+        ),
         with_kind(0, "[".repeat(10_000)),
     ]
 }
 
 /// Two bytes of status, a `Retry-After`, a line feed, and the body.
 fn refusal(input: &[u8]) {
-    let Some((status, rest)) = input.split_first_chunk() else { return };
+    let Some((status, rest)) = input.split_first_chunk() else {
+        return;
+    };
     let status = u16::from_be_bytes(*status);
-    let (header, body) = rest.split_at(rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len()));
+    let (header, body) = rest.split_at(
+        rest.iter()
+            .position(|byte| *byte == b'\n')
+            .unwrap_or(rest.len()),
+    );
     let mut headers = HeaderMap::new();
     if let Ok(value) = HeaderValue::from_bytes(header) {
         headers.insert(RETRY_AFTER, value.clone());
         headers.insert("x-ovh-queryid", value);
     }
-    let refusal = Refusal::read(status, &headers, body, "GET /domain/zone/example.test/record".to_owned());
+    let refusal = Refusal::read(
+        status,
+        &headers,
+        body,
+        "GET /domain/zone/example.test/record".to_owned(),
+    );
     for effect in [CallKind::Read, CallKind::Write] {
-        let said = CallError::Refused(refusal.clone()).into_provider_error(effect).to_string();
-        assert!(said.len() < 4096 && !said.contains(char::is_control), "an answer must not flood the log: {said:?}");
+        let said = CallError::Refused(refusal.clone())
+            .into_provider_error(effect)
+            .to_string();
+        assert!(
+            said.len() < 4096 && !said.contains(char::is_control),
+            "an answer must not flood the log: {said:?}"
+        );
     }
 }
 

@@ -11,19 +11,39 @@ use tokio::runtime::Runtime;
 use super::answer::{Answer, Failure, Progress};
 use super::{dns, grpc, http, tls};
 use crate::core::{
-    DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Observation, RecordType, RecordValue, Scalar, Target as Endpoint,
+    DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Observation, RecordType, RecordValue, Scalar,
+    Target as Endpoint,
 };
 use crate::fuzz::{Target, split_kind, with_kind};
 
 pub(crate) const TARGETS: &[Target] = &[
-    Target { name: "probe-http", run: http_answer, seeds: http_answers },
-    Target { name: "probe-redirect", run: redirect, seeds: redirects },
-    Target { name: "probe-dns", run: dns_answer, seeds: dns_answers },
-    Target { name: "probe-grpc", run: grpc_answer, seeds: grpc_answers },
+    Target {
+        name: "probe-http",
+        run: http_answer,
+        seeds: http_answers,
+    },
+    Target {
+        name: "probe-redirect",
+        run: redirect,
+        seeds: redirects,
+    },
+    Target {
+        name: "probe-dns",
+        run: dns_answer,
+        seeds: dns_answers,
+    },
+    Target {
+        name: "probe-grpc",
+        run: grpc_answer,
+        seeds: grpc_answers,
+    },
 ];
 
 fn endpoint() -> Endpoint {
-    Endpoint { host: "192.0.2.1".to_owned(), port: 80 }
+    Endpoint {
+        host: "192.0.2.1".to_owned(),
+        port: 80,
+    }
 }
 
 fn http_check() -> HttpCheck {
@@ -34,8 +54,11 @@ fn http_check() -> HttpCheck {
         path: "/health/ready?x=1".to_owned(),
         method: "GET".to_owned(),
         statuses: [200, 204].into(),
-        json: [("/status".to_owned(), Scalar::Text("UP".to_owned())), ("/deep/0/~1".to_owned(), Scalar::Integer(3))]
-            .into(),
+        json: [
+            ("/status".to_owned(), Scalar::Text("UP".to_owned())),
+            ("/deep/0/~1".to_owned(), Scalar::Integer(3)),
+        ]
+        .into(),
         headers: [("x-region".to_owned(), "eu-west-3".to_owned())].into(),
         body: Some("UP".to_owned()),
         redirects: 3,
@@ -48,10 +71,20 @@ fn check_observation(answer: Result<Answer, Failure>) {
         Ok(answer) => (answer.mismatch, answer.dependencies),
         Err(failure) => (Some(failure), vec![]),
     };
-    let seen = failure.map_or_else(Observation::pass, |failure| Observation::fail(&failure.to_string()));
+    let seen = failure.map_or_else(Observation::pass, |failure| {
+        Observation::fail(&failure.to_string())
+    });
     let seen = seen.with_dependencies(dependencies.iter().map(String::as_str));
-    assert!(seen.reason.len() <= DETAIL_LIMIT && !seen.reason.contains(char::is_control), "{:?}", seen.reason);
-    assert!(seen.dependencies.iter().all(|name| name.len() <= DETAIL_LIMIT));
+    assert!(
+        seen.reason.len() <= DETAIL_LIMIT && !seen.reason.contains(char::is_control),
+        "{:?}",
+        seen.reason
+    );
+    assert!(
+        seen.dependencies
+            .iter()
+            .all(|name| name.len() <= DETAIL_LIMIT)
+    );
 }
 
 /// Runs a client against a server that sends `input`, ignores all requests, and closes the connection.
@@ -87,21 +120,33 @@ fn http_answer(input: &[u8]) {
     let other_regions = ["us-east-1".parse().expect("a name")];
     let answer = converse(input, |stream| async move {
         let request = http::request(&check, &check.path)?;
-        http::exchange(TokioIo::new(stream), request, &check, &other_regions, &Progress::default()).await
+        http::exchange(
+            TokioIo::new(stream),
+            request,
+            &check,
+            &other_regions,
+            &Progress::default(),
+        )
+        .await
     });
     match answer {
         Ok(http::Exchange::Answer(answer)) => check_observation(Ok(answer)),
-        Ok(http::Exchange::Redirect(location)) => drop(http::redirected(&http_check(), "/a/b", &location)),
+        Ok(http::Exchange::Redirect(location)) => {
+            drop(http::redirected(&http_check(), "/a/b", &location))
+        }
         Err(failure) => check_observation(Err(failure)),
     }
 }
 
 fn http_answers() -> Vec<Vec<u8>> {
-    let body =
-        r#"{"status":"UP","region":"eu-west-3","deep":[{"/":3}],"dependencies":{"db":{"status":"DOWN"},"s3":"UP"}}"#;
+    let body = r#"{"status":"UP","region":"eu-west-3","deep":[{"/":3}],"dependencies":{"db":{"status":"DOWN"},"s3":"UP"}}"#;
     let json = "Content-Type: application/json; charset=utf-8\r\nX-Region: eu-west-3\r\n";
-    let sized =
-        |head: &str, body: &str| format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n{json}\r\n{body}", body.len());
+    let sized = |head: &str, body: &str| {
+        format!(
+            "HTTP/1.1 {head}\r\nContent-Length: {}\r\n{json}\r\n{body}",
+            body.len()
+        )
+    };
     let chunked = format!(
         "HTTP/1.1 200 OK\r\n{json}Transfer-Encoding: chunked\r\n\r\n5\r\n{{\"a\":\r\n3;x=y\r\n 1}}\r\n0\r\nX: y\r\n\r\n"
     );
@@ -111,14 +156,19 @@ fn http_answers() -> Vec<Vec<u8>> {
         sized("200 OK", &"[".repeat(60_000)).into(),
         chunked.into(),
         format!("HTTP/1.1 200 OK\r\nContent-Length: 18446744073709551615\r\n{json}\r\n{{").into(),
-        format!("HTTP/1.1 200 OK\r\n{json}Transfer-Encoding: chunked\r\n\r\nfffffffffffffff0\r\n{{").into(),
+        format!(
+            "HTTP/1.1 200 OK\r\n{json}Transfer-Encoding: chunked\r\n\r\nfffffffffffffff0\r\n{{"
+        )
+        .into(),
         "HTTP/1.1 302 Found\r\nLocation: https://app.example.com/x?y\r\n\r\n".into(),
         "HTTP/1.0 200 OK\r\n\r\nUP".into(),
     ]
 }
 
 fn redirect(input: &[u8]) {
-    let Ok(location) = std::str::from_utf8(input) else { return };
+    let Ok(location) = std::str::from_utf8(input) else {
+        return;
+    };
     match http::redirected(&http_check(), "/health/ready?x=1", location) {
         // A valid path must give a request or an error.
         Ok(path) => drop(http::request(&http_check(), &path)),
@@ -127,14 +177,23 @@ fn redirect(input: &[u8]) {
 }
 
 fn redirects() -> Vec<Vec<u8>> {
-    ["/live", "live?x=y#z", "//app.example.com/x", "http://app.example.com:80/é", "https://[::1]:8443/", "http://a@b/"]
-        .map(Vec::from)
-        .to_vec()
+    [
+        "/live",
+        "live?x=y#z",
+        "//app.example.com/x",
+        "http://app.example.com:80/é",
+        "https://[::1]:8443/",
+        "http://a@b/",
+    ]
+    .map(Vec::from)
+    .to_vec()
 }
 
 /// The first byte is the type in the query, the rest the answer.
 fn dns_answer(input: &[u8]) {
-    let Some((kind, bytes)) = split_kind(input) else { return };
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
     let rtype = [RecordType::A, RecordType::Aaaa, RecordType::Cname][usize::from(kind) % 3];
     let check = DnsCheck {
         target: endpoint(),
@@ -163,7 +222,11 @@ fn dns_answers() -> Vec<Vec<u8>> {
 }
 
 fn grpc_answer(input: &[u8]) {
-    let check = GrpcCheck { target: endpoint(), tls: None, service: "app".to_owned() };
+    let check = GrpcCheck {
+        target: endpoint(),
+        tls: None,
+        service: "app".to_owned(),
+    };
     let asked = |stream| async move {
         let asked = grpc::ask(stream, &check);
         // HTTP/2 keeps a connection open while the frames are valid.
@@ -184,7 +247,11 @@ fn grpc_answers() -> Vec<Vec<u8>> {
     let head = b"\x88\x5f\x10application/grpc";
     let trailer = b"\x00\x0bgrpc-status\x010";
     let answer = |message: &[u8]| {
-        let parts = [frame(1, 4, 1, head), frame(0, 0, 1, message), frame(1, 5, 1, trailer)];
+        let parts = [
+            frame(1, 4, 1, head),
+            frame(0, 0, 1, message),
+            frame(1, 5, 1, trailer),
+        ];
         [&settings[..], &parts.concat()].concat()
     };
     vec![

@@ -7,22 +7,45 @@ use crate::core::{Command, LogTime, NodeId, Position, State};
 use crate::fuzz::{Target, sample_actions, split_kind, with_kind};
 use crate::history::replay::{self, Options, Source};
 
-pub(crate) const TARGETS: &[Target] = &[Target { name: "history-file", run: file, seeds: files }];
+pub(crate) const TARGETS: &[Target] = &[Target {
+    name: "history-file",
+    run: file,
+    seeds: files,
+}];
 
 /// How many bytes come at once when a file comes in pieces.
 const PIECE: usize = 509;
 
 /// The first byte says what follows: a file as it is, or records in CBOR, which get the frames that they have in a file.
 fn file(input: &[u8]) {
-    let Some((kind, rest)) = split_kind(input) else { return };
-    let bytes = if kind == 0 { rest.to_vec() } else { framed(rest) };
+    let Some((kind, rest)) = split_kind(input) else {
+        return;
+    };
+    let bytes = if kind == 0 {
+        rest.to_vec()
+    } else {
+        framed(rest)
+    };
     let items = decoded(&bytes, bytes.len().max(1));
-    assert_eq!(decoded(&bytes, PIECE), items, "how a file is cut into pieces changes nothing");
-    assert!(bytes.is_empty() || !items.is_empty(), "what holds no record is damage");
+    assert_eq!(
+        decoded(&bytes, PIECE),
+        items,
+        "how a file is cut into pieces changes nothing"
+    );
+    assert!(
+        bytes.is_empty() || !items.is_empty(),
+        "what holds no record is damage"
+    );
     match replay::run(&Source::Bytes(bytes), &Options::default()) {
         Ok(report) => {
-            assert!(report.recording.diverged.len() <= items.len(), "each is of a state that was read");
-            let _ = (replay::svg(&report), serde_json::to_vec(&report).expect("a report serialises"));
+            assert!(
+                report.recording.diverged.len() <= items.len(),
+                "each is of a state that was read"
+            );
+            let _ = (
+                replay::svg(&report),
+                serde_json::to_vec(&report).expect("a report serialises"),
+            );
         }
         Err(why) => assert!(!why.to_string().is_empty()),
     }
@@ -52,10 +75,18 @@ fn decoded(bytes: &[u8], piece: usize) -> Vec<Item> {
 /// to.
 fn records() -> Vec<Record> {
     let sites = ["paris", "oslo", "rome"].map(|site| site.parse().expect("a name"));
-    let voters = (1 as NodeId..).zip(sites).collect::<std::collections::BTreeMap<_, _>>();
+    let voters = (1 as NodeId..)
+        .zip(sites)
+        .collect::<std::collections::BTreeMap<_, _>>();
     let begin = || Record::Header(SegmentHeader::new("prod".parse().expect("a name"), 1, 7));
     let mut state = State::default();
-    let mut records = vec![begin(), Record::State { wall: 7, state: Box::new(state.clone()) }];
+    let mut records = vec![
+        begin(),
+        Record::State {
+            wall: 7,
+            state: Box::new(state.clone()),
+        },
+    ];
     let position = Position { term: 1, index: 1 };
     state.set_voters(position, voters.clone());
     records.push(Record::Voters { position, voters });
@@ -67,11 +98,21 @@ fn records() -> Vec<Record> {
             records.push(Record::Term { position });
             continue;
         }
-        let command = Command { at: LogTime(index * 5_000), wall: 7 + index * 5_000, action };
+        let command = Command {
+            at: LogTime(index * 5_000),
+            wall: 7 + index * 5_000,
+            action,
+        };
         state.apply(position, &command);
         records.push(Record::Entry { position, command });
     }
-    records.extend([begin(), Record::State { wall: 1 << 20, state: Box::new(state) }]);
+    records.extend([
+        begin(),
+        Record::State {
+            wall: 1 << 20,
+            state: Box::new(state),
+        },
+    ]);
     records
 }
 

@@ -4,16 +4,22 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::Target;
 use crate::core::{
-    Action, Actor, AuditOutcome, Cause, ClusterVersion, Command, EndpointId, Epoch, Freeze, Intent, Lag, LogTime,
-    MembershipChange, NodeId, Outcome, Position, Region, Replica, ReplicationSample, Report, Run, SelfCheck, Service,
-    ServiceName, State,
+    Action, Actor, AuditOutcome, Cause, ClusterVersion, Command, EndpointId, Epoch, Freeze, Intent,
+    Lag, LogTime, MembershipChange, NodeId, Outcome, Position, Region, Replica, ReplicationSample,
+    Report, Run, SelfCheck, Service, ServiceName, State,
 };
 
-pub(super) const TARGETS: &[Target] = &[Target { name: "apply", run: apply, seeds: logs }];
+pub(super) const TARGETS: &[Target] = &[Target {
+    name: "apply",
+    run: apply,
+    seeds: logs,
+}];
 
 /// A state with three voters, because only reports of voters count.
 fn empty_state() -> State {
-    let sites = ["paris", "oslo", "rome"].into_iter().filter_map(|site| site.parse().ok());
+    let sites = ["paris", "oslo", "rome"]
+        .into_iter()
+        .filter_map(|site| site.parse().ok());
     let voters: BTreeMap<NodeId, _> = (1..).zip(sites).collect();
     let mut state = State::default();
     state.set_voters(Position { term: 1, index: 1 }, voters);
@@ -26,7 +32,10 @@ fn apply(mut input: &[u8]) {
     let mut at = state.position;
     while let Ok(commands) = ciborium::from_reader::<Vec<Command>, _>(&mut input) {
         if commands.is_empty() {
-            at = Position { term: at.term + 1, index: at.index + 1 };
+            at = Position {
+                term: at.term + 1,
+                index: at.index + 1,
+            };
             state.enter_term(at);
         }
         for command in &commands {
@@ -50,7 +59,10 @@ pub(crate) fn query_everything(state: &State) {
         let _ = (state.explain(name, None), service.switches().count());
         let _ = crate::api::grpc::fuzz::service_answers(state, service);
         for region in &service.service.regions {
-            let _ = (state.tally(service, &region.name), service.answers(&region.name));
+            let _ = (
+                state.tally(service, &region.name),
+                service.answers(&region.name),
+            );
             let _ = state.explain(name, Some(&region.name));
         }
     }
@@ -59,22 +71,49 @@ pub(crate) fn query_everything(state: &State) {
 /// A log with a service, its switch, an election and every kind of command.
 fn log() -> Vec<Vec<Action>> {
     let source = include_str!("../../fixtures/services/every-key.toml");
-    let (service, _) = crate::config::service_file::parse(source).expect("the fixture is a service file");
+    let (service, _) =
+        crate::config::service_file::parse(source).expect("the fixture is a service file");
     let name = service.name.clone();
     let intent = |region: usize, epoch, cause| {
         let to = service.regions[region].name.clone();
-        Action::Authorise(Intent { service: name.clone(), epoch: Epoch(epoch), to, cause })
+        Action::Authorise(Intent {
+            service: name.clone(),
+            epoch: Epoch(epoch),
+            to,
+            cause,
+        })
     };
     let written = |epoch| {
         let receipts = BTreeMap::from([("app A at main".to_owned(), "serial 7".to_owned())]);
-        Action::Written { service: name.clone(), epoch: Epoch(epoch), receipts }
+        Action::Written {
+            service: name.clone(),
+            epoch: Epoch(epoch),
+            receipts,
+        }
     };
-    let observed = |epoch| Action::Observed { service: name.clone(), epoch: Epoch(epoch), answers: vec![] };
+    let observed = |epoch| Action::Observed {
+        service: name.clone(),
+        epoch: Epoch(epoch),
+        answers: vec![],
+    };
     let text = Some("something".to_owned());
-    let by = Actor { name: "ann".to_owned(), role: "admin".to_owned() };
-    let asked = |action| Action::Audited { by: by.clone(), action: Box::new(action) };
-    let freeze = Freeze { by: "ann".to_owned(), reason: "works".into() };
-    let manual = Cause::Manual { by: "ann".to_owned(), reason: "drill".to_owned(), overrides: [].into() };
+    let by = Actor {
+        name: "ann".to_owned(),
+        role: "admin".to_owned(),
+    };
+    let asked = |action| Action::Audited {
+        by: by.clone(),
+        action: Box::new(action),
+    };
+    let freeze = Freeze {
+        by: "ann".to_owned(),
+        reason: "works".into(),
+    };
+    let manual = Cause::Manual {
+        by: "ann".to_owned(),
+        reason: "drill".to_owned(),
+        overrides: [].into(),
+    };
     vec![
         vec![
             Action::ApplyService {
@@ -97,25 +136,58 @@ fn log() -> Vec<Vec<Action>> {
         vec![
             Action::Reports((1..=3).map(|node| report(node, 2, Outcome::Fail)).collect()),
             intent(0, 3, Cause::Failover),
-            Action::Stalled { service: name.clone(), text: text.clone() },
-            Action::Drift { service: name.clone(), text, is_foreign: false },
-            Action::Freeze { service: Some(name.clone()), freeze: freeze.clone() },
-            Action::Freeze { service: None, freeze },
-            Action::Unfreeze { service: Some(name.clone()) },
+            Action::Stalled {
+                service: name.clone(),
+                text: text.clone(),
+            },
+            Action::Drift {
+                service: name.clone(),
+                text,
+                is_foreign: false,
+            },
+            Action::Freeze {
+                service: Some(name.clone()),
+                freeze: freeze.clone(),
+            },
+            Action::Freeze {
+                service: None,
+                freeze,
+            },
+            Action::Unfreeze {
+                service: Some(name.clone()),
+            },
             Action::Unfreeze { service: None },
-            asked(Action::RemoveService { service: name.clone() }),
-            asked(Action::RemoveService { service: name.clone() }),
-            asked(Action::MembershipChangeStarted(MembershipChange::Remove { id: 3 })),
+            asked(Action::RemoveService {
+                service: name.clone(),
+            }),
+            asked(Action::RemoveService {
+                service: name.clone(),
+            }),
+            asked(Action::MembershipChangeStarted(MembershipChange::Remove {
+                id: 3,
+            })),
             Action::RaiseVersion(ClusterVersion::proposed()),
-            Action::MembershipChangeEnded { started: 1, outcome: AuditOutcome::Unknown("é".repeat(400)) },
+            Action::MembershipChangeEnded {
+                started: 1,
+                outcome: AuditOutcome::Unknown("é".repeat(400)),
+            },
         ],
     ]
 }
 
 /// A reading of each kind.
 fn replication_samples(service: &Service) -> Vec<ReplicationSample> {
-    let lags = [Lag::Seen { seen: LogTime(1), failing: None }, Lag::Unknown("x".repeat(300))];
-    let replicas = [Replica::Usable("ACTIVE".to_owned()), Replica::Unusable("CREATING".to_owned())];
+    let lags = [
+        Lag::Seen {
+            seen: LogTime(1),
+            failing: None,
+        },
+        Lag::Unknown("x".repeat(300)),
+    ];
+    let replicas = [
+        Replica::Usable("ACTIVE".to_owned()),
+        Replica::Unusable("CREATING".to_owned()),
+    ];
     let kinds = service.regions.iter().rev().zip(lags).zip(replicas);
     let sample = |((region, lag), replica): ((&Region, Lag), Replica)| ReplicationSample {
         service: service.name.clone(),
@@ -168,7 +240,11 @@ fn logs() -> Vec<Vec<u8>> {
             .into_iter()
             .map(|action| {
                 at += minute;
-                Command { at: LogTime(at), wall: at, action }
+                Command {
+                    at: LogTime(at),
+                    wall: at,
+                    action,
+                }
             })
             .collect();
         ciborium::into_writer(&commands, &mut whole).expect("commands serialise");
@@ -181,9 +257,21 @@ pub(crate) fn sample_state() -> (State, ServiceName) {
     let mut state = empty_state();
     for (index, action) in (2..).zip(sample_actions().into_iter().take(8)) {
         let at = LogTime(index * 60_000);
-        state.apply(Position { term: 1, index }, &Command { at, wall: index, action });
+        state.apply(
+            Position { term: 1, index },
+            &Command {
+                at,
+                wall: index,
+                action,
+            },
+        );
     }
-    let name = state.services.keys().next().cloned().expect("the log applies a service");
+    let name = state
+        .services
+        .keys()
+        .next()
+        .cloned()
+        .expect("the log applies a service");
     (state, name)
 }
 
@@ -205,8 +293,27 @@ mod tests {
     }
 
     fn edits() -> impl Strategy<Value = (Index, Edit)> {
-        let numbers = vec![0, 1, 2, 3, 1 << 31, u64::from(u32::MAX), 1 << 62, 1 << 63, u64::MAX];
-        let texts = vec!["", "app", "eu-west-3", "us-east-1", "example.com", "A", "é", "daily 00:00-24:00"];
+        let numbers = vec![
+            0,
+            1,
+            2,
+            3,
+            1 << 31,
+            u64::from(u32::MAX),
+            1 << 62,
+            1 << 63,
+            u64::MAX,
+        ];
+        let texts = vec![
+            "",
+            "app",
+            "eu-west-3",
+            "us-east-1",
+            "example.com",
+            "A",
+            "é",
+            "daily 00:00-24:00",
+        ];
         let edit = prop_oneof![
             8 => prop::sample::select(numbers).prop_map(Edit::Number),
             2 => prop::sample::select(texts).prop_map(Edit::Text),
@@ -233,7 +340,10 @@ mod tests {
                 Edit::Text(text) if value.is_text() => *value = Value::from(*text),
                 Edit::Null => *value = Value::Null,
                 Edit::Empty => value.as_array_mut().into_iter().for_each(Vec::clear),
-                Edit::Repeat => value.as_array_mut().into_iter().for_each(|items| items.extend(items.clone())),
+                Edit::Repeat => value
+                    .as_array_mut()
+                    .into_iter()
+                    .for_each(|items| items.extend(items.clone())),
                 Edit::Number(_) | Edit::Text(_) => {}
             }
             return None;
@@ -251,8 +361,19 @@ mod tests {
 
     /// The sample log as CBOR values, one per command.
     fn sample_commands() -> Vec<Value> {
-        let stamped = |(at, action)| Value::serialized(&Command { at: LogTime(at), wall: at, action }).unwrap();
-        (1..).map(|minute| minute * 60_000).zip(sample_actions()).map(stamped).collect()
+        let stamped = |(at, action)| {
+            Value::serialized(&Command {
+                at: LogTime(at),
+                wall: at,
+                action,
+            })
+            .unwrap()
+        };
+        (1..)
+            .map(|minute| minute * 60_000)
+            .zip(sample_actions())
+            .map(stamped)
+            .collect()
     }
 
     proptest! {

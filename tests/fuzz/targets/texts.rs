@@ -9,16 +9,33 @@ use super::{Target, assert_round_trip};
 use crate::config::{self, service_file};
 use crate::core::draft::url;
 use crate::core::{
-    Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy, Probe, Quorum, Record,
-    RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service, Target as Address, Tls,
+    Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy,
+    Probe, Quorum, Record, RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service,
+    Target as Address, Tls,
 };
 use crate::tls::{Identity, pki};
 
 pub(super) const TARGETS: &[Target] = &[
-    Target { name: "service-file", run: service, seeds: services },
-    Target { name: "node-file", run: node, seeds: nodes },
-    Target { name: "names", run: names, seeds: spellings },
-    Target { name: "certificate", run: certificate, seeds: certificates },
+    Target {
+        name: "service-file",
+        run: service,
+        seeds: services,
+    },
+    Target {
+        name: "node-file",
+        run: node,
+        seeds: nodes,
+    },
+    Target {
+        name: "names",
+        run: names,
+        seeds: spellings,
+    },
+    Target {
+        name: "certificate",
+        run: certificate,
+        seeds: certificates,
+    },
 ];
 
 fn text(input: &[u8]) -> Option<&str> {
@@ -27,14 +44,24 @@ fn text(input: &[u8]) -> Option<&str> {
 
 fn service(input: &[u8]) {
     let Some(text) = text(input) else { return };
-    let _ = (service_file::is_policy_alone(text), service_file::parse_policy(text, &[]).is_ok());
+    let _ = (
+        service_file::is_policy_alone(text),
+        service_file::parse_policy(text, &[]).is_ok(),
+    );
     match service_file::parse(text) {
         Ok((service, warnings)) => {
             let _ = service_file::parse_policy(text, &service.regions).is_ok();
-            let _: Vec<String> = warnings.iter().map(|warning| warning.as_warning("file").to_string()).collect();
+            let _: Vec<String> = warnings
+                .iter()
+                .map(|warning| warning.as_warning("file").to_string())
+                .collect();
             let written = write(&service);
             let read = service_file::parse(&written).map(|(read, _)| read);
-            assert_eq!(read.as_ref(), Ok(&service), "a written service file gives the same service:\n{written}");
+            assert_eq!(
+                read.as_ref(),
+                Ok(&service),
+                "a written service file gives the same service:\n{written}"
+            );
         }
         Err(problems) => assert!(problems.count() > 0 && !problems.to_string().is_empty()),
     }
@@ -90,7 +117,10 @@ fn node(input: &[u8]) {
         },
         Err(problems) => problems.to_string(),
     };
-    assert!(text.contains(CREDENTIAL) || !shown.contains(CREDENTIAL), "a credential is printed");
+    assert!(
+        text.contains(CREDENTIAL) || !shown.contains(CREDENTIAL),
+        "a credential is printed"
+    );
 }
 
 fn nodes() -> Vec<Vec<u8>> {
@@ -124,10 +154,13 @@ application_key_env = "AK"
 application_secret_env = "AS"
 consumer_key_env = "CK"
 "#;
-    vec![good.into(), include_str!("../../fixtures/nodes/many-errors.toml").into()]
-        .into_iter()
-        .chain(floods())
-        .collect()
+    vec![
+        good.into(),
+        include_str!("../../fixtures/nodes/many-errors.toml").into(),
+    ]
+    .into_iter()
+    .chain(floods())
+    .collect()
 }
 
 fn names(input: &[u8]) {
@@ -142,9 +175,17 @@ fn names(input: &[u8]) {
         assert_eq!(fence.to_string(), text, "a fence has one spelling");
         assert!(fence.epoch.next() > fence.epoch, "an epoch has a next one");
     }
-    for rtype in [RecordType::A, RecordType::Aaaa, RecordType::Cname, RecordType::Pool] {
+    for rtype in [
+        RecordType::A,
+        RecordType::Aaaa,
+        RecordType::Cname,
+        RecordType::Pool,
+    ] {
         if let Ok(value) = RecordValue::parse(rtype, text) {
-            assert_eq!(RecordValue::parse(rtype, &value.to_string()).as_ref(), Ok(&value));
+            assert_eq!(
+                RecordValue::parse(rtype, &value.to_string()).as_ref(),
+                Ok(&value)
+            );
         }
     }
     let _ = (url::parse(text), url::target(text, None));
@@ -182,7 +223,8 @@ fn certificates() -> Vec<Vec<u8>> {
     let cluster: ClusterId = "prod".parse().expect("a name");
     pki::init(directory.path(), &cluster, 30).expect("a CA");
     let node = Identity::Node { cluster, id: 1 };
-    let issued = pki::issue(directory.path(), &node, &["192.0.2.1".to_owned()], 30).expect("a certificate");
+    let issued =
+        pki::issue(directory.path(), &node, &["192.0.2.1".to_owned()], 30).expect("a certificate");
     let pem = std::fs::read(issued.certificate).expect("its file");
     let (_, parsed) = x509_parser::pem::parse_x509_pem(&pem).expect("PEM");
     vec![parsed.contents, pem]

@@ -18,10 +18,16 @@ impl Facts {
     pub fn parse(text: &str) -> Self {
         let mut facts = BTreeSet::new();
         let mut command = "";
-        for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        for line in text
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        {
             match line.strip_prefix("$ ") {
                 Some(title) => command = title,
-                None => drop(facts.insert(Fact { command: command.to_owned(), statement: line.to_owned() })),
+                None => drop(facts.insert(Fact {
+                    command: command.to_owned(),
+                    statement: line.to_owned(),
+                })),
             }
         }
         Self(facts)
@@ -33,7 +39,13 @@ impl Facts {
 
     /// The facts that do not hold in `other`.
     pub fn missing_in(&self, other: &Self) -> Self {
-        Self(self.0.iter().filter(|fact| !other.implies(fact)).cloned().collect())
+        Self(
+            self.0
+                .iter()
+                .filter(|fact| !other.implies(fact))
+                .cloned()
+                .collect(),
+        )
     }
 
     /// The facts that `other` does not list.
@@ -47,10 +59,17 @@ impl Facts {
 
     fn implies(&self, fact: &Fact) -> bool {
         // `null` says that the key is there, and nothing of its type.
-        let Some(key) = fact.statement.strip_suffix(": null") else { return self.0.contains(fact) };
-        let any_type = Fact { command: fact.command.clone(), statement: format!("{key}: ") };
+        let Some(key) = fact.statement.strip_suffix(": null") else {
+            return self.0.contains(fact);
+        };
+        let any_type = Fact {
+            command: fact.command.clone(),
+            statement: format!("{key}: "),
+        };
         let next = self.0.range(&any_type..).next();
-        next.is_some_and(|next| next.command == fact.command && next.statement.starts_with(&any_type.statement))
+        next.is_some_and(|next| {
+            next.command == fact.command && next.statement.starts_with(&any_type.statement)
+        })
     }
 }
 
@@ -69,8 +88,12 @@ impl std::fmt::Display for Facts {
 
 #[test]
 fn what_is_lost_or_has_another_type_is_missing_and_what_is_new_is_not() {
-    let released = Facts::parse("$ a\nexit 0\nout.gone: null\nout.id: integer\nout.why: null\n\n$ b\nout.new: null\n");
-    let today = Facts::parse("$ a\nexit 0\nout.gone_by: null\nout.id: string\nout.new: null\nout.why: string\n");
+    let released = Facts::parse(
+        "$ a\nexit 0\nout.gone: null\nout.id: integer\nout.why: null\n\n$ b\nout.new: null\n",
+    );
+    let today = Facts::parse(
+        "$ a\nexit 0\nout.gone_by: null\nout.id: string\nout.new: null\nout.why: string\n",
+    );
     assert_eq!(
         released.missing_in(&today).to_string(),
         "\n$ a\nout.gone: null\nout.id: integer\n\n$ b\nout.new: null\n"

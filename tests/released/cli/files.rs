@@ -43,13 +43,24 @@ fn parse_node(text: &str) -> Parsed {
     }
     let directory = secrets.path().display().to_string();
     let text = text.replace("_file = \"/etc/quorate", &format!("_file = \"{directory}"));
-    parse_in(&text, &|name| (name == "CREDENTIALS_DIRECTORY").then(|| directory.clone()))
+    parse_in(&text, &|name| {
+        (name == "CREDENTIALS_DIRECTORY").then(|| directory.clone())
+    })
 }
 
 fn parse_in(text: &str, environment: &dyn Fn(&str) -> Option<String>) -> Parsed {
     match config::parse(text, environment) {
-        Ok((config, warnings)) => Ok((config, warnings.into_iter().map(|warning| warning.message).collect())),
-        Err(problems) => Err(problems.iter().map(|problem| problem.message.clone()).collect()),
+        Ok((config, warnings)) => Ok((
+            config,
+            warnings
+                .into_iter()
+                .map(|warning| warning.message)
+                .collect(),
+        )),
+        Err(problems) => Err(problems
+            .iter()
+            .map(|problem| problem.message.clone())
+            .collect()),
     }
 }
 
@@ -59,7 +70,10 @@ fn first_quickstart_node() -> String {
 
 /// The key that each warning names first.
 fn keys_of(warnings: &[String]) -> Vec<&str> {
-    warnings.iter().map(|warning| warning.split(['`', ' ']).nth(1).unwrap()).collect()
+    warnings
+        .iter()
+        .map(|warning| warning.split(['`', ' ']).nth(1).unwrap())
+        .collect()
 }
 
 #[test]
@@ -74,7 +88,11 @@ fn the_node_files_of_each_release_open() {
     ];
     for (release, file, outdated) in [
         ("3003dda", "quickstart.node.toml", vec!["secret_credential"]),
-        ("3003dda", "example.node.toml", [&["heartbeat", "election"][..], &credentials].concat()),
+        (
+            "3003dda",
+            "example.node.toml",
+            [&["heartbeat", "election"][..], &credentials].concat(),
+        ),
         ("7eae42b", "quickstart.node.toml", vec![]),
         ("7eae42b", "example.node.toml", vec![]),
     ] {
@@ -89,19 +107,31 @@ fn the_providers_that_an_example_has_as_comments_open_too() {
     for release in RELEASES {
         let example = read_fixture(release, "example.node.toml");
         let start = example.find("# [provider.").unwrap();
-        let comments = example[start..].lines().take_while(|line| line.starts_with('#'));
+        let comments = example[start..]
+            .lines()
+            .take_while(|line| line.starts_with('#'));
         let providers: Vec<_> = comments.map(|line| line[1..].trim_start()).collect();
-        let (config, _) = parse_node(&format!("{example}\n{}", providers.join("\n"))).expect(release);
-        assert_eq!(config.providers.len(), example.matches("[provider.").count(), "{release}");
+        let (config, _) =
+            parse_node(&format!("{example}\n{}", providers.join("\n"))).expect(release);
+        assert_eq!(
+            config.providers.len(),
+            example.matches("[provider.").count(),
+            "{release}"
+        );
     }
 }
 
 #[test]
 fn the_service_files_of_each_release_open() {
     for release in RELEASES {
-        for file in ["quickstart.service.toml", "example.service.toml", "every-key.service.toml"] {
+        for file in [
+            "quickstart.service.toml",
+            "example.service.toml",
+            "every-key.service.toml",
+        ] {
             let parsed = service_file::parse(&read_fixture(release, file));
-            let (service, _) = parsed.unwrap_or_else(|problems| panic!("{release}: {file}: {problems}"));
+            let (service, _) =
+                parsed.unwrap_or_else(|problems| panic!("{release}: {file}: {problems}"));
             assert_eq!(service.regions.len(), 2, "{release}: {file}");
         }
     }
@@ -118,7 +148,11 @@ async fn the_context_file_of_each_release_opens() {
     let node = world.server.address.to_string();
     for release in RELEASES {
         fs::write(&context, read_fixture(release, "quickstart.context.toml")).unwrap();
-        let said = run(&["--config", &context, "--node", &node, "service", "list", "-o", "json"]).await.ends(0);
+        let said = run(&[
+            "--config", &context, "--node", &node, "service", "list", "-o", "json",
+        ])
+        .await
+        .ends(0);
         assert_eq!(said.json()["services"][0]["name"], "app");
     }
 }
@@ -126,12 +160,25 @@ async fn the_context_file_of_each_release_opens() {
 #[test]
 fn outdated_policy_keys_warn_once_and_change_nothing() {
     let plain = read_fixture("3003dda", "quickstart.service.toml") + "[policy]\n";
-    let outdated = format!("{plain}cooldown = \"15m\"\nbudget = 4\nbudget_window = \"2h\"\ndwell = \"20m\"\n");
-    assert_eq!(service_file::parse(&outdated).unwrap().0, service_file::parse(&plain).unwrap().0);
+    let outdated =
+        format!("{plain}cooldown = \"15m\"\nbudget = 4\nbudget_window = \"2h\"\ndwell = \"20m\"\n");
+    assert_eq!(
+        service_file::parse(&outdated).unwrap().0,
+        service_file::parse(&plain).unwrap().0
+    );
 
-    let warnings: Vec<_> = service_file::outdated_keys(&outdated).into_iter().map(|key| key.message).collect();
-    assert_eq!(keys_of(&warnings), ["cooldown", "budget", "budget_window", "dwell"]);
-    assert!(warnings.iter().all(|warning| warning.contains("`steady`")), "{warnings:?}");
+    let warnings: Vec<_> = service_file::outdated_keys(&outdated)
+        .into_iter()
+        .map(|key| key.message)
+        .collect();
+    assert_eq!(
+        keys_of(&warnings),
+        ["cooldown", "budget", "budget_window", "dwell"]
+    );
+    assert!(
+        warnings.iter().all(|warning| warning.contains("`steady`")),
+        "{warnings:?}"
+    );
 }
 
 #[test]
@@ -139,7 +186,10 @@ fn a_mistake_in_a_policy_is_still_one_and_no_hint_names_an_outdated_key() {
     let plain = read_fixture("3003dda", "quickstart.service.toml") + "[policy]\n";
     for line in ["cooldown = 10", "budget = \"two\"", "cooldwon = \"10m\""] {
         let problems = service_file::parse(&format!("{plain}{line}\n")).expect_err(line);
-        let hints: Vec<_> = problems.iter().filter_map(|problem| problem.hint.as_deref()).collect();
+        let hints: Vec<_> = problems
+            .iter()
+            .filter_map(|problem| problem.hint.as_deref())
+            .collect();
         assert!(!hints.concat().contains("cooldown"), "{hints:?}");
     }
 }
@@ -153,14 +203,24 @@ fn outdated_timing_makes_elections_no_faster_than_it_asked_for() {
         ("election = [\"50s\", \"1m\"]", 5_000),
         ("heartbeat = \"1s\"\nround_trip = \"40ms\"", 40),
     ] {
-        let (config, warnings) = parse_node(&format!("{}[timing]\n{timing}\n", first_quickstart_node())).unwrap();
+        let (config, warnings) =
+            parse_node(&format!("{}[timing]\n{timing}\n", first_quickstart_node())).unwrap();
         let round_trip = Duration::from_millis(round_trip_ms);
         assert_eq!(config.timing.round_trip, round_trip, "{timing}");
-        let advice = format!("`round_trip = \"{}\"`", humantime::format_duration(round_trip));
+        let advice = format!(
+            "`round_trip = \"{}\"`",
+            humantime::format_duration(round_trip)
+        );
         assert!(warnings.last().unwrap().contains(&advice), "{warnings:?}");
     }
-    for timing in ["heartbeat = 250", "election = \"1s\"", "election = [\"1s\"]", "election = [\"1s\", 2]"] {
-        let problems = parse_node(&format!("{}[timing]\n{timing}\n", first_quickstart_node())).expect_err(timing);
+    for timing in [
+        "heartbeat = 250",
+        "election = \"1s\"",
+        "election = [\"1s\"]",
+        "election = [\"1s\", 2]",
+    ] {
+        let problems = parse_node(&format!("{}[timing]\n{timing}\n", first_quickstart_node()))
+            .expect_err(timing);
         assert_eq!(problems.len(), 1, "{problems:?}");
     }
 }
@@ -168,16 +228,31 @@ fn outdated_timing_makes_elections_no_faster_than_it_asked_for() {
 #[test]
 fn a_credential_that_cannot_be_read_says_what_to_do() {
     let problems = parse_in(&first_quickstart_node(), &|_| None).unwrap_err();
-    assert!(problems.concat().contains("LoadCredential="), "{problems:?}");
+    assert!(
+        problems.concat().contains("LoadCredential="),
+        "{problems:?}"
+    );
 
     for (place, problem) in [
         ("secret_credential = \"missing\"", "cannot read"),
-        ("secret_credential = \"../tsig\"", "not the name of a credential"),
-        ("secret_credential = \"aHVudGVyMg==\"", "not the name of a credential"),
-        ("secret_credential = \"tsig\", secret_file = \"/etc/quorate/tsig\"", "two places"),
+        (
+            "secret_credential = \"../tsig\"",
+            "not the name of a credential",
+        ),
+        (
+            "secret_credential = \"aHVudGVyMg==\"",
+            "not the name of a credential",
+        ),
+        (
+            "secret_credential = \"tsig\", secret_file = \"/etc/quorate/tsig\"",
+            "two places",
+        ),
     ] {
         let text = first_quickstart_node().replace("secret_credential = \"tsig\"", place);
         let problems = parse_node(&text).expect_err(place).concat();
-        assert!(problems.contains(problem) && !problems.contains("aHVudGVyMg"), "{place}: {problems}");
+        assert!(
+            problems.contains(problem) && !problems.contains("aHVudGVyMg"),
+            "{place}: {problems}"
+        );
     }
 }

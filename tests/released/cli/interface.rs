@@ -14,23 +14,46 @@ fn observe(mode: &str, release: &str) -> Option<Facts> {
         return None;
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/cli/capture.py");
-    let programs = Path::new(env!("CARGO_BIN_EXE_quoratectl")).parent().unwrap();
-    let output = Command::new("python3").arg(script).args([mode, release]).arg(programs).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let programs = Path::new(env!("CARGO_BIN_EXE_quoratectl"))
+        .parent()
+        .unwrap();
+    let output = Command::new("python3")
+        .arg(script)
+        .args([mode, release])
+        .arg(programs)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Some(Facts::parse(&String::from_utf8(output.stdout).unwrap()))
 }
 
 /// Fails unless exactly the `excused` facts of a release's fixture do not hold any more.
 fn assert_kept(mode: &str, release: &str, excused: &Facts) {
     let released = Facts::parse(&read_fixture(release, &format!("{mode}.txt")));
-    assert!(released.commands().len() > 40, "the fixture has only {:?}", released.commands());
-    let Some(today) = observe(mode, release) else { return };
+    assert!(
+        released.commands().len() > 40,
+        "the fixture has only {:?}",
+        released.commands()
+    );
+    let Some(today) = observe(mode, release) else {
+        return;
+    };
 
     let missing = released.missing_in(&today);
     let broken = missing.without(excused);
-    assert!(broken.is_empty(), "programs that were written against {release} rely on this:\n{broken}");
+    assert!(
+        broken.is_empty(),
+        "programs that were written against {release} rely on this:\n{broken}"
+    );
     let needless = excused.without(&missing);
-    assert!(needless.is_empty(), "this holds, so it needs no excuse:\n{needless}");
+    assert!(
+        needless.is_empty(),
+        "this holds, so it needs no excuse:\n{needless}"
+    );
 }
 
 #[test]
@@ -45,7 +68,11 @@ fn commands_and_flags_of_7eae42b_are_accepted() {
 
 #[test]
 fn exit_codes_and_json_of_3003dda_are_kept() {
-    assert_kept("session", "3003dda", &Facts::parse(include_str!("changed_by_7eae42b.txt")));
+    assert_kept(
+        "session",
+        "3003dda",
+        &Facts::parse(include_str!("changed_by_7eae42b.txt")),
+    );
 }
 
 #[test]
@@ -60,7 +87,11 @@ fn the_session_of_a_release_has_each_of_its_commands() {
         let session = Facts::parse(&read_fixture(release, "session.txt"));
         let lines = session.commands();
         let mut untyped = commands.commands();
-        untyped.retain(|command| !lines.iter().any(|line| line.starts_with(&format!("{command} "))));
+        untyped.retain(|command| {
+            !lines
+                .iter()
+                .any(|line| line.starts_with(&format!("{command} ")))
+        });
         assert!(untyped.is_empty(), "{release}: {untyped:?}");
     }
 }

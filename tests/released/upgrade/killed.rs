@@ -17,20 +17,27 @@ const KILLS_IN_A_ROW: u32 = 4;
 
 /// Converts the stopped cluster several times. It runs afterwards.
 pub fn kill_conversions(stage: &mut Stage, history: &Value) {
-    let seed = env::var("QUORATE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(31);
+    let seed = env::var("QUORATE_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(31);
     let mut random = StdRng::seed_from_u64(seed);
     for node in &stage.cluster.nodes {
         copy(&node.data(), &node.home().join("original"));
     }
 
     let length = finish_conversion(stage, history);
-    println!("MEASURED from the start of three nodes of {} to the conversion: {length:.1?}", stage.release);
+    println!(
+        "MEASURED from the start of three nodes of {} to the conversion: {length:.1?}",
+        stage.release
+    );
     let mut reached = Vec::new();
     for _ in 0..KILLS / KILLS_IN_A_ROW {
         stage.cluster.nodes.iter_mut().for_each(put_back_original);
         // The steps on disk come first and are short, so early moments are more likely.
-        let mut moments: Vec<_> =
-            (0..KILLS_IN_A_ROW).map(|_| length.mul_f64(1.1 * random.random::<f64>().powi(3))).collect();
+        let mut moments: Vec<_> = (0..KILLS_IN_A_ROW)
+            .map(|_| length.mul_f64(1.1 * random.random::<f64>().powi(3)))
+            .collect();
         moments.sort();
         for moment in moments {
             start_and_kill(stage, moment);
@@ -58,7 +65,12 @@ fn start_and_kill(stage: &mut Stage, moment: Duration) {
 }
 
 fn conversions(stage: &Stage) -> usize {
-    stage.cluster.nodes.iter().map(|node| node.log().matches(CONVERTED).count()).sum()
+    stage
+        .cluster
+        .nodes
+        .iter()
+        .map(|node| node.log().matches(CONVERTED).count())
+        .sum()
 }
 
 /// Starts all nodes, and checks the result. Returns how long the conversion took.
@@ -72,8 +84,13 @@ fn finish_conversion(stage: &mut Stage, history: &Value) -> Duration {
     stage.cluster.check_hashes();
     for node in &stage.cluster.nodes {
         for file in ["identity", "snapshot"] {
-            let kept = fs::read(node.data().join("format-1").join(file)).expect("a copy of the old store");
-            assert!(kept == fs::read(node.home().join("original").join(file)).unwrap(), "node {}, {file}", node.id);
+            let kept =
+                fs::read(node.data().join("format-1").join(file)).expect("a copy of the old store");
+            assert!(
+                kept == fs::read(node.home().join("original").join(file)).unwrap(),
+                "node {}, {file}",
+                node.id
+            );
         }
     }
     length
@@ -105,5 +122,12 @@ fn put_back_original(node: &mut Node) {
 }
 
 fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("--archive").args([from, to]).status().expect("cp to run").success());
+    assert!(
+        Command::new("cp")
+            .arg("--archive")
+            .args([from, to])
+            .status()
+            .expect("cp to run")
+            .success()
+    );
 }

@@ -24,13 +24,21 @@ fn wait_until_all_are_well(stage: &Stage) {
     until("all nodes are well", SOON, || {
         let seen = stage.cluster.seen();
         let is_well = |member: &Value| member["health"] == "ok" && member["release"] != "";
-        let sees_all_well = |seen: &Value| seen["members"].as_array().is_some_and(|all| all.iter().all(is_well));
+        let sees_all_well = |seen: &Value| {
+            seen["members"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(is_well))
+        };
         (seen.len() == stage.cluster.nodes.len() && seen.iter().all(sees_all_well)).then_some(())
     });
 }
 
 fn is_converted(stage: &Stage) -> bool {
-    stage.cluster.nodes.iter().any(|node| node.log().contains(CONVERTED))
+    stage
+        .cluster
+        .nodes
+        .iter()
+        .any(|node| node.log().contains(CONVERTED))
 }
 
 /// The followers, and then the leader.
@@ -42,13 +50,18 @@ fn leader_last(stage: &Stage) -> [u64; 3] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_region_dies_at_each_mixture_of_releases() {
-    let Some(mut stage) = Stage::start(SECOND).await else { return };
+    let Some(mut stage) = Stage::start(SECOND).await else {
+        return;
+    };
     stage.live_long().await;
     stage.old_until_ok(&["unfreeze", "app"]);
     let watch = Watch::begin(stage.server.address());
 
     for id in leader_last(&stage) {
-        assert!(!is_converted(&stage), "the earlier release leads while it can");
+        assert!(
+            !is_converted(&stage),
+            "the earlier release leads while it can"
+        );
         let history = stage.history_before();
         let zone = stage.zone();
         upgrade(&mut stage, id);
@@ -64,16 +77,29 @@ async fn a_region_dies_at_each_mixture_of_releases() {
     assert_eq!(watch.end(), [WEST, EAST, WEST, EAST]);
     stage.wait_until_converted();
     let index = |log: String| Some(log.split_once(CONVERTED)?.1.lines().next()?.to_owned());
-    let indices: Vec<_> = stage.cluster.nodes.iter().map(|node| index(node.log())).collect();
-    assert!(indices.iter().all(|index| *index == indices[0]), "all convert at one entry: {indices:?}");
+    let indices: Vec<_> = stage
+        .cluster
+        .nodes
+        .iter()
+        .map(|node| index(node.log()))
+        .collect();
+    assert!(
+        indices.iter().all(|index| *index == indices[0]),
+        "all convert at one entry: {indices:?}"
+    );
 }
 
 /// The worst order at the worst moments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_region_dies_whenever_the_leader_is_upgraded() {
-    let Some(mut stage) = Stage::start(SECOND).await else { return };
-    println!("MEASURED outage to dig without an upgrade: {:.1?}", stage.fail_over());
+    let Some(mut stage) = Stage::start(SECOND).await else {
+        return;
+    };
+    println!(
+        "MEASURED outage to dig without an upgrade: {:.1?}",
+        stage.fail_over()
+    );
     let watch = Watch::begin(stage.server.address());
 
     for step in 1..=3 {
@@ -97,7 +123,9 @@ async fn a_region_dies_whenever_the_leader_is_upgraded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn the_last_old_node_dies_with_the_region_and_returns() {
-    let Some(mut stage) = Stage::start(SECOND).await else { return };
+    let Some(mut stage) = Stage::start(SECOND).await else {
+        return;
+    };
     let [first, second, last] = leader_last(&stage);
     for id in [first, second] {
         upgrade(&mut stage, id);
@@ -115,10 +143,21 @@ async fn the_last_old_node_dies_with_the_region_and_returns() {
     // It cannot read the log any more. It must do no harm, and people must learn what to do.
     stage.cluster.node(last).start();
     until("member list names the node", SOON, || {
-        let members = stage.cluster.at(first, &["member", "list"]).json.to_string();
-        members.contains(&format!("node {last} runs Quorate 0.1.0, which cannot read")).then_some(())
+        let members = stage
+            .cluster
+            .at(first, &["member", "list"])
+            .json
+            .to_string();
+        members
+            .contains(&format!(
+                "node {last} runs Quorate 0.1.0, which cannot read"
+            ))
+            .then_some(())
     });
-    stage.cluster.at(first, &["member", "lead", &last.to_string()]).refused(3);
+    stage
+        .cluster
+        .at(first, &["member", "lead", &last.to_string()])
+        .refused(3);
     stage.fail_over();
 
     upgrade(&mut stage, last);
@@ -130,7 +169,9 @@ async fn the_last_old_node_dies_with_the_region_and_returns() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
-    let Some(mut stage) = Stage::start(SECOND).await else { return };
+    let Some(mut stage) = Stage::start(SECOND).await else {
+        return;
+    };
     stage.fail_over();
     let place = Place::local(rfc2136(stage.server.address(), stage.server.address()));
     stage.cluster.add_node(place.clone()).start();
@@ -140,10 +181,23 @@ async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
     stage.cluster.check_hashes();
 
     // Until the conversion, even a node of this release gives evidence and backups that the earlier one reads.
-    let evidence = stage.cluster.dir().join("evidence.json").display().to_string();
-    stage.cluster.at(4, &["history", "evidence", "--out", &evidence]).ok();
+    let evidence = stage
+        .cluster
+        .dir()
+        .join("evidence.json")
+        .display()
+        .to_string();
+    stage
+        .cluster
+        .at(4, &["history", "evidence", "--out", &evidence])
+        .ok();
     run_quoratectl(&stage.old_ctl(), &["history", "verify", &evidence]).ok();
-    let backup = stage.cluster.dir().join("before.backup").display().to_string();
+    let backup = stage
+        .cluster
+        .dir()
+        .join("before.backup")
+        .display()
+        .to_string();
     stage.cluster.at(4, &["backup", &backup]).ok();
     let switches = stage.cluster.switches();
     for id in leader_last(&stage) {
@@ -157,9 +211,32 @@ async fn a_new_node_joins_an_old_cluster_and_a_backup_leads_back() {
     stage.cluster.nodes.iter_mut().for_each(Node::kill);
     stage.cluster.add_node(place);
     stage.make_old(5);
-    let file = stage.cluster.node(5).home().join("node.toml").display().to_string();
-    run_quoratectl(&stage.old_ctl(), &["restore", &backup, "--node-config", &file, "--yes", "--reason", "back"]).ok();
+    let file = stage
+        .cluster
+        .node(5)
+        .home()
+        .join("node.toml")
+        .display()
+        .to_string();
+    run_quoratectl(
+        &stage.old_ctl(),
+        &[
+            "restore",
+            &backup,
+            "--node-config",
+            &file,
+            "--yes",
+            "--reason",
+            "back",
+        ],
+    )
+    .ok();
     stage.cluster.node(5).start();
-    until("the record is read", SOON, || stage.cluster.app().filter(|app| app["active_region"] == "west"));
+    until("the record is read", SOON, || {
+        stage
+            .cluster
+            .app()
+            .filter(|app| app["active_region"] == "west")
+    });
     assert_eq!(stage.cluster.switches()[..2], switches);
 }

@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use tonic::transport::Channel;
 
 use crate::cluster::stage::{Health, POLICY, Region, Regions};
-use crate::common::cluster::{Answer, BRISK, Cluster, EAST, FENCE, Node, Place, SOON, WEST, ZONE, rfc2136, until};
+use crate::common::cluster::{
+    Answer, BRISK, Cluster, EAST, FENCE, Node, Place, SOON, WEST, ZONE, rfc2136, until,
+};
 use crate::common::dns_server::DnsServer;
 
 pub const FIRST: &str = "3003dda";
@@ -23,8 +25,10 @@ pub const TODAY: &str = env!("CARGO_BIN_EXE_quorated");
 pub const CONVERTED: &str = "the cluster's state is converted";
 
 /// The settings of the first release. Its keys are outdated, and must still be accepted.
-const FIRST_TIMING: &str = "[timing]\nheartbeat = '200ms'\nelection = ['1000ms', '2000ms']\nreport = '300ms'";
-const FIRST_POLICY: &str = "fall = 2\nrise = 2\ncooldown = '1s'\nbudget = 100\nreconcile = '5s'\nopinion_ttl = '4s'\n";
+const FIRST_TIMING: &str =
+    "[timing]\nheartbeat = '200ms'\nelection = ['1000ms', '2000ms']\nreport = '300ms'";
+const FIRST_POLICY: &str =
+    "fall = 2\nrise = 2\ncooldown = '1s'\nbudget = 100\nreconcile = '5s'\nopinion_ttl = '4s'\n";
 /// The first release probes private addresses without this, and does not know it.
 const PRIVATE_PROBES: &str = "[probes]\nallow = ['0.0.0.0/0']\n";
 /// A region that came back must be up for the default `steady` if the policy names none.
@@ -42,8 +46,15 @@ pub struct Stage {
 /// The directory with a release's programs. They are built at the first call.
 fn programs(release: &str) -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/build-programs");
-    let built = Command::new(script).arg(release).output().expect("the script to run");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let built = Command::new(script)
+        .arg(release)
+        .output()
+        .expect("the script to run");
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     PathBuf::from(String::from_utf8_lossy(&built.stdout).trim())
 }
 
@@ -52,16 +63,41 @@ impl Stage {
     pub async fn start(release: &'static str) -> Option<Self> {
         let programs = programs(release);
         let server = DnsServer::bind(ZONE, &["app"])?;
-        let timing = if release == FIRST { FIRST_TIMING } else { BRISK };
-        let place = Place { timing, ..Place::local(rfc2136(server.address(), server.address())) };
+        let timing = if release == FIRST {
+            FIRST_TIMING
+        } else {
+            BRISK
+        };
+        let place = Place {
+            timing,
+            ..Place::local(rfc2136(server.address(), server.address()))
+        };
         let cluster = Cluster::prepare(vec![place; 3]);
-        let mut stage = Self { cluster, server, release, programs, regions: Regions::start().await };
+        let mut stage = Self {
+            cluster,
+            server,
+            release,
+            programs,
+            regions: Regions::start().await,
+        };
         stage.form();
 
-        let policy = if release == FIRST { FIRST_POLICY } else { POLICY };
-        let file = stage.cluster.file("app.toml", &stage.regions.service(policy));
+        let policy = if release == FIRST {
+            FIRST_POLICY
+        } else {
+            POLICY
+        };
+        let file = stage
+            .cluster
+            .file("app.toml", &stage.regions.service(policy));
         let confirmation: &[&str] = if release == FIRST { &[] } else { &["--yes"] };
-        stage.old_until_ok(&[&["service", "apply", file.to_str().expect("UTF-8")], confirmation].concat());
+        stage.old_until_ok(
+            &[
+                &["service", "apply", file.to_str().expect("UTF-8")],
+                confirmation,
+            ]
+            .concat(),
+        );
         stage.wait_until_all_is_up();
         Some(stage)
     }
@@ -72,7 +108,14 @@ impl Stage {
             self.cluster.node(id).start();
         }
         let members: Vec<String> = self.cluster.nodes.iter().map(Node::as_member).collect();
-        let mut args = vec![if self.release == FIRST { "cluster" } else { "member" }, "init"];
+        let mut args = vec![
+            if self.release == FIRST {
+                "cluster"
+            } else {
+                "member"
+            },
+            "init",
+        ];
         for member in &members {
             if self.release == FIRST {
                 args.push("--member");
@@ -89,7 +132,13 @@ impl Stage {
         node.program = program;
         if self.release == FIRST {
             let file = node.home().join("node.toml");
-            fs::write(&file, fs::read_to_string(&file).unwrap().replace(PRIVATE_PROBES, "")).unwrap();
+            fs::write(
+                &file,
+                fs::read_to_string(&file)
+                    .unwrap()
+                    .replace(PRIVATE_PROBES, ""),
+            )
+            .unwrap();
         }
         fs::remove_dir_all(node.data()).unwrap();
         let (is_made, said) = node.quorated("init");
@@ -98,7 +147,12 @@ impl Stage {
 
     /// The release's `quorated`.
     pub fn old_node(&self) -> &'static str {
-        self.programs.join("quorated").to_str().expect("UTF-8").to_owned().leak()
+        self.programs
+            .join("quorated")
+            .to_str()
+            .expect("UTF-8")
+            .to_owned()
+            .leak()
     }
 
     /// The release's `quoratectl`.
@@ -127,12 +181,28 @@ impl Stage {
     pub async fn live_long(&self) {
         self.fail_over();
         self.fill_log(10_100).await;
-        let rule = if self.release == FIRST { "cooldown" } else { "steady" };
-        self.old_until_ok(&["switch", "start", "app", "--to", "west", "--override", rule, "--reason", "it is well"]);
+        let rule = if self.release == FIRST {
+            "cooldown"
+        } else {
+            "steady"
+        };
+        self.old_until_ok(&[
+            "switch",
+            "start",
+            "app",
+            "--to",
+            "west",
+            "--override",
+            rule,
+            "--reason",
+            "it is well",
+        ]);
         self.wait_until_all_is_up();
         self.old_until_ok(&["freeze", "app", "--reason", "the upgrade"]);
         for node in &self.cluster.nodes {
-            until("the node has a snapshot", SOON, || node.data().join("snapshot").exists().then_some(()));
+            until("the node has a snapshot", SOON, || {
+                node.data().join("snapshot").exists().then_some(())
+            });
         }
     }
 
@@ -140,24 +210,43 @@ impl Stage {
     async fn fill_log(&self, length: u64) {
         loop {
             let members = self.old_until_ok(&["member", "list"]);
-            let Some(missing) = length.checked_sub(members["applied_index"].as_u64().expect("an index")) else {
+            let Some(missing) =
+                length.checked_sub(members["applied_index"].as_u64().expect("an index"))
+            else {
                 return;
             };
-            let Some(leader) = self.cluster.nodes.iter().find(|node| members["leader"] == node.id) else { continue };
-            let endpoint = Channel::from_shared(format!("https://{}", leader.grpc)).expect("an address");
-            let channel = endpoint.tls_config(self.cluster.admin_tls().client(ANY_NODE)).expect("TLS").connect_lazy();
+            let Some(leader) = self
+                .cluster
+                .nodes
+                .iter()
+                .find(|node| members["leader"] == node.id)
+            else {
+                continue;
+            };
+            let endpoint =
+                Channel::from_shared(format!("https://{}", leader.grpc)).expect("an address");
+            let channel = endpoint
+                .tls_config(self.cluster.admin_tls().client(ANY_NODE))
+                .expect("TLS")
+                .connect_lazy();
             let unfreeze = |_| {
                 let mut client = AdminServiceClient::new(channel.clone());
                 async move { client.unfreeze(UnfreezeRequest::default()).await }
             };
             // A call that fails is made up for in the next round.
-            stream::iter(0..=missing).map(unfreeze).buffer_unordered(32).count().await;
+            stream::iter(0..=missing)
+                .map(unfreeze)
+                .buffer_unordered(32)
+                .count()
+                .await;
         }
     }
 
     /// The verdict of `app`. Every release understands this question of the old program.
     fn app(&self) -> Option<Value> {
-        let answer = self.cluster.ctl_of(&self.old_ctl(), &["verdict", "get", "app"]);
+        let answer = self
+            .cluster
+            .ctl_of(&self.old_ctl(), &["verdict", "get", "app"]);
         (answer.exit == 0).then(|| answer.json["verdict"].clone())
     }
 
@@ -166,7 +255,10 @@ impl Stage {
     pub fn wait_until_all_is_up(&self) -> Value {
         until("app is served, and its regions are up", SOON, || {
             let app = self.app()?;
-            let are_up = app["regions"].as_array()?.iter().all(|region| region["verdict"] == "up");
+            let are_up = app["regions"]
+                .as_array()?
+                .iter()
+                .all(|region| region["verdict"] == "up");
             (are_up && app["phase"] == "serving").then_some(app)
         })
     }
@@ -183,11 +275,19 @@ impl Stage {
         let app = self.wait_until_all_is_up();
         let is_west = app["active_region"] == "west";
         let began = self.region(is_west).set(Health::Closed);
-        Outage { began, is_west, epoch: app["epoch"].as_u64().expect("an epoch") }
+        Outage {
+            began,
+            is_west,
+            epoch: app["epoch"].as_u64().expect("an epoch"),
+        }
     }
 
     fn region(&self, is_west: bool) -> &Region {
-        if is_west { &self.regions.west } else { &self.regions.east }
+        if is_west {
+            &self.regions.west
+        } else {
+            &self.regions.east
+        }
     }
 
     /// The zone's serial and the fence, which every write changes.
@@ -255,10 +355,16 @@ impl Outage {
     pub fn end(self, stage: &Stage) -> Duration {
         let standby = if self.is_west { EAST } else { WEST };
         let record = format!("app.{ZONE}");
-        until("DNS names the standby", FAILOVER, || (stage.server.dig(&record, "A") == [standby]).then_some(()));
+        until("DNS names the standby", FAILOVER, || {
+            (stage.server.dig(&record, "A") == [standby]).then_some(())
+        });
         let took = self.began.elapsed();
         stage.region(self.is_west).set(Health::Up);
-        assert_eq!(stage.wait_until_all_is_up()["epoch"], self.epoch + 1, "one outage is one switch");
+        assert_eq!(
+            stage.wait_until_all_is_up()["epoch"],
+            self.epoch + 1,
+            "one outage is one switch"
+        );
         took
     }
 }
@@ -271,15 +377,25 @@ fn until_ok(args: &[&str], run: impl Fn() -> Answer) -> Value {
         if answer.exit == 0 {
             return answer.json;
         }
-        assert!(Instant::now() < deadline, "{args:?} never succeeded: {answer:?}");
+        assert!(
+            Instant::now() < deadline,
+            "{args:?} never succeeded: {answer:?}"
+        );
         std::thread::sleep(Duration::from_millis(40));
     }
 }
 
 /// These fields of an object, which must have them.
 fn pick(object: &Value, keys: &[&str]) -> Value {
-    let field =
-        |key: &&str| (key.to_string(), object.get(key).unwrap_or_else(|| panic!("no {key} in {object}")).clone());
+    let field = |key: &&str| {
+        (
+            key.to_string(),
+            object
+                .get(key)
+                .unwrap_or_else(|| panic!("no {key} in {object}"))
+                .clone(),
+        )
+    };
     Value::Object(keys.iter().map(field).collect())
 }
 

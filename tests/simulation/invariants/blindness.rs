@@ -18,9 +18,17 @@ impl Invariant for Blindness {
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         self.0.record(view, entry);
-        let Some((intent, epoch)) = automatic(entry) else { return Ok(()) };
-        let Some(open) = &view.state().services[&intent.service].open else { return Ok(()) };
-        let votes = open.evidence.regions.values().flat_map(|evidence| &evidence.votes);
+        let Some((intent, epoch)) = automatic(entry) else {
+            return Ok(());
+        };
+        let Some(open) = &view.state().services[&intent.service].open else {
+            return Ok(());
+        };
+        let votes = open
+            .evidence
+            .regions
+            .values()
+            .flat_map(|evidence| &evidence.votes);
         for vote in votes.filter(|vote| vote.opinion == Opinion::Down) {
             if !self.0.is_fresh(view, entry, vote.node) {
                 return Err(format!(
@@ -28,7 +36,10 @@ impl Invariant for Blindness {
                     vote.node
                 ));
             }
-            let silent = view.truth.silent_for(vote.node).saturating_sub(view.now - view.stamped(entry));
+            let silent = view
+                .truth
+                .silent_for(vote.node)
+                .saturating_sub(view.now - view.stamped(entry));
             if silent > GRACE {
                 return Err(format!(
                     "epoch {epoch} counts a vote of node {}, blind or dead for {silent} ms",

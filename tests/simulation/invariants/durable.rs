@@ -17,8 +17,10 @@ impl Invariant for Durable {
         if !self.0.is_multiple_of(20) {
             return Ok(());
         }
-        view.disks
-            .iter()
-            .try_for_each(|(node, disk)| view.replica.check_log(disk).map_err(|why| format!("node {node}: {why}")))
+        view.disks.iter().try_for_each(|(node, disk)| {
+            view.replica
+                .check_log(disk)
+                .map_err(|why| format!("node {node}: {why}"))
+        })
     }
 }

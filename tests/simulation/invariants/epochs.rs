@@ -18,7 +18,8 @@ impl Invariant for Epochs {
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         if let Some((service, epoch)) = opened(view, entry) {
             let last = self.0.insert(service.clone(), epoch).unwrap_or_default();
-            let is_adoption = authorised(entry).is_some_and(|(intent, _)| intent.cause == Cause::Adopt);
+            let is_adoption =
+                authorised(entry).is_some_and(|(intent, _)| intent.cause == Cause::Adopt);
             if !is_adoption && epoch.0 != last.0 + 1 {
                 return Err(format!("{service}: epoch {epoch} follows {last}"));
             }
@@ -26,10 +27,15 @@ impl Invariant for Epochs {
         for (name, service) in &view.state().services {
             let last = self.0.get(name).copied().unwrap_or_default();
             if service.epoch != last {
-                return Err(format!("{name}: the state has epoch {}, but {last} was authorised last", service.epoch));
+                return Err(format!(
+                    "{name}: the state has epoch {}, but {last} was authorised last",
+                    service.epoch
+                ));
             }
             if service.open.as_ref().is_some_and(|open| open.epoch != last) {
-                return Err(format!("{name}: the open switch is not that of the last epoch, {last}"));
+                return Err(format!(
+                    "{name}: the open switch is not that of the last epoch, {last}"
+                ));
             }
         }
         Ok(())

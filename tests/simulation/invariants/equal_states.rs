@@ -16,13 +16,18 @@ impl Invariant for EqualStates {
             return Ok(());
         }
         let at = view.state().position;
-        let nodes: Vec<_> = view.disks.iter().filter(|(_, disk)| disk.applied() == Some(at)).collect();
+        let nodes: Vec<_> = view
+            .disks
+            .iter()
+            .filter(|(_, disk)| disk.applied() == Some(at))
+            .collect();
         if nodes.is_empty() {
             return Ok(());
         }
         let expected = view.replica.hash();
         for (node, disk) in nodes {
-            if let Some((position, hash)) = disk.state_hash().filter(|(position, _)| *position == at)
+            if let Some((position, hash)) =
+                disk.state_hash().filter(|(position, _)| *position == at)
                 && hash != expected
             {
                 return Err(format!(

@@ -39,11 +39,18 @@ impl Invariant for FreshDecisions {
             && service.active.as_ref() != Some(&intent.to)
             && let Some(from) = service.open.as_ref().and_then(|open| open.from.clone())
         {
-            let failover = Failover { epoch, term: entry.position.term, from, obsolete_since: None };
+            let failover = Failover {
+                epoch,
+                term: entry.position.term,
+                from,
+                obsolete_since: None,
+            };
             self.failovers.insert(intent.service.clone(), failover);
         }
         for (name, failover) in &mut self.failovers {
-            let Some(service) = view.state().services.get(name) else { continue };
+            let Some(service) = view.state().services.get(name) else {
+                continue;
+            };
             let is_frozen = service.frozen.is_some() || view.state().freeze.is_some();
             if service.verdict(&failover.from) == Verdict::Up || is_frozen {
                 failover.obsolete_since.get_or_insert(view.now);
@@ -57,10 +64,17 @@ impl Invariant for FreshDecisions {
     fn on_write(&mut self, view: &View<'_>, write: &ArrivedWrite) -> CheckResult {
         let (epoch, term) = (write.change.fence.epoch, view.state().position.term);
         for (name, failover) in self.failovers.iter().filter(|_| write.is_first) {
-            let is_its_write = write.change.record.name.to_string().starts_with(&format!("{name}."));
+            let is_its_write = write
+                .change
+                .record
+                .name
+                .to_string()
+                .starts_with(&format!("{name}."));
             if is_its_write
                 && (failover.epoch, failover.term) == (epoch, term)
-                && let Some(since) = failover.obsolete_since.filter(|since| since + TOLERANCE < write.sent_at)
+                && let Some(since) = failover
+                    .obsolete_since
+                    .filter(|since| since + TOLERANCE < write.sent_at)
             {
                 let from = &failover.from;
                 return Err(format!(

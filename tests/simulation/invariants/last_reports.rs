@@ -18,7 +18,8 @@ impl LastReports {
     pub fn record(&mut self, view: &View<'_>, entry: &AppliedEntry) {
         if let Some(Action::Reports(reports)) = &entry.action {
             let at = (entry.position.term, view.state().log_time);
-            self.reports.extend(reports.iter().map(|report| (report.node, at)));
+            self.reports
+                .extend(reports.iter().map(|report| (report.node, at)));
         }
     }
 

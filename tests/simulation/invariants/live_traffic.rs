@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::core::{Action, Actor, Cause, Refusal, RegionName, Response, RrSet, ServiceName, ServiceState};
+use quorate::core::{
+    Action, Actor, Cause, Refusal, RegionName, Response, RrSet, ServiceName, ServiceState,
+};
 use quorate::raft::simulated::{AppliedEntry, Disk};
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +61,10 @@ impl Invariant for LiveTraffic {
             (Some(Action::Authorise(intent)), Response::Refused(why @ Refusal::SwitchOpen(_)))
                 if !intent.cause.by().is_empty() =>
             {
-                Err(format!("{}: an open switch blocks a person: {why}", intent.service))
+                Err(format!(
+                    "{}: an open switch blocks a person: {why}",
+                    intent.service
+                ))
             }
             _ => Ok(()),
         }
@@ -69,13 +74,20 @@ impl Invariant for LiveTraffic {
         for (name, service) in &view.state().services {
             let floor = floor(service.service.policy.fall);
             let Some((dead, alive)) = dead_and_alive(view, service) else {
-                let ended = self.outages.remove(name).filter(|outage| outage.counted > 0);
-                self.users.outages.extend(ended.map(|outage| (outage.counted, floor)));
+                let ended = self
+                    .outages
+                    .remove(name)
+                    .filter(|outage| outage.counted > 0);
+                self.users
+                    .outages
+                    .extend(ended.map(|outage| (outage.counted, floor)));
                 continue;
             };
             let outage = self.outages.entry(name.clone()).or_default();
             let switches = self.automatic.get(name).copied().unwrap_or_default();
-            let longest_hold = u64::try_from(STEADY.as_millis()).unwrap() * 4.min(1 << switches.min(2)) + STEADY_SLACK;
+            let longest_hold = u64::try_from(STEADY.as_millis()).unwrap()
+                * 4.min(1 << switches.min(2))
+                + STEADY_SLACK;
             let excuse = if let Some(cause) = excuse(view, service, dead) {
                 Some(cause)
             } else if outage.held < longest_hold && is_held_by_steady(view, service, dead, alive) {
@@ -91,7 +103,9 @@ impl Invariant for LiveTraffic {
             outage.counted += TICK;
             if outage.counted > LIMIT * floor {
                 let (dead, alive, counted) = (REGIONS[dead], REGIONS[alive], outage.counted);
-                return Err(format!("{name} answers {dead} for {counted} ms, but {dead} is down and {alive} is up"));
+                return Err(format!(
+                    "{name} answers {dead} for {counted} ms, but {dead} is down and {alive} is up"
+                ));
             }
         }
         Ok(())
@@ -107,15 +121,31 @@ fn dead_and_alive(view: &View<'_>, service: &ServiceState) -> Option<(usize, usi
     let current = view.world.read(service.service.records.first()?).rrset?;
     // A share of the traffic on a dead region counts as much as all of it.
     let has_address = |rrset: &RrSet, address: &str| {
-        rrset.parts().iter().any(|part| part.values.iter().all(|value| value.to_string() == address))
+        rrset
+            .parts()
+            .iter()
+            .any(|part| part.values.iter().all(|value| value.to_string() == address))
     };
     let voters = || view.replica.voters().keys();
-    let is_up = |region| move |node: &u64| view.truth.is_up(*node, service.service.name.as_str(), region);
-    let is_dead = |region: &usize| has_address(&current, &address(*region)) && !voters().any(is_up(*region));
-    let dead = if has_address(&current, MISTYPED) { 0 } else { (0..REGIONS.len()).find(is_dead)? };
+    let is_up = |region| {
+        move |node: &u64| {
+            view.truth
+                .is_up(*node, service.service.name.as_str(), region)
+        }
+    };
+    let is_dead =
+        |region: &usize| has_address(&current, &address(*region)) && !voters().any(is_up(*region));
+    let dead = if has_address(&current, MISTYPED) {
+        0
+    } else {
+        (0..REGIONS.len()).find(is_dead)?
+    };
     let alive = (dead + 1) % REGIONS.len();
     // Traffic cannot move to a region with a wrong address.
-    let is_reachable = service.answers(&name(alive)).iter().all(|(_, rrset)| has_address(rrset, &address(alive)));
+    let is_reachable = service
+        .answers(&name(alive))
+        .iter()
+        .all(|(_, rrset)| has_address(rrset, &address(alive)));
     (is_reachable && voters().all(is_up(alive))).then_some((dead, alive))
 }
 
@@ -136,15 +166,31 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
     }
     let down_since = service.down_since(&name(dead));
     let was_restored = |since| {
-        service.switches().any(|switch| matches!(switch.cause, Cause::Restore { .. }) && switch.authorised.at >= since)
+        service.switches().any(|switch| {
+            matches!(switch.cause, Cause::Restore { .. }) && switch.authorised.at >= since
+        })
     };
     if service.drift.is_some() && down_since.is_some_and(was_restored) {
         return Some("the record was reset a second time");
     }
-    let leader = view.disks.values().filter_map(Disk::leader).max().map(|(_, leader)| leader);
-    let is_refused = view.truth.has_fault(|fault| matches!(fault, Fault::WrongKey(node) if Some(*node) == leader));
-    let mut handovers = view.state().audit.entries.iter().filter(|entry| entry.by == Actor::cluster());
-    if is_refused && handovers.any(|entry| view.state().log_time < entry.at.at.after(HANDOVER_INTERVAL)) {
+    let leader = view
+        .disks
+        .values()
+        .filter_map(Disk::leader)
+        .max()
+        .map(|(_, leader)| leader);
+    let is_refused = view
+        .truth
+        .has_fault(|fault| matches!(fault, Fault::WrongKey(node) if Some(*node) == leader));
+    let mut handovers = view
+        .state()
+        .audit
+        .entries
+        .iter()
+        .filter(|entry| entry.by == Actor::cluster());
+    if is_refused
+        && handovers.any(|entry| view.state().log_time < entry.at.at.after(HANDOVER_INTERVAL))
+    {
         return Some("a leader handed over less than 30 s ago");
     }
     None
@@ -152,10 +198,17 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
 
 fn is_held_by_steady(view: &View<'_>, service: &ServiceState, dead: usize, alive: usize) -> bool {
     let (now, steady) = (view.state().log_time, service.service.policy.steady);
-    let (Some(down_since), Some(up_since)) = (service.down_since(&name(dead)), service.up_since(&name(alive))) else {
+    let (Some(down_since), Some(up_since)) = (
+        service.down_since(&name(dead)),
+        service.up_since(&name(alive)),
+    ) else {
         return false;
     };
-    service.target() == Some(&name(dead)) && service.recent.failover_at(now, steady, up_since, down_since) > now
+    service.target() == Some(&name(dead))
+        && service
+            .recent
+            .failover_at(now, steady, up_since, down_since)
+            > now
 }
 
 fn name(region: usize) -> RegionName {

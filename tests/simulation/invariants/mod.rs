@@ -71,7 +71,10 @@ impl View<'_> {
 
     /// When the leader stamped this entry. It may have been committed much later, but its reasons are those of that time.
     pub fn stamped(&self, entry: &AppliedEntry) -> u64 {
-        self.stamped.get(&(entry.position.term, entry.position.index)).copied().unwrap_or(self.now)
+        self.stamped
+            .get(&(entry.position.term, entry.position.index))
+            .copied()
+            .unwrap_or(self.now)
     }
 }
 
@@ -129,7 +132,9 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
 
 /// The intent that this entry authorised, and its epoch.
 pub fn authorised(entry: &AppliedEntry) -> Option<(&Intent, Epoch)> {
-    let Response::Authorised(epoch) = &entry.response else { return None };
+    let Response::Authorised(epoch) = &entry.response else {
+        return None;
+    };
     match entry.action.as_ref()?.inner() {
         Action::Authorise(intent) => Some((intent, *epoch)),
         _ => None,
@@ -141,12 +146,15 @@ pub fn opened<'a>(view: &'a View<'_>, entry: &'a AppliedEntry) -> Option<(&'a Se
     if let Some((intent, epoch)) = authorised(entry) {
         return Some((&intent.service, epoch));
     }
-    let Action::ApplyService { service, .. } = entry.action.as_ref()?.inner() else { return None };
+    let Action::ApplyService { service, .. } = entry.action.as_ref()?.inner() else {
+        return None;
+    };
     let open = view.state().services.get(&service.name)?.open.as_ref()?;
     (open.authorised.index == entry.position.index).then_some((&service.name, open.epoch))
 }
 
 /// The same as [`authorised`], but only for automatic switches.
 pub fn automatic(entry: &AppliedEntry) -> Option<(&Intent, Epoch)> {
-    authorised(entry).filter(|(intent, _)| matches!(intent.cause, Cause::Failover | Cause::Failback))
+    authorised(entry)
+        .filter(|(intent, _)| matches!(intent.cause, Cause::Failover | Cause::Failback))
 }

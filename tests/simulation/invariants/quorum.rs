@@ -25,16 +25,26 @@ impl Invariant for Quorum {
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         self.0.record(view, entry);
-        let Some((intent, epoch)) = automatic(entry) else { return Ok(()) };
+        let Some((intent, epoch)) = automatic(entry) else {
+            return Ok(());
+        };
         let service = &view.state().services[&intent.service];
         let Some(open) = &service.open else {
-            return Err(format!("epoch {epoch} was authorised, but its switch is not open"));
+            return Err(format!(
+                "epoch {epoch} was authorised, but its switch is not open"
+            ));
         };
         let sites: BTreeSet<_> = view.replica.voters().values().collect();
         let needed = sites.len() / 2 + 1;
         let count_sites = |region, opinion| {
-            let votes = open.evidence.regions.get(region).into_iter().flat_map(|evidence| &evidence.votes);
-            let votes = votes.filter(|vote| vote.opinion == opinion && self.0.is_fresh(view, entry, vote.node));
+            let votes = open
+                .evidence
+                .regions
+                .get(region)
+                .into_iter()
+                .flat_map(|evidence| &evidence.votes);
+            let votes = votes
+                .filter(|vote| vote.opinion == opinion && self.0.is_fresh(view, entry, vote.node));
             votes.map(|vote| &vote.site).collect::<BTreeSet<_>>().len()
         };
         let up = count_sites(&intent.to, Opinion::Up);
@@ -59,19 +69,38 @@ impl Invariant for Quorum {
         let term = entry.position.term;
         let votes = &open.evidence.regions[from].votes;
         let down = votes.iter().filter(|vote| vote.opinion == Opinion::Down);
-        if let Some(vote) = down.clone().find(|vote| vote.runs.iter().any(|run| run.term != term)) {
-            return Err(format!("epoch {epoch} counts a vote of node {} from before term {term}", vote.node));
+        if let Some(vote) = down
+            .clone()
+            .find(|vote| vote.runs.iter().any(|run| run.term != term))
+        {
+            return Err(format!(
+                "epoch {epoch} counts a vote of node {} from before term {term}",
+                vote.node
+            ));
         }
         // The probes of a mistyped address fail, although the region is up.
-        if service.answers(from).iter().any(|(_, rrset)| rrset.values.iter().any(|value| value.to_string() == MISTYPED))
-        {
+        if service.answers(from).iter().any(|(_, rrset)| {
+            rrset
+                .values
+                .iter()
+                .any(|value| value.to_string() == MISTYPED)
+        }) {
             return Ok(());
         }
-        let region = REGIONS.iter().position(|name| *name == from.as_str()).expect("it is one of the regions");
+        let region = REGIONS
+            .iter()
+            .position(|name| *name == from.as_str())
+            .expect("it is one of the regions");
         let validity = VALIDITY + view.now - view.stamped(entry);
-        let has_failed = |node| view.truth.has_failed_within(node, intent.service.as_str(), region, validity);
+        let has_failed = |node| {
+            view.truth
+                .has_failed_within(node, intent.service.as_str(), region, validity)
+        };
         let electorate = view.replica.voters().iter();
-        let failed: BTreeSet<_> = electorate.filter(|(node, _)| has_failed(**node)).map(|(_, site)| site).collect();
+        let failed: BTreeSet<_> = electorate
+            .filter(|(node, _)| has_failed(**node))
+            .map(|(_, site)| site)
+            .collect();
         if failed.len() < needed {
             return Err(format!(
                 "epoch {epoch}: only {} of {} sites really failed to reach {from}, {needed} needed",

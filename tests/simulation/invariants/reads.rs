@@ -14,9 +14,11 @@ impl Invariant for Reads {
 
     fn on_answer(&mut self, _: &View<'_>, done: &OrderResult) -> CheckResult {
         match (&done.order, &done.outcome) {
-            (Order::Read { service, at_least }, Ok(Some(epoch))) if *epoch < at_least.0 => Err(format!(
-                "{service}: a read returned epoch {epoch}, although epoch {at_least} was applied before it began"
-            )),
+            (Order::Read { service, at_least }, Ok(Some(epoch))) if *epoch < at_least.0 => {
+                Err(format!(
+                    "{service}: a read returned epoch {epoch}, although epoch {at_least} was applied before it began"
+                ))
+            }
             _ => Ok(()),
         }
     }

@@ -17,14 +17,27 @@ impl Invariant for Values {
         let parts = write.change.rrset.parts();
         // A person confirmed the mistyped address, so it is a region's.
         let is_region = |part: &Part| {
-            let values = part.values.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+            let values = part
+                .values
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(" ");
             [&address(0), &address(1), MISTYPED].contains(&values.as_str())
         };
-        if parts.iter().map(|part| u32::from(part.percent)).sum::<u32>() == 100 && parts.iter().all(is_region) {
+        if parts
+            .iter()
+            .map(|part| u32::from(part.percent))
+            .sum::<u32>()
+            == 100
+            && parts.iter().all(is_region)
+        {
             Ok(())
         } else {
             let (record, rrset) = (&write.change.record, &write.change.rrset);
-            Err(format!("a write would set {record} to `{rrset}`, which are not all traffic and values of regions"))
+            Err(format!(
+                "a write would set {record} to `{rrset}`, which are not all traffic and values of regions"
+            ))
         }
     }
 }

@@ -28,7 +28,9 @@ impl Invariant for Steady {
     }
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
-        let Some((intent, epoch)) = automatic(entry) else { return Ok(()) };
+        let Some((intent, epoch)) = automatic(entry) else {
+            return Ok(());
+        };
         let now = view.stamped(entry);
         let before = self.automatic.entry(intent.service.clone()).or_default();
         let recent = before.iter().filter(|at| now < **at + HOUR).count();
@@ -44,7 +46,10 @@ impl Invariant for Steady {
             ));
         }
         if intent.cause == Cause::Failover
-            && let Some(from) = view.state().services[service].open.as_ref().and_then(|open| open.from.clone())
+            && let Some(from) = view.state().services[service]
+                .open
+                .as_ref()
+                .and_then(|open| open.from.clone())
         {
             self.left.insert((service.clone(), from), now);
         }

@@ -27,14 +27,19 @@ impl Invariant for Superseded {
         let epoch = write.change.fence.epoch;
         let last = self.0.entry(write.change.record.clone()).or_default();
         if write.grade != Grade::C && epoch < *last {
-            return Err(format!("{}: a write of epoch {epoch} replaced one of epoch {last}", write.change.record));
+            return Err(format!(
+                "{}: a write of epoch {epoch} replaced one of epoch {last}",
+                write.change.record
+            ));
         }
         *last = epoch.max(*last);
         Ok(())
     }
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
-        let Some((intent, epoch)) = authorised(entry).filter(|(intent, _)| intent.cause == Cause::Outside) else {
+        let Some((intent, epoch)) =
+            authorised(entry).filter(|(intent, _)| intent.cause == Cause::Outside)
+        else {
             return Ok(());
         };
         let service = &view.state().services[&intent.service];
@@ -42,7 +47,10 @@ impl Invariant for Superseded {
             if let FenceReading::Present(fence) = view.world.read(&record).fence
                 && fence.epoch.next() < epoch
             {
-                return Err(format!("{record}: epoch {epoch} follows a late write of epoch {}", fence.epoch));
+                return Err(format!(
+                    "{record}: epoch {epoch} follows a late write of epoch {}",
+                    fence.epoch
+                ));
             }
         }
         Ok(())
@@ -50,11 +58,15 @@ impl Invariant for Superseded {
 
     fn at_rest(&mut self, view: &View<'_>) -> CheckResult {
         for (name, service) in &view.state().services {
-            let Some(active) = &service.active else { continue };
+            let Some(active) = &service.active else {
+                continue;
+            };
             for (record, rrset) in service.divided_answers(active, service.share.as_ref()) {
                 let current = view.world.read(&record);
                 if current.rrset.as_ref() != Some(&rrset) {
-                    let current = current.rrset.map_or_else(|| "nothing".to_owned(), |rrset| rrset.to_string());
+                    let current = current
+                        .rrset
+                        .map_or_else(|| "nothing".to_owned(), |rrset| rrset.to_string());
                     return Err(format!(
                         "{name}: {record} is {current}, but region {active} is active, so it must be {rrset}"
                     ));

@@ -20,15 +20,21 @@ impl Invariant for Surprise {
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         let unconfirmed = match entry.action.as_ref().map(Action::inner) {
-            Some(Action::ApplyService { service, confirmed, .. }) if confirmed.is_empty() => Some(&service.name),
+            Some(Action::ApplyService {
+                service, confirmed, ..
+            }) if confirmed.is_empty() => Some(&service.name),
             _ => None,
         };
         for (name, service) in &view.state().services {
-            let Some(target) = service.target() else { continue };
+            let Some(target) = service.target() else {
+                continue;
+            };
             let answers = service.divided_answers(target, service.share());
             let before = self.0.insert(name.clone(), answers.clone());
             if unconfirmed == Some(name) && before.is_some_and(|before| before != answers) {
-                return Err(format!("a new file of {name} changed what DNS answers, and nobody confirmed that"));
+                return Err(format!(
+                    "a new file of {name} changed what DNS answers, and nobody confirmed that"
+                ));
             }
         }
         Ok(())

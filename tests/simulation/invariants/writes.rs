@@ -27,7 +27,9 @@ impl Invariant for Writes {
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         self.terms.entry(entry.position.term).or_insert(view.now);
         if let Some((service, epoch)) = opened(view, entry) {
-            self.authorised.entry((service.to_string(), epoch)).or_insert(view.now);
+            self.authorised
+                .entry((service.to_string(), epoch))
+                .or_insert(view.now);
         }
         Ok(())
     }
@@ -47,9 +49,18 @@ impl Invariant for Writes {
         let epoch = write.change.fence.epoch;
         match self.authorised.get(&(service.clone(), epoch)) {
             Some(at) if *at <= write.sent_at + 5 => {}
-            _ => return Err(format!("{service}: a write of epoch {epoch} was sent before that epoch was authorised")),
+            _ => {
+                return Err(format!(
+                    "{service}: a write of epoch {epoch} was sent before that epoch was authorised"
+                ));
+            }
         }
-        let Some((term, since)) = self.terms.iter().rev().find(|(_, since)| **since < write.sent_at) else {
+        let Some((term, since)) = self
+            .terms
+            .iter()
+            .rev()
+            .find(|(_, since)| **since < write.sent_at)
+        else {
             return Ok(());
         };
         match self.leaders.get(term) {

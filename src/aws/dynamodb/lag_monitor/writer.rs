@@ -62,14 +62,27 @@ impl HeartbeatState {
         match self {
             Self::Accepted => tracing::info!(table, region, "the region accepts heartbeats"),
             Self::Throttled => tracing::warn!(table, region, "the region throttles heartbeats"),
-            Self::Unavailable { .. } => tracing::warn!(table, region, "the region does not answer heartbeats"),
-            Self::Refused(reason) => tracing::warn!(table, region, reason, "the region refuses heartbeats"),
+            Self::Unavailable { .. } => {
+                tracing::warn!(table, region, "the region does not answer heartbeats")
+            }
+            Self::Refused(reason) => {
+                tracing::warn!(table, region, reason, "the region refuses heartbeats")
+            }
         }
     }
 }
 
-pub(super) async fn write_heartbeats(meter: Arc<Meter>, source: Table, latest: watch::Sender<HeartbeatState>) {
-    let Meter { tables, author, every, news } = &*meter;
+pub(super) async fn write_heartbeats(
+    meter: Arc<Meter>,
+    source: Table,
+    latest: watch::Sender<HeartbeatState>,
+) {
+    let Meter {
+        tables,
+        author,
+        every,
+        news,
+    } = &*meter;
     let publish = |state: HeartbeatState| {
         if latest.send_replace(state.clone()) != state {
             news.notify_one();
@@ -97,7 +110,14 @@ pub(super) async fn write_heartbeats(meter: Arc<Meter>, source: Table, latest: w
             Ok(description) => {
                 let key = HeartbeatKey::new(&description.keys, &author.cluster, &source.region);
                 let sent = Instant::now();
-                let mut write = pin!(tables.write_heartbeat(&source, &key, Heartbeat { term: author.term, at: began }));
+                let mut write = pin!(tables.write_heartbeat(
+                    &source,
+                    &key,
+                    Heartbeat {
+                        term: author.term,
+                        at: began
+                    }
+                ));
                 let outcome = match timeout(patience, &mut write).await {
                     Ok(outcome) => outcome,
                     Err(_) => {

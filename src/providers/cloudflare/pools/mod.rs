@@ -43,10 +43,13 @@ use reqwest::Method;
 use super::client::{CallError, Client};
 use super::zones::Zones;
 use super::{CloudflareConfig, LONGEST_REQUEST};
-use crate::core::{DomainName, Member, Record, RecordType, RecordValue, RegionName, RrSet, excerpt};
+use crate::core::{
+    DomainName, Member, Record, RecordType, RecordValue, RegionName, RrSet, excerpt,
+};
 use crate::providers::http::CallKind;
 use crate::providers::{
-    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
+    ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
+    Receipt, Result,
 };
 use balancer::{Balancer, Pool, Pools};
 pub use permissions::policy;
@@ -81,20 +84,40 @@ impl CloudflarePools {
     /// Checks the token's format. Does not connect.
     pub fn new(config: &CloudflarePoolsConfig) -> Result<Self, String> {
         let CloudflarePoolsConfig { access, pool_ids } = config;
-        let client = Client::new(access.base_url.clone(), access.token.clone(), access.timeout)?;
-        let pool = |(name, id): (&Member, &String)| Pool { id: id.clone(), name: name.to_string(), enabled: None };
-        let configured = (!pool_ids.is_empty()).then(|| Pools::new(pool_ids.iter().map(pool).collect()));
-        Ok(Self { client, zones: Zones::new(&access.zone_ids), configured })
+        let client = Client::new(
+            access.base_url.clone(),
+            access.token.clone(),
+            access.timeout,
+        )?;
+        let pool = |(name, id): (&Member, &String)| Pool {
+            id: id.clone(),
+            name: name.to_string(),
+            enabled: None,
+        };
+        let configured =
+            (!pool_ids.is_empty()).then(|| Pools::new(pool_ids.iter().map(pool).collect()));
+        Ok(Self {
+            client,
+            zones: Zones::new(&access.zone_ids),
+            configured,
+        })
     }
 
     /// The load balancer of that host name.
     async fn balancer(&self, zone: &str, name: &DomainName) -> Result<Option<Balancer>> {
-        let all: Vec<Balancer> = self.client.read(&format!("/zones/{zone}/load_balancers"), &[]).await?;
+        let all: Vec<Balancer> = self
+            .client
+            .read(&format!("/zones/{zone}/load_balancers"), &[])
+            .await?;
         let mut named = all.into_iter().filter(|balancer| balancer.is_named(name));
         let found = named.next();
         match (&found, named.next()) {
             (Some(first), Some(second)) => Err(ProviderError::permanent(
-                format!("{name} has two load balancers: {} and {}", excerpt(&first.id), excerpt(&second.id)),
+                format!(
+                    "{name} has two load balancers: {} and {}",
+                    excerpt(&first.id),
+                    excerpt(&second.id)
+                ),
                 "remove one of them",
             )),
             _ => Ok(found),
@@ -107,7 +130,10 @@ impl CloudflarePools {
             return Ok(configured.clone());
         }
         let account = self.zones.account(&self.client, zone).await?;
-        let listed = self.client.get(&format!("/accounts/{account}/load_balancers/pools"), &[]).await;
+        let listed = self
+            .client
+            .get(&format!("/accounts/{account}/load_balancers/pools"), &[])
+            .await;
         listed.map(Pools::new).map_err(|error| match error {
             CallError::Refused(refusal) if refusal.lacks_a_permission() => ProviderError::permanent(
                 format!("the token may not list the account's pools: {refusal}"),
@@ -121,15 +147,35 @@ impl CloudflarePools {
     async fn find(&self, record: &Record) -> Result<BalancerState> {
         require_pool(record)?;
         let zone = self.zones.id(&self.client, &record.zone).await?;
-        let (balancer, pools) = join(self.balancer(&zone, &record.name), self.pools(&record.zone)).await;
+        let (balancer, pools) =
+            join(self.balancer(&zone, &record.name), self.pools(&record.zone)).await;
         let (balancer, pools) = (balancer?, pools?);
-        let values = balancer.as_ref().map(|balancer| balancer.values(&pools)).transpose().map_err(|error| {
-            let message = format!("{record} has a pool that Quorate cannot name: {error}");
-            ProviderError::permanent(message, "remove that pool from the load balancer")
-        })?;
-        let rrset = values.filter(|values| !values.is_empty()).map(|values| RrSet { ttl: record.ttl, values });
-        let reading = Reading { rrset, fence: balancer.as_ref().map_or(FenceReading::Absent, Balancer::fence) };
-        Ok(BalancerState { zone, balancer, pools, reading })
+        let values = balancer
+            .as_ref()
+            .map(|balancer| balancer.values(&pools))
+            .transpose()
+            .map_err(|error| {
+                let message = format!("{record} has a pool that Quorate cannot name: {error}");
+                ProviderError::permanent(message, "remove that pool from the load balancer")
+            })?;
+        let rrset = values
+            .filter(|values| !values.is_empty())
+            .map(|values| RrSet {
+                ttl: record.ttl,
+                values,
+            });
+        let reading = Reading {
+            rrset,
+            fence: balancer
+                .as_ref()
+                .map_or(FenceReading::Absent, Balancer::fence),
+        };
+        Ok(BalancerState {
+            zone,
+            balancer,
+            pools,
+            reading,
+        })
     }
 }
 
@@ -139,7 +185,10 @@ fn require_pool(record: &Record) -> Result<()> {
         return Ok(());
     }
     Err(ProviderError::permanent(
-        format!("{record} is a DNS record, and `{}` switches load balancers", record.provider),
+        format!(
+            "{record} is a DNS record, and `{}` switches load balancers",
+            record.provider
+        ),
         "give it the type POOL, or a provider of type cloudflare",
     ))
 }
@@ -167,7 +216,10 @@ impl Provider for CloudflarePools {
     }
 
     fn fence_place(&self, record: &Record) -> String {
-        format!("the text `[quorate …]` in the description of the load balancer {}", record.name)
+        format!(
+            "the text `[quorate …]` in the description of the load balancer {}",
+            record.name
+        )
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {
@@ -177,7 +229,8 @@ impl Provider for CloudflarePools {
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
         let record = &change.record;
         require_pool(record)?;
-        change.check_values(|value| matches!(value, RecordValue::Member(_) | RecordValue::Part(_)))?;
+        change
+            .check_values(|value| matches!(value, RecordValue::Member(_) | RecordValue::Part(_)))?;
         let before = self.find(record).await?;
         change.require_condition(&before.reading)?;
         let balancer = before.balancer.ok_or_else(|| {
@@ -189,7 +242,10 @@ impl Provider for CloudflarePools {
         let wanted = balancer.patch(&before.pools, change)?;
         let path = format!("/zones/{}/load_balancers/{}", before.zone, balancer.id);
         let body = serde_json::json!(wanted);
-        let done = self.client.call::<Balancer>(Method::PATCH, &path, &[], Some(&body)).await;
+        let done = self
+            .client
+            .call::<Balancer>(Method::PATCH, &path, &[], Some(&body))
+            .await;
         let (after, ray) = done.map_err(|error| match error {
             CallError::Refused(refusal) if refusal.is_missing() => {
                 ProviderError::Stale(format!("{record} was removed since it was read: {refusal}"))
@@ -198,19 +254,31 @@ impl Provider for CloudflarePools {
         })?;
         // The API has no condition, so only the answer can show that this write was applied.
         if !after.matches(&wanted) {
-            let message =
-                format!("Cloudflare accepted a change of {record}, and its answer shows other values (CF-RAY {ray})");
+            let message = format!(
+                "Cloudflare accepted a change of {record}, and its answer shows other values (CF-RAY {ray})"
+            );
             return Err(ProviderError::Indeterminate(message));
         }
-        let at = after.modified_on.as_deref().map(|at| format!(", modified on {}", excerpt(at))).unwrap_or_default();
-        Ok(Receipt(format!("Cloudflare changed load balancer {}{at}, CF-RAY {ray}", excerpt(&balancer.id))))
+        let at = after
+            .modified_on
+            .as_deref()
+            .map(|at| format!(", modified on {}", excerpt(at)))
+            .unwrap_or_default();
+        Ok(Receipt(format!(
+            "Cloudflare changed load balancer {}{at}, CF-RAY {ray}",
+            excerpt(&balancer.id)
+        )))
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
         self.permission_findings(record).await
     }
 
-    async fn check_region_values(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
+    async fn check_region_values(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
         self.region_value_findings(record, regions).await
     }
 

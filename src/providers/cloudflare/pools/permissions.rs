@@ -26,7 +26,10 @@ impl CloudflarePools {
         };
         findings.push(Finding::pass(
             subject::ZONE,
-            format!("Cloudflare shows the load balancers of {} to this token", record.zone),
+            format!(
+                "Cloudflare shows the load balancers of {} to this token",
+                record.zone
+            ),
         ));
         findings.push(if self.configured.is_some() {
             Finding::unknown(
@@ -43,21 +46,38 @@ impl CloudflarePools {
     }
 
     /// The findings of [`Provider::check_region_values`](crate::providers::Provider::check_region_values).
-    pub(super) async fn region_value_findings(&self, record: &Record, regions: &[(RegionName, RrSet)]) -> Vec<Finding> {
+    pub(super) async fn region_value_findings(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
         // If the load balancer cannot be read, the permission check says so.
-        let Ok(BalancerState { balancer: Some(balancer), pools, .. }) = self.find(record).await else { return vec![] };
+        let Ok(BalancerState {
+            balancer: Some(balancer),
+            pools,
+            ..
+        }) = self.find(record).await
+        else {
+            return vec![];
+        };
         let (mut known, mut findings) = (vec![], vec![]);
         for (region, rrset) in regions {
             match balancer.select(&pools, record, rrset) {
                 Ok(_) => known.push(region.as_str()),
                 Err(error) => {
                     let finding = Finding::from_error(subject::VALUES, &error);
-                    findings.push(Finding { detail: format!("of region {region}: {}", finding.detail), ..finding });
+                    findings.push(Finding {
+                        detail: format!("of region {region}: {}", finding.detail),
+                        ..finding
+                    });
                 }
             }
         }
         if !known.is_empty() {
-            findings.push(Finding::pass(subject::VALUES, format!("each pool of {} is known", known.join(", "))));
+            findings.push(Finding::pass(
+                subject::VALUES,
+                format!("each pool of {} is known", known.join(", ")),
+            ));
         }
         findings
     }
@@ -66,17 +86,27 @@ impl CloudflarePools {
     async fn may_edit(&self, record: &Record, zone: &str) -> Finding {
         let path = format!("/zones/{zone}/load_balancers/{IMPOSSIBLE_ID}");
         let change = json!({ "description": "" });
-        match self.client.call::<Value>(Method::PATCH, &path, &[], Some(&change)).await {
+        match self
+            .client
+            .call::<Value>(Method::PATCH, &path, &[], Some(&change))
+            .await
+        {
             Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
                 subject::PERMISSIONS,
-                format!("the token may not edit load balancers of {}: {refusal}", record.zone),
+                format!(
+                    "the token may not edit load balancers of {}: {refusal}",
+                    record.zone
+                ),
                 "give it Zone / Load Balancers / Edit for this zone: `quoratectl provider policy`",
             ),
             Err(error) => match error.into_provider_error(CallKind::Read) {
                 // Any other error is about the id, so the permissions suffice.
                 ProviderError::Permanent { .. } => Finding::pass(
                     subject::PERMISSIONS,
-                    format!("the token may edit load balancers of {}, pools and fence in one call", record.zone),
+                    format!(
+                        "the token may edit load balancers of {}, pools and fence in one call",
+                        record.zone
+                    ),
                 ),
                 other => Finding::from_error(subject::PERMISSIONS, &other),
             },
@@ -94,17 +124,26 @@ fn steering(found: &BalancerState) -> Option<Finding> {
     if balancer.enabled == Some(false) {
         return Some(Finding::fail(
             STEERING,
-            format!("the load balancer {} is disabled: its pools get no traffic", excerpt(&balancer.id)),
+            format!(
+                "the load balancer {} is disabled: its pools get no traffic",
+                excerpt(&balancer.id)
+            ),
             "enable it in the dashboard",
         ));
     }
     let bypasses = balancer.bypasses();
     if bypasses.is_empty() {
-        return Some(Finding::pass(STEERING, "all traffic goes to the default pools"));
+        return Some(Finding::pass(
+            STEERING,
+            "all traffic goes to the default pools",
+        ));
     }
     Some(Finding::unknown(
         STEERING,
-        format!("{} send traffic to pools of their own, which no switch changes", bypasses.join(", ")),
+        format!(
+            "{} send traffic to pools of their own, which no switch changes",
+            bypasses.join(", ")
+        ),
         "check in the dashboard that they name no region's pool, or remove them",
     ))
 }
@@ -116,5 +155,9 @@ pub fn policy(records: &[Record]) -> Vec<Grant> {
         "Account / Load Balancing: Monitors and Pools / Read    (not with pool_ids in node.toml)",
         "Zone / Zone / Read    (not with zone_ids and pool_ids)",
     ];
-    token_policy(&permissions, Some("Include / the account of the zones    (not with pool_ids)"), records)
+    token_policy(
+        &permissions,
+        Some("Include / the account of the zones    (not with pool_ids)"),
+        records,
+    )
 }

@@ -61,19 +61,29 @@ pub(super) struct StartedSwitch {
 
 impl FarmName {
     pub(super) fn parse(name: &str) -> Self {
-        let own = |note| Self { own: name.to_owned(), note };
+        let own = |note| Self {
+            own: name.to_owned(),
+            note,
+        };
         let label = format!("{FENCE_LABEL} ");
         let Some(at) = name.rfind(&label) else {
             return own(Note::None);
         };
         let before = &name[..at];
-        let before = before.strip_suffix(' ').filter(|own| !own.is_empty()).or(before.is_empty().then_some(""));
+        let before = before
+            .strip_suffix(' ')
+            .filter(|own| !own.is_empty())
+            .or(before.is_empty().then_some(""));
         let Some(before) = before else {
             return own(Note::None);
         };
         let text = &name[at + label.len()..];
-        let note = FenceNote::parse(text).map_or_else(|| Note::Unreadable(text.to_owned()), Note::Ours);
-        Self { own: before.to_owned(), note }
+        let note =
+            FenceNote::parse(text).map_or_else(|| Note::Unreadable(text.to_owned()), Note::Ours);
+        Self {
+            own: before.to_owned(),
+            note,
+        }
     }
 
     pub(super) fn started_switch(&self) -> Option<&StartedSwitch> {
@@ -88,7 +98,9 @@ impl FarmName {
     }
 
     pub(super) fn parts(&self) -> Weights {
-        self.fence_note().map(|note| note.parts.clone()).unwrap_or_default()
+        self.fence_note()
+            .map(|note| note.parts.clone())
+            .unwrap_or_default()
     }
 
     pub(super) fn fence(&self) -> FenceReading {
@@ -101,7 +113,10 @@ impl FarmName {
 
     /// The same name with another note.
     pub(super) fn with(&self, note: FenceNote) -> Self {
-        Self { own: self.own.clone(), note: Note::Ours(note) }
+        Self {
+            own: self.own.clone(),
+            note: Note::Ours(note),
+        }
     }
 }
 
@@ -125,9 +140,17 @@ impl FenceNote {
         let next = words.next_if(|word| word.starts_with("next="));
         let started = match next {
             Some(word) => {
-                let mut ids = |sign: char| words.next_if(|word| word.starts_with(sign)).map_or(Some(Ids::new()), ids);
+                let mut ids = |sign: char| {
+                    words
+                        .next_if(|word| word.starts_with(sign))
+                        .map_or(Some(Ids::new()), ids)
+                };
                 let (on, off) = (ids('+')?, ids('-')?);
-                Some(StartedSwitch { next: Epoch(number(word.strip_prefix("next=")?)?), on, off })
+                Some(StartedSwitch {
+                    next: Epoch(number(word.strip_prefix("next=")?)?),
+                    on,
+                    off,
+                })
             }
             None => None,
         };
@@ -140,7 +163,12 @@ impl FenceNote {
             Some(word) => Some(number(word.strip_prefix("task=")?)?),
             None => None,
         };
-        let note = Self { fence, started, parts, task };
+        let note = Self {
+            fence,
+            started,
+            parts,
+            task,
+        };
         // Quorate writes notes only in exactly this format.
         (words.next().is_none() && note.to_string() == text).then_some(note)
     }
@@ -158,8 +186,11 @@ fn ids(word: &str) -> Option<Ids> {
 
 /// `1*95,2*5`
 fn weights(text: &str) -> Option<Weights> {
-    let weight = |(id, weight): (&str, &str)| Some((number(id)?, u32::try_from(number(weight)?).ok()?));
-    text.split(',').map(|part| part.split_once('*').and_then(weight)).collect()
+    let weight =
+        |(id, weight): (&str, &str)| Some((number(id)?, u32::try_from(number(weight)?).ok()?));
+    text.split(',')
+        .map(|part| part.split_once('*').and_then(weight))
+        .collect()
 }
 
 impl fmt::Display for FenceNote {
@@ -208,10 +239,15 @@ mod tests {
         ] {
             assert_eq!(FarmName::parse(name).to_string(), name);
         }
-        let name = FarmName::parse("web _quorate v=1 cluster=prod epoch=41 next=42 +812,813 -811 task=7031");
+        let name = FarmName::parse(
+            "web _quorate v=1 cluster=prod epoch=41 next=42 +812,813 -811 task=7031",
+        );
         assert_eq!(name.own, "web");
         let started = name.started_switch().expect("a started switch");
-        assert_eq!((started.next, &started.on, &started.off), (Epoch(42), &[812, 813].into(), &[811].into()));
+        assert_eq!(
+            (started.next, &started.on, &started.off),
+            (Epoch(42), &[812, 813].into(), &[811].into())
+        );
         let note = name.fence_note().expect("a fence");
         assert_eq!((note.fence.epoch, note.task), (Epoch(41), Some(7031)));
     }
@@ -219,7 +255,10 @@ mod tests {
     #[test]
     fn a_name_without_a_note_differs_from_one_with_an_unreadable_note() {
         assert_eq!(FarmName::parse("web").fence(), FenceReading::Absent);
-        assert_eq!(FarmName::parse("my_quorate farm").fence(), FenceReading::Absent);
+        assert_eq!(
+            FarmName::parse("my_quorate farm").fence(),
+            FenceReading::Absent
+        );
         for text in [
             "in use",
             "v=1 cluster=prod",
@@ -234,7 +273,11 @@ mod tests {
             "v=2 cluster=prod epoch=41",
         ] {
             let fence = FarmName::parse(&format!("web _quorate {text}")).fence();
-            assert_eq!(fence, FenceReading::Unreadable(vec![text.to_owned()]), "{text}");
+            assert_eq!(
+                fence,
+                FenceReading::Unreadable(vec![text.to_owned()]),
+                "{text}"
+            );
         }
     }
 }

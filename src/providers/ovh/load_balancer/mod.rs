@@ -64,7 +64,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
 /// Refuses a record that names no farm.
 pub(super) fn check(record: &Record) -> Result<(), String> {
-    FarmPath::parse(record).map(drop).map_err(|error| error.to_string())
+    FarmPath::parse(record)
+        .map(drop)
+        .map_err(|error| error.to_string())
 }
 
 /// Everything that a write needs before its first edit.
@@ -90,8 +92,13 @@ impl PreparedWrite {
 
     /// Whether the right servers already get traffic, and that was deployed.
     fn is_deployed(&self) -> bool {
-        let deployed = !self.staged && self.latest.as_ref().is_some_and(|task| task.status == TaskStatus::Done);
-        self.before.has(&self.wanted, &self.weights) && (self.before.name.started_switch().is_none() || deployed)
+        let deployed = !self.staged
+            && self
+                .latest
+                .as_ref()
+                .is_some_and(|task| task.status == TaskStatus::Done);
+        self.before.has(&self.wanted, &self.weights)
+            && (self.before.name.started_switch().is_none() || deployed)
     }
 }
 
@@ -102,26 +109,56 @@ impl Ovh {
     }
 
     pub(super) async fn write_farm(&self, change: &ConditionalWrite) -> Result<Receipt> {
-        change.check_values(|value| matches!(value, RecordValue::Member(_) | RecordValue::Part(_)))?;
+        change
+            .check_values(|value| matches!(value, RecordValue::Member(_) | RecordValue::Part(_)))?;
         let _lock = self.lock_balancer(&change.record.zone).await;
         let prepared = self.prepare(change).await?;
-        let PreparedWrite { place, before, wanted, weights, latest, .. } = &prepared;
+        let PreparedWrite {
+            place,
+            before,
+            wanted,
+            weights,
+            latest,
+            ..
+        } = &prepared;
         // If this fails, edits were only staged, and traffic still goes to the old servers.
-        let deployed = if prepared.is_deployed() { None } else { Some(self.switch_servers(change, &prepared).await?) };
+        let deployed = if prepared.is_deployed() {
+            None
+        } else {
+            Some(self.switch_servers(change, &prepared).await?)
+        };
         let task = deployed.as_ref().or(latest.as_ref()).map(|task| task.id);
-        let name =
-            before.name.with(FenceNote { fence: change.fence.clone(), started: None, parts: weights.clone(), task });
-        let fence_result = self.publish_fence(change, self.write_fence(place, &name, wanted)).await?;
-        let servers_result =
-            deployed.map_or_else(|| "no server changed".to_owned(), |task| format!("task {} is done", task.id));
-        Ok(Receipt(format!("{} switched the {place}: {servers_result}, {fence_result}", self.client.endpoint())))
+        let name = before.name.with(FenceNote {
+            fence: change.fence.clone(),
+            started: None,
+            parts: weights.clone(),
+            task,
+        });
+        let fence_result = self
+            .publish_fence(change, self.write_fence(place, &name, wanted))
+            .await?;
+        let servers_result = deployed.map_or_else(
+            || "no server changed".to_owned(),
+            |task| format!("task {} is done", task.id),
+        );
+        Ok(Receipt(format!(
+            "{} switched the {place}: {servers_result}, {fence_result}",
+            self.client.endpoint()
+        )))
     }
 
     /// Waits for other writes to the same load balancer.
     async fn lock_balancer(&self, balancer: &DomainName) -> OwnedMutexGuard<()> {
         let lock = {
-            let mut locks = self.balancer_locks.lock().expect("nobody panics with the lock");
-            Arc::clone(locks.entry(balancer.clone()).or_insert_with(|| Arc::new(Mutex::new(()))))
+            let mut locks = self
+                .balancer_locks
+                .lock()
+                .expect("nobody panics with the lock");
+            Arc::clone(
+                locks
+                    .entry(balancer.clone())
+                    .or_insert_with(|| Arc::new(Mutex::new(()))),
+            )
         };
         lock.lock_owned().await
     }
@@ -146,7 +183,14 @@ impl Ovh {
         let weights = before.weights_of(&place, &change.rrset)?;
         let pending = self.pending(&place).await?;
         let staged = !pending.is_empty();
-        if staged && !is_ours(&before.name, &change.fence.cluster, &pending, latest.as_ref()) {
+        if staged
+            && !is_ours(
+                &before.name,
+                &change.fence.cluster,
+                &pending,
+                latest.as_ref(),
+            )
+        {
             return Err(ProviderError::permanent(
                 format!(
                     "somebody staged changes at load balancer {} and did not publish them ({}): a refresh would",
@@ -156,24 +200,56 @@ impl Ovh {
                 "apply the configuration at OVH, or undo them; Quorate then tries again",
             ));
         }
-        Ok(PreparedWrite { place, before, wanted, weights, latest, staged })
+        Ok(PreparedWrite {
+            place,
+            before,
+            wanted,
+            weights,
+            latest,
+            staged,
+        })
     }
 
     /// Stages the note and the servers, publishes them, and waits until they are deployed.
-    async fn switch_servers(&self, change: &ConditionalWrite, prepared: &PreparedWrite) -> Result<Task> {
-        let PreparedWrite { place, before, wanted, weights, latest, .. } = prepared;
+    async fn switch_servers(
+        &self,
+        change: &ConditionalWrite,
+        prepared: &PreparedWrite,
+    ) -> Result<Task> {
+        let PreparedWrite {
+            place,
+            before,
+            wanted,
+            weights,
+            latest,
+            ..
+        } = prepared;
         let (on, off) = prepared.server_changes();
         let fence = match interim_fence(change) {
             FenceReading::Present(fence) if fence.cluster == change.fence.cluster => fence,
-            _ => Fence { cluster: change.fence.cluster.clone(), epoch: Epoch(0) },
+            _ => Fence {
+                cluster: change.fence.cluster.clone(),
+                epoch: Epoch(0),
+            },
         };
-        let started = StartedSwitch { next: change.fence.epoch, on: on.clone(), off: off.clone() };
+        let started = StartedSwitch {
+            next: change.fence.epoch,
+            on: on.clone(),
+            off: off.clone(),
+        };
         let task = latest.as_ref().map(|task| task.id);
-        let name = before.name.with(FenceNote { fence, started: Some(started), parts: weights.clone(), task });
+        let name = before.name.with(FenceNote {
+            fence,
+            started: Some(started),
+            parts: weights.clone(),
+            task,
+        });
         self.rename(place, &name).await?;
         let now = self.farm(place).await?;
         if now.name != name {
-            return Err(self.name_not_kept(place, &before.name, &name, &now.name).await);
+            return Err(self
+                .name_not_kept(place, &before.name, &name, &now.name)
+                .await);
         }
         if now.servers != before.servers && !Sabotage::NoFence.active() {
             return Err(edited_by_others(place, &now));
@@ -181,15 +257,19 @@ impl Ovh {
         for server in wanted.iter().filter_map(|id| now.servers.get(id)) {
             let weight = weights.get(&server.id);
             if !server.is_on(weight) {
-                self.edit(&place.server(server.id), &server.switch_on(weight.copied())).await?;
+                self.edit(&place.server(server.id), &server.switch_on(weight.copied()))
+                    .await?;
             }
         }
         for id in off.iter().filter(|id| now.servers.contains_key(id)) {
-            self.edit(&place.server(*id), &json!({ "status": "inactive" })).await?;
+            self.edit(&place.server(*id), &json!({ "status": "inactive" }))
+                .await?;
         }
         self.confirm_farm(place, &name, wanted).await?;
         let task = self.refresh_balancer(place).await?;
-        self.wait_for_task(place, task).await.map_err(|error| after_publication(&change.fence, error))
+        self.wait_for_task(place, task)
+            .await
+            .map_err(|error| after_publication(&change.fence, error))
     }
 
     /// Replaces the note by the fence and publishes it. Returns the result in words.
@@ -213,13 +293,21 @@ impl Ovh {
     }
 
     /// The error when the new name does not read back. If OVH truncated it, this restores the old name.
-    async fn name_not_kept(&self, place: &FarmPath, old: &FarmName, new: &FarmName, found: &FarmName) -> ProviderError {
+    async fn name_not_kept(
+        &self,
+        place: &FarmPath,
+        old: &FarmName,
+        new: &FarmName,
+        found: &FarmName,
+    ) -> ProviderError {
         let (new, found) = (new.to_string(), found.to_string());
         if !new.starts_with(&found) {
             return ProviderError::Indeterminate(format!("somebody else is renaming the {place}"));
         }
         let restored = self.rename(place, old).await;
-        let failure = restored.err().map(|error| format!("; restoring the old name failed: {error}"));
+        let failure = restored
+            .err()
+            .map(|error| format!("; restoring the old name failed: {error}"));
         ProviderError::permanent(
             format!(
                 "OVH keeps {} of {} characters of the name of the {place}, which must contain the fence{}",
@@ -232,7 +320,12 @@ impl Ovh {
     }
 
     /// Reads something of the farm or its load balancer.
-    async fn get_at<T: DeserializeOwned>(&self, place: &FarmPath, path: &str, query: &[(&str, &str)]) -> Result<T> {
+    async fn get_at<T: DeserializeOwned>(
+        &self,
+        place: &FarmPath,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<T> {
         self.get(path, query).await.map_err(|error| match error {
             CallError::Refused(refusal) if refusal.status == 404 && path.contains("/server/") => {
                 ProviderError::transient(format!("a server was deleted during the read: {refusal}"))
@@ -248,8 +341,11 @@ impl Ovh {
     /// Reads the farm as it is staged.
     async fn farm(&self, place: &FarmPath) -> Result<Farm> {
         let (path, list) = (place.farm_path(), format!("{}/server", place.farm_path()));
-        let (details, ids) =
-            join(self.get_at::<FarmDetails>(place, &path, &[]), self.get_at::<Vec<u64>>(place, &list, &[])).await;
+        let (details, ids) = join(
+            self.get_at::<FarmDetails>(place, &path, &[]),
+            self.get_at::<Vec<u64>>(place, &list, &[]),
+        )
+        .await;
         let (details, ids) = (details?, ids?);
         if ids.len() > SERVERS_LIMIT {
             return Err(ProviderError::permanent(
@@ -258,28 +354,48 @@ impl Ovh {
             ));
         }
         let paths: Vec<_> = ids.iter().map(|id| place.server(*id)).collect();
-        let servers = try_join_all(paths.iter().map(|path| self.get_at::<Server>(place, path, &[]))).await?;
+        let servers = try_join_all(
+            paths
+                .iter()
+                .map(|path| self.get_at::<Server>(place, path, &[])),
+        )
+        .await?;
         Ok(Farm::new(&details, servers))
     }
 
     /// The changes that are staged at the load balancer and not published.
     async fn pending(&self, place: &FarmPath) -> Result<Vec<PendingChanges>> {
-        let pending: Vec<PendingChanges> = self.get_at(place, &place.at_balancer("pendingChanges"), &[]).await?;
+        let pending: Vec<PendingChanges> = self
+            .get_at(place, &place.at_balancer("pendingChanges"), &[])
+            .await?;
         Ok(pending.into_iter().filter(|zone| zone.number > 0).collect())
     }
 
     /// The newest task that publishes the load balancer, running or ended.
     async fn latest(&self, place: &FarmPath) -> Result<Option<Task>> {
-        let ids: Vec<u64> = self.get_at(place, &place.at_balancer("task"), &[("action", "refreshIplb")]).await?;
+        let ids: Vec<u64> = self
+            .get_at(
+                place,
+                &place.at_balancer("task"),
+                &[("action", "refreshIplb")],
+            )
+            .await?;
         match ids.into_iter().max() {
-            Some(id) => self.get_at(place, &place.at_balancer(&format!("task/{id}")), &[]).await.map(Some),
+            Some(id) => self
+                .get_at(place, &place.at_balancer(&format!("task/{id}")), &[])
+                .await
+                .map(Some),
             None => Ok(None),
         }
     }
 
     /// Waits until that task has ended, because two deployments must not overlap.
     async fn wait_for_running_task(&self, place: &FarmPath) -> Result<Option<Task>> {
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE, Instant::now() + self.deploy_within);
+        let mut backoff = Backoff::new(
+            FIRST_PAUSE,
+            LONGEST_PAUSE,
+            Instant::now() + self.deploy_within,
+        );
         loop {
             match self.latest(place).await? {
                 Some(task) if !task.status.has_ended() => {
@@ -319,22 +435,33 @@ impl Ovh {
             return Ok(task);
         }
         Err(ProviderError::permanent(
-            format!("OVH did not deploy load balancer {}: task {} is {}", place.balancer, task.id, task.status),
+            format!(
+                "OVH did not deploy load balancer {}: task {} is {}",
+                place.balancer, task.id, task.status
+            ),
             "check the load balancer's tasks and configuration at OVH",
         ))
     }
 
     async fn rename(&self, place: &FarmPath, name: &FarmName) -> Result<()> {
-        self.edit(&place.farm_path(), &json!({ "displayName": name.to_string() })).await
+        self.edit(
+            &place.farm_path(),
+            &json!({ "displayName": name.to_string() }),
+        )
+        .await
     }
 
     /// Stages a change. If the farm or server no longer exists, somebody deleted it after the read.
     async fn edit(&self, path: &str, body: &Value) -> Result<()> {
-        match self.client.call(Method::PUT, path, &[], Some(&body.to_string())).await {
+        match self
+            .client
+            .call(Method::PUT, path, &[], Some(&body.to_string()))
+            .await
+        {
             Ok(_) => Ok(()),
-            Err(CallError::Refused(refusal)) if refusal.status == 404 => {
-                Err(ProviderError::Stale(format!("a farm or server was deleted after the read: {refusal}")))
-            }
+            Err(CallError::Refused(refusal)) if refusal.status == 404 => Err(ProviderError::Stale(
+                format!("a farm or server was deleted after the read: {refusal}"),
+            )),
             Err(error) => Err(error.into_provider_error(CallKind::Write)),
         }
     }
@@ -345,35 +472,57 @@ impl Ovh {
         let body = self.client.call(Method::POST, &path, &[], None).await;
         let body = body.map_err(|error| error.into_provider_error(CallKind::Write))?;
         serde_json::from_slice(&body).map_err(|error| {
-            ProviderError::Indeterminate(format!("POST {path}: the answer is not what OVH documents: {error}"))
+            ProviderError::Indeterminate(format!(
+                "POST {path}: the answer is not what OVH documents: {error}"
+            ))
         })
     }
 }
 
 /// Where the fence of a farm is, in words.
 pub(super) fn fence_place(record: &Record) -> Option<String> {
-    FarmPath::parse(record).ok().map(|place| format!("the text after `_quorate` in the name of the {place}"))
+    FarmPath::parse(record)
+        .ok()
+        .map(|place| format!("the text after `_quorate` in the name of the {place}"))
 }
 
 /// Whether the staged changes can only come from an earlier attempt of this cluster.
-fn is_ours(name: &FarmName, cluster: &ClusterId, pending: &[PendingChanges], latest: Option<&Task>) -> bool {
-    let Some(note) = name.fence_note().filter(|note| note.fence.cluster == *cluster) else { return false };
+fn is_ours(
+    name: &FarmName,
+    cluster: &ClusterId,
+    pending: &[PendingChanges],
+    latest: Option<&Task>,
+) -> bool {
+    let Some(note) = name
+        .fence_note()
+        .filter(|note| note.fence.cluster == *cluster)
+    else {
+        return false;
+    };
     if note.started.is_some() {
         return true;
     }
     // Only the fence is staged, if nothing was deployed since.
-    let published = latest.is_some_and(|task| task.status == TaskStatus::Done && Some(task.id) > note.task);
+    let published =
+        latest.is_some_and(|task| task.status == TaskStatus::Done && Some(task.id) > note.task);
     !published && pending.iter().all(|zone| zone.number == 1)
 }
 
 fn describe_pending(pending: &[PendingChanges]) -> String {
-    let zones: Vec<_> =
-        pending.iter().map(|changes| format!("{} in {}", changes.number, excerpt(&changes.zone))).collect();
+    let zones: Vec<_> = pending
+        .iter()
+        .map(|changes| format!("{} in {}", changes.number, excerpt(&changes.zone)))
+        .collect();
     zones.join(", ")
 }
 
 fn edited_by_others(place: &FarmPath, now: &Farm) -> ProviderError {
-    let names: Vec<_> = now.servers.values().filter(|server| server.gets_traffic()).map(Server::name).collect();
+    let names: Vec<_> = now
+        .servers
+        .values()
+        .filter(|server| server.gets_traffic())
+        .map(Server::name)
+        .collect();
     ProviderError::Indeterminate(format!(
         "somebody else is editing the {place}: staged is `{}` with {}; this write did not publish it",
         excerpt(&now.name.to_string()),

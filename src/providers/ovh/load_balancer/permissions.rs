@@ -14,7 +14,9 @@ const STAGED: &str = "staged";
 
 /// Exactly the calls that a farm's switch makes. Empty for a record that names no farm.
 pub(in super::super) fn calls(record: &Record) -> Vec<(&'static str, String)> {
-    let Ok(place) = FarmPath::parse(record) else { return vec![] };
+    let Ok(place) = FarmPath::parse(record) else {
+        return vec![];
+    };
     let (farm, balancer) = (place.farm_path(), |rest: &str| place.at_balancer(rest));
     vec![
         ("GET", farm.clone()),
@@ -31,11 +33,21 @@ pub(in super::super) fn calls(record: &Record) -> Vec<(&'static str, String)> {
 
 /// The same calls as actions of OVH's IAM.
 pub(in super::super) fn iam_actions(record: &Record) -> Vec<String> {
-    let Ok(FarmPath { kind, .. }) = FarmPath::parse(record) else { return vec![] };
-    let farm =
-        ["farm/get", "farm/edit", "farm/server/get", "farm/server/edit"].map(|action| format!("{kind}/{action}"));
-    let all = farm.into_iter().chain(["pendingChanges/get", "refresh", "task/get"].map(str::to_owned));
-    all.map(|action| format!("loadbalancer:apiovh:{action}")).collect()
+    let Ok(FarmPath { kind, .. }) = FarmPath::parse(record) else {
+        return vec![];
+    };
+    let farm = [
+        "farm/get",
+        "farm/edit",
+        "farm/server/get",
+        "farm/server/edit",
+    ]
+    .map(|action| format!("{kind}/{action}"));
+    let all = farm
+        .into_iter()
+        .chain(["pendingChanges/get", "refresh", "task/get"].map(str::to_owned));
+    all.map(|action| format!("loadbalancer:apiovh:{action}"))
+        .collect()
 }
 
 impl Ovh {
@@ -53,7 +65,8 @@ impl Ovh {
                 Err(error) => unreadable(error),
             };
         }
-        let ((mut findings, rules), balancer) = join(self.key_findings(), self.balancer_findings(&place, record)).await;
+        let ((mut findings, rules), balancer) =
+            join(self.key_findings(), self.balancer_findings(&place, record)).await;
         findings.extend(balancer.unwrap_or_else(unreadable));
         findings.extend(rules.map(|rules| may_switch(&rules, record)));
         findings
@@ -65,36 +78,59 @@ impl Ovh {
         record: &Record,
         regions: &[(RegionName, RrSet)],
     ) -> Vec<Finding> {
-        let Ok(place) = FarmPath::parse(record) else { return vec![] };
-        let Ok(farm) = self.farm(&place).await else { return vec![] };
-        let region_finding = |(region, rrset): &(RegionName, RrSet)| match farm.servers_of(&place, rrset) {
-            Ok(_) => Finding::pass(subject::VALUES, format!("{region}: the {place} has {rrset}")),
-            Err(ProviderError::Permanent { message, hint }) => {
-                Finding::fail(subject::VALUES, format!("{region}: {message}"), hint)
-            }
-            Err(other) => Finding::from_error(subject::VALUES, &other),
+        let Ok(place) = FarmPath::parse(record) else {
+            return vec![];
         };
+        let Ok(farm) = self.farm(&place).await else {
+            return vec![];
+        };
+        let region_finding =
+            |(region, rrset): &(RegionName, RrSet)| match farm.servers_of(&place, rrset) {
+                Ok(_) => Finding::pass(
+                    subject::VALUES,
+                    format!("{region}: the {place} has {rrset}"),
+                ),
+                Err(ProviderError::Permanent { message, hint }) => {
+                    Finding::fail(subject::VALUES, format!("{region}: {message}"), hint)
+                }
+                Err(other) => Finding::from_error(subject::VALUES, &other),
+            };
         regions.iter().map(region_finding).collect()
     }
 
     /// Checks that the farm exists and that others have staged nothing. Fails if the farm cannot be read.
-    async fn balancer_findings(&self, place: &FarmPath, record: &Record) -> Result<Vec<Finding>, ProviderError> {
+    async fn balancer_findings(
+        &self,
+        place: &FarmPath,
+        record: &Record,
+    ) -> Result<Vec<Finding>, ProviderError> {
         let (farm, pending) = join(self.farm(place), self.pending(place)).await;
         let (farm, pending) = (farm?, pending?);
-        let latest = if pending.is_empty() { None } else { self.latest(place).await? };
+        let latest = if pending.is_empty() {
+            None
+        } else {
+            self.latest(place).await?
+        };
         farm.reading(place)?;
 
         let at = self.client.endpoint();
-        let zone = Finding::pass(subject::ZONE, format!("{at} has {record} with {} servers", farm.servers.len()));
+        let zone = Finding::pass(
+            subject::ZONE,
+            format!("{at} has {record} with {} servers", farm.servers.len()),
+        );
         let cluster = farm.name.fence_note().map(|note| &note.fence.cluster);
-        let ours = cluster.is_some_and(|cluster| is_ours(&farm.name, cluster, &pending, latest.as_ref()));
+        let ours =
+            cluster.is_some_and(|cluster| is_ours(&farm.name, cluster, &pending, latest.as_ref()));
         let staged = if pending.is_empty() || ours {
             Finding::pass(STAGED, "others have staged nothing at the load balancer")
         } else {
             let hint = "a switch would publish them, and is refused until they are applied or undone at OVH";
             Finding::fail(
                 STAGED,
-                format!("somebody staged changes and did not publish them: {}", describe_pending(&pending)),
+                format!(
+                    "somebody staged changes and did not publish them: {}",
+                    describe_pending(&pending)
+                ),
                 hint,
             )
         };
@@ -117,8 +153,15 @@ fn may_switch(rules: &[Rule], record: &Record) -> Finding {
             format!("{record}: the consumer key may switch its servers and publish them"),
         );
     }
-    let hint = format!("make a consumer key with {} as well: `quoratectl provider policy`", quoted(&missing));
-    Finding::fail(subject::PERMISSIONS, format!("{record}: the consumer key lacks {}", quoted(&missing)), hint)
+    let hint = format!(
+        "make a consumer key with {} as well: `quoratectl provider policy`",
+        quoted(&missing)
+    );
+    Finding::fail(
+        subject::PERMISSIONS,
+        format!("{record}: the consumer key lacks {}", quoted(&missing)),
+        hint,
+    )
 }
 
 #[cfg(test)]
@@ -141,13 +184,23 @@ mod tests {
         let rules = |without: Option<usize>| -> Vec<Rule> {
             let all = calls(&record()).into_iter().enumerate();
             let some = all.filter(|(i, _)| Some(*i) != without);
-            some.map(|(_, (method, path))| Rule { method: method.to_owned(), path }).collect()
+            some.map(|(_, (method, path))| Rule {
+                method: method.to_owned(),
+                path,
+            })
+            .collect()
         };
-        assert_eq!(may_switch(&rules(None), &record()).outcome, RuleOutcome::Pass);
+        assert_eq!(
+            may_switch(&rules(None), &record()).outcome,
+            RuleOutcome::Pass
+        );
         for (i, (method, path)) in calls(&record()).iter().enumerate() {
             let found = may_switch(&rules(Some(i)), &record());
             assert_eq!(found.outcome, RuleOutcome::Fail);
-            assert!(found.detail.ends_with(&format!("lacks `{method} {path}`")), "{found:?}");
+            assert!(
+                found.detail.ends_with(&format!("lacks `{method} {path}`")),
+                "{found:?}"
+            );
         }
     }
 }

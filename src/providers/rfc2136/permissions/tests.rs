@@ -26,7 +26,11 @@ fn the_policy_names_each_owner_once_and_no_more_types_than_are_changed() {
         "update-policy {\n    grant quorate-key name app.example.com. A AAAA;\n    grant quorate-key name _quorate.app.example.com. TXT;\n    \
          grant quorate-key name example.com. A;\n    grant quorate-key name _quorate.example.com. TXT;\n};\n"
     );
-    assert!(grants[1].text.contains("update-type: [A, AAAA, TXT]\n"), "{}", grants[1].text);
+    assert!(
+        grants[1].text.contains("update-type: [A, AAAA, TXT]\n"),
+        "{}",
+        grants[1].text
+    );
     assert!(grants[1].text.contains(
         "update-owner-name: [app.example.com., _quorate.app.example.com., example.com., _quorate.example.com.]"
     ));
@@ -37,10 +41,21 @@ fn a_permission_check_has_a_prerequisite_and_deletes_single_values_only() {
     for rtype in [WireType::A, WireType::AAAA, WireType::CNAME, WireType::TXT] {
         let record = record("app.example.com", RecordType::A);
         let message = impossible(&record, &record.name, rtype).unwrap();
-        let [condition] = message.answers.as_slice() else { panic!("one condition: {message:?}") };
-        assert_eq!((condition.dns_class, condition.ttl), (DNSClass::IN, 0), "an RRset with this very value must exist");
-        let [delete] = message.authorities.as_slice() else { panic!("one deletion: {message:?}") };
-        assert_eq!((delete.dns_class, delete.ttl, delete.record_type()), (DNSClass::NONE, 0, rtype));
+        let [condition] = message.answers.as_slice() else {
+            panic!("one condition: {message:?}")
+        };
+        assert_eq!(
+            (condition.dns_class, condition.ttl),
+            (DNSClass::IN, 0),
+            "an RRset with this very value must exist"
+        );
+        let [delete] = message.authorities.as_slice() else {
+            panic!("one deletion: {message:?}")
+        };
+        assert_eq!(
+            (delete.dns_class, delete.ttl, delete.record_type()),
+            (DNSClass::NONE, 0, rtype)
+        );
     }
 }
 
@@ -56,7 +71,11 @@ fn clocks_may_differ_as_far_as_tsig_allows() {
         (i64::MIN, Fail, true),
     ] {
         let found = clock_finding(seconds_ahead);
-        assert_eq!((found.outcome, !found.hint.is_empty()), (outcome, hint), "{found:?}");
+        assert_eq!(
+            (found.outcome, !found.hint.is_empty()),
+            (outcome, hint),
+            "{found:?}"
+        );
     }
 }
 
@@ -94,18 +113,38 @@ async fn a_server_that_ignores_prerequisites_fails_the_check() {
                 message.add_answers([WireRecord::from_rdata(apex, 60, RData::SOA(soa))]);
             }
             let answer = key.sign_answer(&mut message, &mac);
-            stream.write_u16(answer.len().try_into().unwrap()).await.unwrap();
+            stream
+                .write_u16(answer.len().try_into().unwrap())
+                .await
+                .unwrap();
             stream.write_all(&answer).await.unwrap();
         }
     });
-    let findings = provider.permission_findings(&record("app.example.com", RecordType::A)).await;
+    let findings = provider
+        .permission_findings(&record("app.example.com", RecordType::A))
+        .await;
     serving.abort();
-    let of = |wanted: &str| findings.iter().filter(|found| found.subject == wanted).collect::<Vec<_>>();
-    assert!(of(subject::ZONE)[0].detail.contains("serial 7"), "{findings:?}");
-    assert_eq!(of(subject::PERMISSIONS), [] as [&Finding; 0], "{findings:?}");
+    let of = |wanted: &str| {
+        findings
+            .iter()
+            .filter(|found| found.subject == wanted)
+            .collect::<Vec<_>>()
+    };
+    assert!(
+        of(subject::ZONE)[0].detail.contains("serial 7"),
+        "{findings:?}"
+    );
+    assert_eq!(
+        of(subject::PERMISSIONS),
+        [] as [&Finding; 0],
+        "{findings:?}"
+    );
     let conditions = of("conditions");
     assert!(
-        !conditions.is_empty() && conditions.iter().all(|found| found.outcome == RuleOutcome::Fail),
+        !conditions.is_empty()
+            && conditions
+                .iter()
+                .all(|found| found.outcome == RuleOutcome::Fail),
         "{findings:?}"
     );
 }

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use openraft::entry::RaftEntry;
 use prost::Message;
 
-use crate::core::{Action, Check, Command, Endpoint, EndpointId, LogTime, Observation, Probe, Target, TcpCheck};
+use crate::core::{
+    Action, Check, Command, Endpoint, EndpointId, LogTime, Observation, Probe, Target, TcpCheck,
+};
 use crate::probe::ReportTracker;
 use crate::raft::store::format::{self, NO_HASH};
 use crate::raft::types::{Entry, LoggedCommand, log_id};
@@ -18,9 +20,19 @@ const LIMIT: usize = 200;
 #[test]
 fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
     let mut tracker = ReportTracker::new(3);
-    let check =
-        Check::Tcp(TcpCheck { target: Target { host: "192.0.2.1".into(), port: 80 }, send: None, expect: None });
-    let probe = Probe { interval: Duration::from_secs(2), timeout: Duration::from_secs(1), check: check.into() };
+    let check = Check::Tcp(TcpCheck {
+        target: Target {
+            host: "192.0.2.1".into(),
+            port: 80,
+        },
+        send: None,
+        expect: None,
+    });
+    let probe = Probe {
+        interval: Duration::from_secs(2),
+        timeout: Duration::from_secs(1),
+        check: check.into(),
+    };
     let mut now = Instant::now();
     for id in 0..ENDPOINTS {
         let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
@@ -44,9 +56,18 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
         tracker.on_accepted(report.seq);
         let index = 3_000_000_000 + report.seq;
         let year = 365 * 24 * 3_600_000;
-        let command = Command { at: LogTime(3 * year), wall: 60 * year, action: Action::Reports(vec![report]) };
+        let command = Command {
+            at: LogTime(3 * year),
+            wall: 60 * year,
+            action: Action::Reports(vec![report]),
+        };
         let entry = Entry::new_normal(log_id(40_000, index), LoggedCommand::Current(command));
-        last = format::write_record(index, &NO_HASH, &wire::entry_to_proto(&entry).encode_to_vec()).len();
+        last = format::write_record(
+            index,
+            &NO_HASH,
+            &wire::entry_to_proto(&entry).encode_to_vec(),
+        )
+        .len();
     }
     println!("{last} bytes");
     assert!(last <= LIMIT, "the record has {last} bytes");

@@ -15,12 +15,25 @@ fn fixture() -> PathBuf {
 /// One entry of each kind, and ten more commands.
 fn entries() -> Vec<Entry> {
     let site: Site = "paris".parse().unwrap();
-    let member = Member { site, address: "node-1.example.com:7400".to_owned() };
-    let membership =
-        Membership::new(vec![[1].into()], [(1, member)].into_iter().collect::<std::collections::BTreeMap<_, _>>());
+    let member = Member {
+        site,
+        address: "node-1.example.com:7400".to_owned(),
+    };
+    let membership = Membership::new(
+        vec![[1].into()],
+        [(1, member)]
+            .into_iter()
+            .collect::<std::collections::BTreeMap<_, _>>(),
+    );
     let mut entries = vec![
-        Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership.unwrap()) },
-        Entry { log_id: log_id(1, 1), payload: EntryPayload::Blank },
+        Entry {
+            log_id: log_id(0, 0),
+            payload: EntryPayload::Membership(membership.unwrap()),
+        },
+        Entry {
+            log_id: log_id(1, 1),
+            payload: EntryPayload::Blank,
+        },
     ];
     entries.extend((2..12).map(earlier_entry));
     entries
@@ -50,14 +63,24 @@ async fn a_store_of_version_1_reads_back() {
     assert_eq!((dir.cluster.as_str(), dir.node), ("test", 1));
     let mut store = LogStore::open(dir).unwrap();
     assert_eq!(store.read(0, None, usize::MAX).unwrap(), entries()[4..]);
-    assert_eq!(store.read_vote().await.unwrap(), Some(Vote::new_committed(1, 1)));
+    assert_eq!(
+        store.read_vote().await.unwrap(),
+        Some(Vote::new_committed(1, 1))
+    );
     assert_eq!(store.read_committed().await.unwrap(), Some(log_id(1, 9)));
     let state_machine = StateMachine::open(scratch.path(), store.purged()).unwrap();
     let (last, hash) = state_machine.hash();
     assert_eq!(last, Some(log_id(1, 7)));
-    assert_eq!(hash, fs::read_to_string(fixture().join("state-hash")).unwrap(), "the state changed");
+    assert_eq!(
+        hash,
+        fs::read_to_string(fixture().join("state-hash")).unwrap(),
+        "the state changed"
+    );
     // The log continues from there.
     append(&mut store, vec![entry(2, 12, 0)]).await;
     drop(store);
-    assert_eq!(ids(&open(scratch.path()).unwrap()).last(), Some(&log_id(2, 12)));
+    assert_eq!(
+        ids(&open(scratch.path()).unwrap()).last(),
+        Some(&log_id(2, 12))
+    );
 }

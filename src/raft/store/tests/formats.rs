@@ -13,10 +13,18 @@ fn stored_format(dir: &Path) -> u32 {
 
 #[track_caller]
 fn assert_newer(dir: &Path, file: &str) {
-    let error = OpenedStore::open(dir).map(drop).expect_err("the store is refused");
-    assert!(matches!(&error, OpenError::Newer { file: named, .. } if named.ends_with(file)), "{error:?}");
+    let error = OpenedStore::open(dir)
+        .map(drop)
+        .expect_err("the store is refused");
+    assert!(
+        matches!(&error, OpenError::Newer { file: named, .. } if named.ends_with(file)),
+        "{error:?}"
+    );
     let text = error.to_string();
-    assert!(text.contains("newer") && !text.contains("damaged") && !text.contains("away"), "{text}");
+    assert!(
+        text.contains("newer") && !text.contains("damaged") && !text.contains("away"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -25,20 +33,42 @@ fn an_interrupted_upgrade_begins_again() {
     let snapshot = fs::read(dir.path().join("snapshot")).unwrap();
     // Killed during the copy, and then again after it.
     fs::create_dir(dir.path().join("format-1.partial")).unwrap();
-    fs::write(dir.path().join("format-1.partial/snapshot"), &snapshot[..10]).unwrap();
+    fs::write(
+        dir.path().join("format-1.partial/snapshot"),
+        &snapshot[..10],
+    )
+    .unwrap();
     drop(OpenedStore::open(dir.path()).unwrap());
-    assert_eq!(stored_format(dir.path()), 1, "the earlier release can still open it");
+    assert_eq!(
+        stored_format(dir.path()),
+        1,
+        "the earlier release can still open it"
+    );
 
     let mut store = OpenedStore::open(dir.path()).unwrap();
-    store.upgrade.take().expect("the upgrade is still due").finish().unwrap();
+    store
+        .upgrade
+        .take()
+        .expect("the upgrade is still due")
+        .finish()
+        .unwrap();
     let entries = ids(&store.log);
     drop(store);
 
     assert_eq!(stored_format(dir.path()), FORMAT);
-    assert!(OpenedStore::open(dir.path()).unwrap().upgrade.is_none(), "the copy is never replaced again");
+    assert!(
+        OpenedStore::open(dir.path()).unwrap().upgrade.is_none(),
+        "the copy is never replaced again"
+    );
     assert!(!dir.path().join("format-1.partial").exists());
     let copy = dir.path().join("format-1");
-    assert_eq!((stored_format(&copy), fs::read(copy.join("snapshot")).unwrap()), (1, snapshot));
+    assert_eq!(
+        (
+            stored_format(&copy),
+            fs::read(copy.join("snapshot")).unwrap()
+        ),
+        (1, snapshot)
+    );
     assert_eq!(ids(&open(&copy).unwrap()), entries);
 }
 
@@ -53,7 +83,11 @@ fn a_store_that_cannot_be_copied_stays_as_it_is() {
 
 #[test]
 fn a_file_of_a_later_version_is_newer() {
-    for (file, kind) in [(IDENTITY, Kind::Identity), ("snapshot", Kind::Snapshot), (META, Kind::Meta)] {
+    for (file, kind) in [
+        (IDENTITY, Kind::Identity),
+        ("snapshot", Kind::Snapshot),
+        (META, Kind::Meta),
+    ] {
         let dir = TestStore::new();
         let mut later = write_frame_of_version(kind, FORMAT + 1, b"anything");
         if file == META {
@@ -63,7 +97,11 @@ fn a_file_of_a_later_version_is_newer() {
         }
         fs::write(dir.path().join(file), &later).unwrap();
         assert_newer(dir.path(), file);
-        assert_eq!(fs::read(dir.path().join(file)).unwrap(), later, "{file} is kept");
+        assert_eq!(
+            fs::read(dir.path().join(file)).unwrap(),
+            later,
+            "{file} is kept"
+        );
     }
 }
 
@@ -73,9 +111,15 @@ async fn an_entry_of_an_unknown_kind_is_newer() {
     for payload in [None, Some(pb::entry::Payload::CommandV2(unknown))] {
         let dir = TestStore::new();
         append(&mut dir.open(), vec![entry(1, 0, 0)]).await;
-        let body = pb::Entry { payload, ..wire::entry_to_proto(&entry(1, 0, 0)) }.encode_to_vec();
+        let body = pb::Entry {
+            payload,
+            ..wire::entry_to_proto(&entry(1, 0, 0))
+        }
+        .encode_to_vec();
         let engine = Engine::open(&dir.path().join(LOG)).unwrap();
-        engine.insert(&[(0, format::write_record(0, &NO_HASH, &body))]).unwrap();
+        engine
+            .insert(&[(0, format::write_record(0, &NO_HASH, &body))])
+            .unwrap();
         engine.sync().unwrap();
         drop(engine);
         assert_newer(dir.path(), LOG);
@@ -84,6 +128,12 @@ async fn an_entry_of_an_unknown_kind_is_newer() {
 
 #[test]
 fn a_backup_of_a_later_version_is_newer() {
-    let error = Backup::decode(&write_frame_of_version(Kind::Backup, FORMAT + 1, b"anything")).map(drop).unwrap_err();
+    let error = Backup::decode(&write_frame_of_version(
+        Kind::Backup,
+        FORMAT + 1,
+        b"anything",
+    ))
+    .map(drop)
+    .unwrap_err();
     assert!(error.to_string().contains("newer"), "{error}");
 }

@@ -26,13 +26,20 @@ async fn child_that_appends() {
     .unwrap();
     let state = store.get_log_state().await.unwrap();
     let mut next = state.last_log_id.map_or(0, |id| id.index() + 1);
-    let mut term = store.read_vote().await.unwrap().map_or(1, |v| v.leader_id.term);
+    let mut term = store
+        .read_vote()
+        .await
+        .unwrap()
+        .map_or(1, |v| v.leader_id.term);
     loop {
         // Different sizes and purges make sled fill and reuse segments.
         let count = 1 + next % 5;
         let size = usize::try_from((next * 7_919) % 20_000).unwrap();
         let entries: Vec<Entry> = (next..next + count).map(|i| entry(1, i, size)).collect();
-        let appended = store.blocking_append(entries).await.map_err(|e| e.to_string());
+        let appended = store
+            .blocking_append(entries)
+            .await
+            .map_err(|e| e.to_string());
         exit_on_error(appended);
         next += count;
         println!("acknowledged {next}");
@@ -71,8 +78,17 @@ impl Appender {
     /// Starts the child process. `unsynced` is the file whose syncs are disabled.
     fn start(dir: &Path, unsynced: &str) -> Self {
         let mut process = Process::new(env::current_exe().unwrap());
-        process.args(["--exact", "raft::store::tests::power::child_that_appends", "--nocapture", "--test-threads=1"]);
-        process.env(CHILD, dir).env(UNSYNCED, unsynced).stdout(Stdio::piped()).stderr(Stdio::null());
+        process.args([
+            "--exact",
+            "raft::store::tests::power::child_that_appends",
+            "--nocapture",
+            "--test-threads=1",
+        ]);
+        process
+            .env(CHILD, dir)
+            .env(UNSYNCED, unsynced)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let mut process = process.spawn().unwrap();
         let stdout = process.stdout.take().unwrap();
         let (sender, lines) = std::sync::mpsc::channel();
@@ -90,7 +106,10 @@ impl Appender {
     fn until(&self, acknowledged: &mut Acknowledged, more: u64) {
         let goal = acknowledged.next + more;
         while acknowledged.next < goal {
-            let line = self.lines.recv_timeout(Duration::from_mins(1)).expect("the child appends");
+            let line = self
+                .lines
+                .recv_timeout(Duration::from_mins(1))
+                .expect("the child appends");
             acknowledged.note(&line);
         }
     }
@@ -163,7 +182,12 @@ struct Disk {
 }
 
 fn run(program: &str, args: &[&str]) -> bool {
-    Process::new(program).args(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|s| s.success())
+    Process::new(program)
+        .args(args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status()
+        .is_ok_and(|s| s.success())
 }
 
 impl Disk {
@@ -178,7 +202,17 @@ impl Disk {
     }
 
     fn mount(&self) -> bool {
-        run("mount", &["-t", "xfs", "-o", "loop,nouuid", self.image.to_str().unwrap(), self.mount.to_str().unwrap()])
+        run(
+            "mount",
+            &[
+                "-t",
+                "xfs",
+                "-o",
+                "loop,nouuid",
+                self.image.to_str().unwrap(),
+                self.mount.to_str().unwrap(),
+            ],
+        )
     }
 
     fn unmount(&self) -> bool {
@@ -195,16 +229,34 @@ impl Disk {
     /// Unmounts the disk and mounts a copy of it. Mount namespaces that other tests made meanwhile still have the old mount, so
     /// the kernel would go on with the file system that was shut down.
     fn mount_copy(&mut self) -> bool {
-        let old = mem::replace(&mut self.image, self.dir.path().join(format!("image-{}", rand::random::<u64>())));
-        let copied =
-            self.unmount() && run("cp", &["--sparse=always", old.to_str().unwrap(), self.image.to_str().unwrap()]);
+        let old = mem::replace(
+            &mut self.image,
+            self.dir
+                .path()
+                .join(format!("image-{}", rand::random::<u64>())),
+        );
+        let copied = self.unmount()
+            && run(
+                "cp",
+                &[
+                    "--sparse=always",
+                    old.to_str().unwrap(),
+                    self.image.to_str().unwrap(),
+                ],
+            );
         fs::remove_file(old).unwrap();
         copied && self.mount()
     }
 
     /// Cuts the power: nothing more reaches the disk, and everything that was not synced is lost.
     fn cut(&self) {
-        assert!(run("xfs_io", &["-x", "-c", "shutdown", self.mount.to_str().unwrap()]), "xfs_io shutdown");
+        assert!(
+            run(
+                "xfs_io",
+                &["-x", "-c", "shutdown", self.mount.to_str().unwrap()]
+            ),
+            "xfs_io shutdown"
+        );
     }
 }
 
@@ -218,7 +270,10 @@ impl Drop for Disk {
 fn disk() -> Option<Disk> {
     let disk = Disk::new();
     if disk.is_none() {
-        assert!(env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "no xfs on a loop device here");
+        assert!(
+            env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"),
+            "no xfs on a loop device here"
+        );
         println!("SKIP: no xfs on a loop device here (root and xfsprogs are needed)");
     }
     disk
@@ -251,7 +306,8 @@ fn without_the_syncs_a_power_cut_loses_entries() {
     let Some(mut disk) = disk() else { return };
     for file in ["log", "vote"] {
         let store = disk.mount.join("store");
-        let lost = rounds(&mut disk, 3, file).expect_err("this test must notice a missing fdatasync");
+        let lost =
+            rounds(&mut disk, 3, file).expect_err("this test must notice a missing fdatasync");
         println!("without the syncs of `{file}`: {lost}");
         fs::remove_dir_all(store).unwrap();
     }
@@ -262,10 +318,17 @@ fn a_full_disk_is_an_error_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mount = dir.path().join("mount");
     fs::create_dir(&mount).unwrap();
-    let disk = Disk { mount: mount.clone(), image: PathBuf::new(), dir };
+    let disk = Disk {
+        mount: mount.clone(),
+        image: PathBuf::new(),
+        dir,
+    };
     let mount = mount.to_str().unwrap();
     if !run("mount", &["-t", "tmpfs", "-o", "size=6m", "tmpfs", mount]) {
-        assert!(env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"), "no tmpfs here");
+        assert!(
+            env::var("QUORATE_NO_SKIP").as_deref() != Ok("1"),
+            "no tmpfs here"
+        );
         println!("SKIP: no tmpfs here (root is needed)");
         return;
     }
@@ -274,7 +337,10 @@ fn a_full_disk_is_an_error_and_loses_nothing() {
     let child = Appender::start(&store_dir, "");
     let mut acknowledged = Acknowledged::default();
     let failed = loop {
-        let line = child.lines.recv_timeout(Duration::from_mins(1)).expect("the child fails");
+        let line = child
+            .lines
+            .recv_timeout(Duration::from_mins(1))
+            .expect("the child fails");
         acknowledged.note(&line);
         if line.contains("failed ") {
             break line;

@@ -9,7 +9,10 @@ use crate::raft::state_machine::StateMachine;
 /// The suite needs default members.
 impl Default for crate::raft::Member {
     fn default() -> Self {
-        Self { site: "suite".parse().unwrap(), address: String::new() }
+        Self {
+            site: "suite".parse().unwrap(),
+            address: String::new(),
+        }
     }
 }
 

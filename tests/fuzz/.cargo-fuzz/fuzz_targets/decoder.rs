@@ -16,7 +16,10 @@ fuzz_target!(|data: &[u8]| {
             process::exit(0);
         }
         let name = env::var("QUORATE_FUZZ_TARGET").expect("QUORATE_FUZZ_TARGET names a target");
-        targets().into_iter().find(|target| target.name == name).expect("no target has this name")
+        targets()
+            .into_iter()
+            .find(|target| target.name == name)
+            .expect("no target has this name")
     });
     (target.run)(data);
 });
