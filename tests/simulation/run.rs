@@ -491,7 +491,7 @@ impl Run<'_> {
                     }
                 }
                 Fault::OneWayPartition(from, to) => {
-                    drop(cut.insert((node_ip(*from), node_ip(*to))))
+                    cut.insert((node_ip(*from), node_ip(*to)));
                 }
                 Fault::Chain => cut.extend([(node_ip(1), node_ip(3)), (node_ip(3), node_ip(1))]),
                 Fault::Paused(a) => {

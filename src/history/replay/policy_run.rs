@@ -495,7 +495,7 @@ impl PolicyRun {
     fn note_revision(&mut self, stamp: Stamp, service: &ServiceName, recorded: Option<Epoch>) {
         match (self.note_switch(stamp, service), recorded) {
             (Some(epoch), Some(recorded)) => {
-                drop(self.epochs.insert((service.clone(), recorded), epoch))
+                self.epochs.insert((service.clone(), recorded), epoch);
             }
             (Some(epoch), None) => self.schedule_at_pace(stamp, service, epoch),
             (None, _) => {}
