@@ -7,6 +7,10 @@ use serde_json::json;
 
 use crate::cli::World;
 
+/// No leader measures the table of the fake cluster.
+const UNMEASURED: &str = "not protected: gate:dynamodb-replica would hold a failover to us-east-1: sessions in us-east-1 is not \
+                          known: not read yet";
+
 #[tokio::test(flavor = "multi_thread")]
 async fn verdicts() {
     let world = World::new().await;
@@ -16,13 +20,16 @@ async fn verdicts() {
     let said = world.run(&["verdict", "list"]).await.ends(0);
     assert_eq!(
         said.out,
-        "SERVICE  ACTIVE     EPOCH  PHASE    VERDICTS                      NOTES\n\
-         app      eu-west-3  1      serving  eu-west-3 down, us-east-1 up  failover blocked by gate:dynamodb-replica\n"
+        format!(
+            "SERVICE  ACTIVE     EPOCH  PHASE    VERDICTS                      NOTES\n\
+         app      eu-west-3  1      serving  eu-west-3 down, us-east-1 up  {UNMEASURED}; failover blocked by gate:dynamodb-replica\n"
+        )
     );
     let said = world.run(&["verdict", "get", "app"]).await.ends(0);
     assert_eq!(
-        said.out,
+        said.out.replacen(UNMEASURED, "UNMEASURED", 1),
         "app: eu-west-3 is active, epoch 1, serving\n\
+         UNMEASURED\n\
          failover blocked by gate:dynamodb-replica\n\
          \n\
          REGION     VERDICT  FOR   SITES UP  SITES DOWN  NEEDED  FAILING DEPENDENCIES\n\
@@ -137,9 +144,12 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
             .unwrap()
             .to_owned()
     };
-    assert_eq!(notes().await, "-", "no failover is due");
+    assert_eq!(notes().await, UNMEASURED, "no failover is due");
     world.fake.report(|_, region| region != "eu-west-3");
-    assert_eq!(notes().await, "failover blocked by gate:dynamodb-replica");
+    assert_eq!(
+        notes().await,
+        format!("{UNMEASURED}; failover blocked by gate:dynamodb-replica")
+    );
     // A freeze has its own note, with the reason.
     let freeze = Freeze {
         by: "ada".into(),
@@ -149,7 +159,10 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
         service: None,
         freeze,
     });
-    assert_eq!(notes().await, "frozen: cluster frozen by ada: migration");
+    assert_eq!(
+        notes().await,
+        format!("frozen: cluster frozen by ada: migration; {UNMEASURED}")
+    );
     let json = world.run(&["verdict", "list", "-o", "json"]).await.json();
     assert_eq!(json["verdicts"][0]["blocked_by"], "frozen");
 }

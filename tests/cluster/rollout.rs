@@ -252,8 +252,12 @@ async fn a_broken_version_of_a_laravel_application_returns() {
             app::make(&release);
             let config =
                 fs::read_to_string(release.join("config/app.php")).expect("the configuration");
-            let own = "RouteServiceProvider::class,\n        App\\Providers\\AppServiceProvider::class,\n    ]";
-            let config = config.replace("RouteServiceProvider::class,\n    ]", own);
+            let routes = "RouteServiceProvider::class,";
+            assert!(config.contains(routes), "{config}");
+            let config = config.replace(
+                routes,
+                &format!("{routes} App\\Providers\\AppServiceProvider::class,"),
+            );
             fs::write(release.join("config/app.php"), config).expect("the configuration");
         }
         let provider = "<?php\nnamespace App\\Providers;\n\
