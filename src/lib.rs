@@ -77,7 +77,7 @@
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
 //! Dependencies run in one direction: programs (`node`, `cli`, `demo`) use services (`api`, `leader`, `inspect`, `history`), these use
-//! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only `node` and `cli` use `raft`: services
+//! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only the programs use `raft`: services
 //! get the log through traits, and `raft` knows no provider and no configuration. `tests/tidy.rs` checks this.
 //!
 //! # Words

@@ -199,7 +199,7 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
 const LAYERS: &str = "core secret proto upgrade runtime tls recording raft aws dns providers notify config history probe \
                       leader inspect api node demo cli";
 /// The modules that may use consensus. The others get the log through traits, so that tests can replace it.
-const USERS_OF_RAFT: [&str; 3] = ["raft", "node", "cli"];
+const USERS_OF_RAFT: [&str; 4] = ["raft", "node", "demo", "cli"];
 
 fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
     let module = name
