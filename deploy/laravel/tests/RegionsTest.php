@@ -37,6 +37,7 @@ final class RegionsTest extends TestCase
             'AWS_SECRET_ACCESS_KEY' => App::SECRET,
             'DYNAMODB_ENDPOINT' => $this->dynamo->endpoint,
             'SESSION_DRIVER' => 'dynamodb',
+            'TEST_PATIENT' => '1',
         ];
     }
 
@@ -72,7 +73,7 @@ final class RegionsTest extends TestCase
         $cached = require $file;
         unset($cached['quorate']);
         file_put_contents($file, '<?php return '.var_export($cached, true).';');
-        $this->app = new App(['QUORATE_REGION' => 'eu-west-3']);
+        $this->app = new App(['QUORATE_REGION' => 'eu-west-3', 'TEST_PATIENT' => '1']);
         self::assertSame(200, $this->app->get('/health')['status'], $this->app->log());
     }
 

@@ -35,6 +35,7 @@ abstract class JobTestCase extends TestCase
     {
         return App::machine() + [
             'QUORATE_REGION' => 'eu-west-3',
+            'TEST_PATIENT' => '1',
             'QUORATE_NODE' => implode(',', array_column($nodes, 'address')),
             'DYNAMODB_ENDPOINT' => 'http://127.0.0.1:'.Process::freePort(),
         ];

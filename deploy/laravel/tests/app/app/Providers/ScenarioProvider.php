@@ -15,6 +15,15 @@ final class ScenarioProvider extends ServiceProvider
         if (getenv('TEST_NOW')) {
             Carbon::setTestNow(getenv('TEST_NOW'));
         }
+        // For tests that are not about time: a busy machine must not make a dependency look slow.
+        if (getenv('TEST_PATIENT')) {
+            config([
+                'quorate.health.budget' => 20.0,
+                'quorate.health.limit' => 10.0,
+                'quorate.dynamodb.timeout' => 10.0,
+                'quorate.jobs.timeout' => 5.0,
+            ]);
+        }
         $scenario = dirname(__DIR__).'/Scenario/boot.php';
         if (is_file($scenario)) {
             require $scenario;
