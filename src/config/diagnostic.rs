@@ -4,7 +4,7 @@ use std::{fmt, ops::Range};
 
 use serde::{Serialize, Serializer};
 
-use crate::core::draft::Path;
+use crate::core::validate::Path;
 
 /// Further problems are only counted.
 const MAX_LISTED: usize = 100;

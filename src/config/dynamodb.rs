@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::provider::secret::{is_written, secret};
 use crate::aws::{Keys, Settings};
 use crate::config::reader::{Table, Value};
-use crate::core::{FASTEST_HEARTBEAT, draft::url};
+use crate::core::{FASTEST_HEARTBEAT, validate::url};
 use crate::secret::Environment;
 
 /// The default of [`DynamodbSection::heartbeat`].

@@ -26,7 +26,7 @@ pub use http_access::{HttpAccess, HttpTls};
 use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::networks::Networks;
 use crate::config::reader::{Document, MAX_BYTES, Table, Value};
-use crate::core::draft::{self, ProbeDraft, Problem, Warning, url};
+use crate::core::validate::{self, ProbeDraft, Problem, Warning, url};
 use crate::core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use crate::notify::Channel;
 use crate::providers::config::ProviderConfig;
@@ -226,7 +226,7 @@ fn controls(
     drafts: &[ProbeDraft],
     warnings: &mut Vec<Diagnostic>,
 ) -> Option<Vec<Probe>> {
-    let list = draft::Path::default().key("control");
+    let list = validate::Path::default().key("control");
     if drafts.is_empty() {
         let message =
             "without [[control]] a node tells its own isolation from an outage by its peers alone"
@@ -256,7 +256,7 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
             .target()
             .and_then(|target| target.host.parse().ok());
         if let Some(message) = address.and_then(|address| config.probes.check(address).err()) {
-            let path = draft::Path::default().key("control").index(i);
+            let path = validate::Path::default().key("control").index(i);
             problems.push(Problem {
                 path,
                 message,

@@ -22,89 +22,71 @@
 //! both. It is a crate of its own, so it cannot use the rest of Quorate, and `cargo test -p quorate-core` needs none of it.
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod audit;
-mod command;
-pub mod draft;
-mod effect;
+mod decision;
 #[cfg(any(test, feature = "fixtures"))]
 #[path = "tests/fixtures.rs"]
 pub mod fixtures;
-mod guard;
-mod names;
-mod notice;
-mod opinion;
-mod record;
-mod refusal;
-mod replication;
-mod report;
-mod revocation;
+mod health;
+mod model;
 mod rollout;
-mod rules;
 mod sabotage;
-mod seal;
-mod sentence;
-mod service;
 mod state;
-mod steady;
-mod switch;
+mod status;
 #[cfg(test)]
 mod tests;
-mod text;
-mod verdict;
-mod version;
-mod window;
+pub mod validate;
 
-pub use self::audit::{
+pub use self::state::audit::{
     AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
 };
-pub use self::command::{Action, Command, Freeze, Position, Response};
-pub use self::effect::{AnswerChange, Effect};
-pub use self::guard::{Guard, GuardSource, Limit, Number};
-pub use self::names::{
+pub use self::state::command::{Action, Command, Freeze, Position, Response};
+pub use self::model::effect::{AnswerChange, Effect};
+pub use self::model::guard::{Guard, GuardSource, Limit, Number};
+pub use self::model::names::{
     ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName,
     RegionName, ServiceName, Site, millis,
 };
-pub use self::notice::{Notice, Notices, Topic};
-pub use self::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
-pub use self::record::{
+pub use self::status::notice::{Notice, Notices, Topic};
+pub use self::health::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
+pub use self::model::record::{
     Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError,
     RecordType, RecordValue, RrSet,
 };
-pub use self::refusal::Refusal;
-pub use self::replication::{
+pub use self::state::refusal::Refusal;
+pub use self::health::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
-pub use self::report::{
+pub use self::health::report::{
     Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint, Observation, Outcome,
     REPORT_LIMIT, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, ZONES_LIMIT,
     clean,
 };
-pub use self::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-pub use self::rollout::{
+pub use self::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+pub use self::rollout::plan::{
     GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share, Steps, StepsError,
 };
-pub use self::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
+pub use self::decision::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
 pub use self::sabotage::Sabotage;
 #[cfg(feature = "testing")]
 pub use self::sabotage::UnknownSabotage;
-pub use self::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
-pub use self::sentence::Sentence;
-pub use self::service::{
+pub use self::decision::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
+pub use self::decision::sentence::Sentence;
+pub use self::model::service::{
     Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck,
     LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table,
     Target, TcpCheck, Tls,
 };
-pub use self::state::explain::Explanation;
+pub use self::status::explain::Explanation;
 pub use self::state::{HISTORY, ServiceState, State};
-pub use self::steady::{FLAPPING, RecentSwitches, failback_wait};
-pub use self::switch::{
+pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
+pub use self::decision::switch::{
     Cause, Evidence, Inherited, Intent, LagBound, NameserverLine, RULES_VERSION, RegionEvidence,
     RunEvidence, SelfCheckEvidence, Stamp, Switch, SwitchStatus, Vote,
 };
-pub use self::text::{
+pub use self::model::text::{
     changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,
     innermost, is_host_and_port,
 };
-pub use self::verdict::{CurrentVerdict, Decided, Tally, Verdict};
-pub use self::version::{ClusterVersion, UnknownVersion};
-pub use self::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};
+pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
+pub use self::state::version::{ClusterVersion, UnknownVersion};
+pub use self::model::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};

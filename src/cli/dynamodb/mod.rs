@@ -14,7 +14,7 @@ use super::output::Screen;
 use crate::aws::dynamodb::DynamoDb;
 use crate::aws::{Access, AwsError, SET_THE_CLOCK, Settings};
 use crate::core::Table;
-use crate::core::draft::url;
+use crate::core::validate::url;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -16,7 +16,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::config::diagnostic::{Diagnostic, Problems};
-use crate::core::draft::{Path, Problem, Segment, Warning};
+use crate::core::validate::{Path, Problem, Segment, Warning};
 
 /// The largest text, in bytes.
 pub const MAX_BYTES: usize = 256 * 1024;

@@ -7,7 +7,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{Document, Value};
-use crate::core::{clip, draft::Path};
+use crate::core::{clip, validate::Path};
 
 /// If none of these keys is written, the message is reported.
 #[derive(Debug)]

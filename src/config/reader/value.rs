@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use toml::{Spanned, de::DeValue};
 
 use super::{Document, Table};
-use crate::core::{clip, draft::Path};
+use crate::core::{clip, validate::Path};
 
 /// One value, being read.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! The service file: TOML to [`Draft`] to [`Service`].
 //!
-//! All problems are reported at once, each with its line. This module knows only the syntax; [`crate::core::draft`] decides
+//! All problems are reported at once, each with its line. This module knows only the syntax; [`crate::core::validate`] decides
 //! what a file means.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use toml::de::DeValue;
 use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::outdated;
 use crate::config::reader::{Document, Table, Value};
-use crate::core::draft::{
+use crate::core::validate::{
     Draft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem,
     QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, TableDraft,
 };

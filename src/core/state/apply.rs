@@ -5,17 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use super::{ServiceState, State, endpoints::thresholds};
-use crate::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::names::{Epoch, NodeId, ServiceName, Site};
-use crate::report::Report;
-use crate::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-use crate::rules::Rule;
+use crate::state::{ServiceState, State};
+use crate::health::endpoints::{thresholds};
+use crate::state::command::{Action, Command, Freeze, Position, Refusal, Response};
+use crate::model::names::{Epoch, NodeId, ServiceName, Site};
+use crate::health::report::Report;
+use crate::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+use crate::decision::rules::Rule;
 use crate::sabotage::Sabotage;
-use crate::sentence::Sentence;
-use crate::service::Policy;
-use crate::switch::{Cause, Evidence, Intent, NameserverLine, Stamp, Switch};
-use crate::verdict::Verdict;
+use crate::decision::sentence::Sentence;
+use crate::model::service::Policy;
+use crate::decision::switch::{Cause, Evidence, Intent, NameserverLine, Stamp, Switch};
+use crate::health::verdict::Verdict;
 
 impl State {
     /// Applies one committed command.
@@ -163,7 +164,7 @@ impl State {
     }
 
     /// Keeps wall time for the windows of maintenance and practice. It may go back, as clocks do; a dry run has none.
-    pub(super) fn keep_wall(&mut self, wall: u64) {
+    pub(crate) fn keep_wall(&mut self, wall: u64) {
         let needs_wall = |policy: &Policy| !policy.windows.is_empty() || policy.practice.is_some();
         if !self
             .services
@@ -176,7 +177,7 @@ impl State {
         }
     }
 
-    pub(super) fn service_mut(&mut self, name: &ServiceName) -> Result<&mut ServiceState, Refusal> {
+    pub(crate) fn service_mut(&mut self, name: &ServiceName) -> Result<&mut ServiceState, Refusal> {
         self.services
             .get_mut(name)
             .ok_or_else(|| Refusal::NoService(name.clone()))

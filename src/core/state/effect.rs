@@ -1,9 +1,9 @@
 //! Finds what a new service file changes in DNS.
 
-use super::State;
-use crate::effect::{AnswerChange, Effect};
-use crate::names::RegionName;
-use crate::service::{Failback, Service};
+use crate::state::{State};
+use crate::model::effect::{AnswerChange, Effect};
+use crate::model::names::RegionName;
+use crate::model::service::{Failback, Service};
 
 impl State {
     /// What applying `service` would change now.
@@ -68,10 +68,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::command::{Action, Refusal, Response};
+    use crate::state::command::{Action, Refusal, Response};
     use crate::fixtures::{Cluster, service};
-    use crate::record::{RecordType, RecordValue};
-    use crate::seal::Hash;
+    use crate::model::record::{RecordType, RecordValue};
+    use crate::decision::seal::Hash;
 
     fn apply(service: &Service, confirmed: Hash) -> Action {
         let (service, source, by) = (Box::new(service.clone()), String::new(), "bob".to_owned());

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::State;
-use crate::audit::Audit;
-use crate::names::ServiceName;
-use crate::notice::Notices;
-use crate::opinion::NodeObservations;
+use crate::state::{State};
+use crate::state::audit::Audit;
+use crate::model::names::ServiceName;
+use crate::status::notice::Notices;
+use crate::health::opinion::NodeObservations;
 
 impl State {
     /// The state without the other services, audit entries, revocations and notices.

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::State;
-use crate::audit::{Actor, AuditEntry};
-use crate::names::NodeId;
+use crate::state::{State};
+use crate::state::audit::{Actor, AuditEntry};
+use crate::model::names::NodeId;
 use crate::sabotage::Sabotage;
 
 /// The least time between two handovers. Nodes that each lack something else would otherwise pass leadership around.

@@ -1,11 +1,11 @@
 //! Restarts a cluster from a backup or from a surviving node's state, after most of its nodes were lost.
 
-use super::State;
-use crate::audit::{Actor, AuditAction, AuditOutcome};
-use crate::command::Freeze;
-use crate::names::{Epoch, Incarnation};
-use crate::sentence::Sentence;
-use crate::switch::Stamp;
+use crate::state::{State};
+use crate::state::audit::{Actor, AuditAction, AuditOutcome};
+use crate::state::command::Freeze;
+use crate::model::names::{Epoch, Incarnation};
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Stamp;
 
 impl State {
     /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.

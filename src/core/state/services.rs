@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::{RemovedService, ServiceState, State};
-use crate::command::{Refusal, Response};
-use crate::names::{Epoch, RegionName, ServiceName};
-use crate::report::ENDPOINTS_LIMIT;
+use crate::state::{RemovedService, ServiceState, State};
+use crate::state::command::{Refusal, Response};
+use crate::model::names::{Epoch, RegionName, ServiceName};
+use crate::health::report::ENDPOINTS_LIMIT;
 use crate::sabotage::Sabotage;
-use crate::service::{Failback, LONGEST_TIME, Policy, Service};
-use crate::steady::RecentSwitches;
-use crate::switch::{Cause, Evidence, Stamp, Switch};
+use crate::model::service::{Failback, LONGEST_TIME, Policy, Service};
+use crate::decision::steady::RecentSwitches;
+use crate::decision::switch::{Cause, Evidence, Stamp, Switch};
 
 impl State {
-    pub(super) fn apply_service(
+    pub(crate) fn apply_service(
         &mut self,
         stamp: Stamp,
         service: &Service,
@@ -122,7 +122,7 @@ impl State {
         }
     }
 
-    pub(super) fn remove_service(
+    pub(crate) fn remove_service(
         &mut self,
         stamp: Stamp,
         name: &ServiceName,

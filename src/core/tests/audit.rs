@@ -1,6 +1,5 @@
 //! The audit log: what it records, and that it is the same on every node.
 
-use super::super::audit::{AUDIT_LIMIT, Actor, Audit, AuditEntry, AuditOutcome, MembershipChange};
 use super::*;
 
 fn ann() -> Actor {

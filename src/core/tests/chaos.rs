@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::{super::opinion::Opinion, *};
+use super::*;
 
 #[derive(Debug, Clone)]
 enum Move {

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::{Cluster, service};
-use crate::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::names::LogTime;
-use crate::report::Outcome::{Fail, Pass};
-use crate::rules::{Rule, RuleForecast, RuleOutcome};
-use crate::service::Failback;
-use crate::state::explain::Explanation;
+use super::*;
+use crate::state::command::{Action, Command, Freeze, Position, Refusal, Response};
+use crate::model::names::LogTime;
+use crate::health::report::Outcome::{Fail, Pass};
+use crate::decision::rules::{Rule, RuleForecast, RuleOutcome};
+use crate::model::service::Failback;
+use crate::status::explain::Explanation;
 
 fn explain(cluster: &Cluster) -> Explanation {
     cluster
@@ -37,7 +37,7 @@ fn app(steady: u64) -> Cluster {
 fn every_rule_answers() {
     let mut back = service("app", &["west", "east"]);
     back.policy.failback = Failback::Automatic;
-    back.regions[0].dynamodb = Some(crate::service::Table {
+    back.regions[0].dynamodb = Some(crate::model::service::Table {
         table: "t".into(),
         region: "eu-west-3".into(),
     });
@@ -235,7 +235,7 @@ fn a_window_blocks_only_automatic_switches() {
     let manual = cluster.manual("app", "east", &[]);
     assert_eq!(
         at(&mut cluster, SATURDAY, manual),
-        Response::Authorised(crate::names::Epoch(2))
+        Response::Authorised(crate::model::names::Epoch(2))
     );
 }
 

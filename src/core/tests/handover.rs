@@ -1,7 +1,5 @@
 //! When a leader that cannot write hands over, and to whom.
 
-use super::super::audit::{Actor, MembershipChange};
-use super::super::report::SelfCheck;
 use super::*;
 
 /// What a node reports of two zones: `None` if it can write there.

@@ -1,7 +1,7 @@
 //! Ordinary mistakes: a probe with a typing error, and records that are changed outside Quorate.
 
-use super::{super::verdict::Verdict, *};
-use crate::names::RegionName;
+use super::*;
+use crate::model::names::RegionName;
 use Outcome::{Fail, Pass};
 
 const EU: u32 = 0;

@@ -1,7 +1,7 @@
 //! What people learn of, once, in spite of elections.
 
 use super::*;
-use crate::notice::Topic;
+use crate::status::notice::Topic;
 
 /// What a leader does: logs what is new and what is over, then delivers all of it. Returns the texts.
 fn tell(cluster: &mut Cluster) -> Vec<String> {

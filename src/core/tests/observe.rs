@@ -1,7 +1,5 @@
 //! A service that Quorate only observes: the decisions are those of any other, and no switch ever opens.
 
-use super::super::audit::{Actor, AuditAction};
-use super::super::switch::{Stamp, SwitchStatus};
 use super::*;
 use Outcome::{Fail, Pass};
 

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use super::{Cluster, service};
-use crate::command::{Action, Response};
-use crate::names::LogTime;
-use crate::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
-use crate::report::Outcome::{Fail, Pass};
-use crate::report::{Report, SelfCheck};
-use crate::rollout::{RolloutChange, RolloutPlan};
-use crate::rules::{Rule, RuleOutcome, RuleResult};
-use crate::service::{GateUnknown, Service, Table};
-use crate::switch::Evidence;
+use super::*;
+use crate::state::command::{Action, Response};
+use crate::model::names::LogTime;
+use crate::health::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::health::report::Outcome::{Fail, Pass};
+use crate::health::report::{Report, SelfCheck};
+use crate::rollout::plan::{RolloutChange, RolloutPlan};
+use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
+use crate::model::service::{GateUnknown, Service, Table};
+use crate::decision::switch::Evidence;
 
 fn with_tables(limit: Option<u64>) -> Service {
     let mut app = service("app", &["west", "east"]);

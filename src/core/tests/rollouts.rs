@@ -1,8 +1,6 @@
 //! Rollouts and practice: every step once, and traffic away from a region that is worse.
 
-use super::{
-    super::guard::*, super::notice::Topic, super::rollout::*, super::rules::RuleOutcome, *,
-};
+use super::*;
 use Outcome::{Fail, Pass};
 
 const BLUE: u32 = 0;

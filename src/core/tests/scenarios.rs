@@ -1,6 +1,6 @@
 //! The protocol case by case.
 
-use super::{super::rules::Rule, super::switch::SwitchStatus, super::verdict::Verdict, *};
+use super::*;
 use Outcome::{Fail, Pass};
 
 const EU: u32 = 0;

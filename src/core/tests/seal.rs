@@ -2,11 +2,6 @@
 
 use serde_json::json;
 
-use super::super::names::RegionName;
-use super::super::report::SelfCheck;
-use super::super::seal::{self, Hash, digest};
-use super::super::state::HISTORY;
-use super::super::switch::{LagBound, NameserverLine, Stamp, Switch};
 use super::*;
 
 const OTHERS: [&str; 2] = ["us", "eu"];

@@ -7,7 +7,7 @@ use service_file_writer::write;
 
 use super::{Target, assert_round_trip};
 use crate::config::{self, service_file};
-use crate::core::draft::url;
+use crate::core::validate::url;
 use crate::core::{
     Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy,
     Probe, Quorum, Record, RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service,

@@ -1,0 +1,174 @@
+//! What a leader should propose now. A proposal authorises nothing: `apply` checks it again.
+
+use crate::state::{ServiceState, State};
+use crate::model::names::{RegionName, ServiceName};
+use crate::decision::rules::{Rule, RuleResult};
+use crate::sabotage::Sabotage;
+use crate::model::service::Failback;
+use crate::decision::switch::{Cause, Intent, Switch};
+use crate::health::verdict::Verdict;
+
+impl State {
+    /// The switches that are due, at most one per service, in the order of the services' names.
+    pub fn due(&self) -> Vec<Intent> {
+        let is_dead = |service: &ServiceState| {
+            service
+                .verdicts
+                .values()
+                .all(|current| current.verdict == Verdict::Down)
+        };
+        if Sabotage::DeadServicesHold.active() && self.services.values().any(is_dead) {
+            return vec![];
+        }
+        self.services
+            .values()
+            .filter_map(|service| self.due_for(service))
+            .collect()
+    }
+
+    fn due_for(&self, service: &ServiceState) -> Option<Intent> {
+        // If both regions are up, the leader decides: it knows whether a write was sent.
+        let leads_to_dead_region = |open: &Switch| {
+            let is_up = |from: &RegionName| service.verdict(from) == Verdict::Up;
+            service.verdict(&open.to) == Verdict::Down && open.from.as_ref().is_some_and(is_up)
+        };
+        if service.open.as_ref().is_some_and(leads_to_dead_region)
+            && let Some(withdrawal) = self.withdrawal(service)
+        {
+            return Some(withdrawal);
+        }
+        let intent = self
+            .wanted_switch(service)
+            .filter(|intent| !service.was_simulated(intent));
+        let is_permitted =
+            |intent: &Intent| self.check_rules(intent).iter().all(RuleResult::permits);
+        intent
+            .filter(is_permitted)
+            .or_else(|| self.rollout_intent(service))
+            .or_else(|| self.practice_intent(service))
+    }
+
+    /// Whether the reason of an open switch still holds. Only an automatic switch can lose it, and only before it is written.
+    pub fn has_reason(&self, service: &ServiceState, open: &Switch) -> bool {
+        let from = open.from.as_ref();
+        let is_needed = match open.cause {
+            Cause::Failover => from.is_none_or(|from| service.verdict(from) != Verdict::Up),
+            Cause::Failback => service.verdict(&open.to) != Verdict::Down,
+            _ => return true,
+        };
+        Sabotage::OldDecisions.active()
+            || open.written.is_some()
+            || is_needed && service.frozen.is_none() && self.freeze.is_none()
+    }
+
+    /// The intent that takes back the open switch, if its reason is gone and it left a region.
+    pub fn withdrawal(&self, service: &ServiceState) -> Option<Intent> {
+        let has_reason = service
+            .open
+            .as_ref()
+            .is_none_or(|open| self.has_reason(service, open));
+        let back = service.abort_target().ok().filter(|_| !has_reason)?;
+        Some(service.next_intent(back, Cause::Withdraw))
+    }
+
+    /// The automatic switch that the verdicts ask for, whatever the rules say.
+    fn wanted_switch(&self, service: &ServiceState) -> Option<Intent> {
+        let target = service.target()?;
+        if service.verdict(target) == Verdict::Down {
+            return Some(service.next_intent(self.failover_candidate(service)?, Cause::Failover));
+        }
+        if service.open.is_some() || service.running_rollout().is_some() {
+            return None;
+        }
+        let mut preferred = service
+            .service
+            .regions
+            .iter()
+            .map(|region| &region.name)
+            .take_while(|name| *name != target);
+        let to = preferred.find(|region| service.verdict(region) == Verdict::Up)?;
+        Some(service.next_intent(to, Cause::Failback))
+    }
+
+    /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
+    /// The rules then say why it waits.
+    fn failover_candidate<'a>(&self, service: &'a ServiceState) -> Option<&'a RegionName> {
+        let mut up: Vec<&RegionName> = service
+            .others()
+            .filter(|region| service.verdict(region) == Verdict::Up)
+            .collect();
+        // During a rollout, the new region has traffic already.
+        up.sort_by_key(|region| {
+            service
+                .share
+                .as_ref()
+                .is_none_or(|share| share.region != **region)
+        });
+        let is_permitted = |region: &&&RegionName| {
+            let results = self.check_rules(&service.next_intent(region, Cause::Failover));
+            results
+                .iter()
+                .all(|result| result.permits() || !result.rule.is_about_candidate())
+        };
+        up.iter().find(is_permitted).or(up.first()).copied()
+    }
+
+    /// The failover that a drill checks: to `to`, or to where one would go now. `None` without a second region.
+    pub fn drill_intent(&self, name: &ServiceName, to: Option<&RegionName>) -> Option<Intent> {
+        let service = self.services.get(name)?;
+        let to = to
+            .or_else(|| self.failover_candidate(service))
+            .or_else(|| service.others().next())?;
+        Some(service.next_intent(to, Cause::Failover))
+    }
+
+    /// The rules for a failover as if the active region were down.
+    pub fn drill_rules(&self, intent: &Intent) -> Vec<RuleResult> {
+        self.check_rules(intent)
+            .into_iter()
+            .filter(|result| result.rule != Rule::ActiveDown)
+            .collect()
+    }
+
+    /// The switch to explain: the one that the verdicts ask for, else the failover that would come first.
+    pub(crate) fn intent_to_explain(
+        &self,
+        service: &ServiceState,
+        to: Option<&RegionName>,
+    ) -> Option<Intent> {
+        let Some(to) = to else {
+            // A failback that waits for a person is not what somebody asks about.
+            let waits_for_person = service.service.policy.failback == Failback::Manual;
+            let wanted = self.wanted_switch(service);
+            let wanted =
+                wanted.filter(|intent| intent.cause != Cause::Failback || !waits_for_person);
+            return wanted.or_else(|| self.drill_intent(&service.service.name, None));
+        };
+        let is_active_down = service
+            .target()
+            .is_some_and(|target| service.verdict(target) == Verdict::Down);
+        let cause = if service.prefers(to) && !is_active_down {
+            Cause::Failback
+        } else {
+            Cause::Failover
+        };
+        Some(service.next_intent(to, cause))
+    }
+}
+
+impl ServiceState {
+    /// Whether this switch was already simulated, for a service that Quorate only observes. An outage gets one simulated switch,
+    /// unless the target of that switch goes down too.
+    fn was_simulated(&self, intent: &Intent) -> bool {
+        let reason_since = match intent.cause {
+            Cause::Failover => self.target().and_then(|active| self.down_since(active)),
+            _ => self.up_since(&intent.to),
+        };
+        self.history.back().is_some_and(|last| {
+            last.simulated
+                && last.cause == intent.cause
+                && self.verdict(&last.to) != Verdict::Down
+                && reason_since <= Some(last.authorised.at)
+        })
+    }
+}

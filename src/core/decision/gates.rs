@@ -1,0 +1,350 @@
+//! The gates of a region with a `DynamoDB` table: whether its replica is active, and how far it lags behind.
+//!
+//! A sample counts only in the term in which it was logged, within [`SAMPLE_TTL`], and while the heartbeats still go through the
+//! active region. Everything else is unknown, and unknown is never zero. A new leader logs a sample of its own within a moment.
+
+use std::time::Duration;
+
+use crate::state::{ServiceState, State};
+use crate::model::names::{LogTime, RegionName};
+use crate::health::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
+use crate::decision::sentence::Sentence;
+use crate::model::service::{GateUnknown, Region, Table};
+use crate::decision::switch::{Cause, Intent, LagBound, Stamp};
+
+/// A sample without news is logged again after this long.
+const REFRESH: Duration = Duration::from_secs(5);
+/// A sample with news is logged no sooner than this after the last one.
+const PAUSE: Duration = Duration::from_millis(500);
+/// How long after the probes' own time a verdict may come: reports are late, and leaders change.
+const VERDICT_SLACK: Duration = Duration::from_secs(10);
+/// A table and its application may die this far apart in one outage. If heartbeats failed earlier, the region has served
+/// without them, and nobody knows what it wrote.
+const OUTAGE_SPREAD: Duration = Duration::from_secs(25);
+
+impl State {
+    /// Keeps the samples of tables that some service has.
+    pub(crate) fn record_replication_samples(
+        &mut self,
+        stamp: Stamp,
+        samples: &[ReplicationSample],
+    ) {
+        for sample in samples {
+            let Some(state) = self.services.get_mut(&sample.service) else {
+                continue;
+            };
+            let has_table = state
+                .service
+                .region(&sample.region)
+                .is_some_and(|region| region.dynamodb.is_some());
+            if has_table && state.service.region(&sample.through).is_some() {
+                let last_known = match sample.lag {
+                    Lag::Unknown(_) => state
+                        .last_sample(&sample.region)
+                        .and_then(LoggedSample::known_lag),
+                    Lag::Seen { .. } | Lag::Strong => None,
+                };
+                let logged = LoggedSample {
+                    sample: sample.clone().bounded(),
+                    stamp,
+                    last_known,
+                };
+                state
+                    .replication_samples
+                    .insert(sample.region.clone(), logged);
+            }
+        }
+    }
+
+    /// Whether the leader should log this sample at `now`: it has news, or the logged one grows old.
+    pub fn should_log_sample(&self, sample: &ReplicationSample, now: LogTime) -> bool {
+        let Some(service) = self.services.get(&sample.service) else {
+            return false;
+        };
+        let Ok(last) = self.current_sample(service, &sample.region) else {
+            return true;
+        };
+        // This leader may die with the table. Its successor would date the outage later, and find a greater lag.
+        if last.misses_outage(sample) {
+            return true;
+        }
+        let limit = service.service.policy.max_replication_lag;
+        let has_news = last.is_outdated_by(sample, limit, now)
+            || service
+                .down_since(&sample.through)
+                .is_some_and(|down| last.stamp.at < down);
+        now.since(last.stamp.at) >= if has_news { PAUSE } else { REFRESH }
+    }
+
+    /// The sample of a region that counts now.
+    ///
+    /// # Errors
+    /// Why none does.
+    pub fn current_sample<'a>(
+        &self,
+        service: &'a ServiceState,
+        region: &RegionName,
+    ) -> Result<&'a LoggedSample, Sentence> {
+        let logged = service
+            .replication_samples
+            .get(region)
+            .ok_or(Sentence::NotRead)?;
+        if logged.stamp.term != self.position.term {
+            return Err(Sentence::NotReadInTerm);
+        }
+        if let Some(active) = service
+            .target()
+            .filter(|active| **active != logged.sample.through)
+        {
+            return Err(Sentence::NotReadSince(active.clone()));
+        }
+        let age = self.log_time.since(logged.stamp.at);
+        if age > SAMPLE_TTL {
+            Err(Sentence::LastRead(age))
+        } else {
+            Ok(logged)
+        }
+    }
+
+    /// How far a region's replica lags behind the active region.
+    pub fn lag_bound(&self, service: &ServiceState, region: &RegionName) -> LagBound {
+        let unknown = |text| LagBound { bound: None, text };
+        let Some(table) = service
+            .service
+            .region(region)
+            .and_then(|region| region.dynamodb.as_ref())
+        else {
+            return unknown(Sentence::NoTable(region.clone()));
+        };
+        let logged = match self.current_sample(service, region) {
+            Ok(logged) => logged,
+            Err(why) => return unknown(why),
+        };
+        let (seen, failing) = match &logged.sample.lag {
+            Lag::Unknown(why) => {
+                let with_last = |lag| Sentence::LastKnownLag {
+                    why: why.clone(),
+                    lag,
+                };
+                return unknown(logged.last_known.map_or_else(|| why.into(), with_last));
+            }
+            Lag::Strong => {
+                return LagBound {
+                    bound: Some(Duration::ZERO),
+                    text: Sentence::StronglyConsistent,
+                };
+            }
+            Lag::Seen { seen, failing } => (*seen, *failing),
+        };
+        let active = &logged.sample.through;
+        let (until, age) = match (failing, service.down_since(active)) {
+            // The region may have written between this sample and its death.
+            (None, Some(down)) if logged.stamp.at < down => {
+                (down, Sentence::OlderThanVerdict(active.clone()))
+            }
+            (None, _) => (logged.stamp.at, Sentence::Old),
+            (Some(failing), Some(down))
+                if failing.after(service.detection_time(active)) >= down =>
+            {
+                (failing, Sentence::OlderThanOutage)
+            }
+            (Some(failing), Some(down))
+                if failing.after(same_outage_span(service, active)) >= down =>
+            {
+                (failing, Sentence::OlderThanTableOutage(down.since(failing)))
+            }
+            // The region served on after its table stopped taking heartbeats, so its later writes count too.
+            (Some(_), Some(down)) => (down, Sentence::MuchOlderThanOutage),
+            (Some(failing), None) => {
+                let silent = self.log_time.since(failing);
+                (
+                    self.log_time,
+                    Sentence::OldAndRefused {
+                        region: active.clone(),
+                        silent,
+                    },
+                )
+            }
+        };
+        let bound = until.since(seen);
+        let text = Sentence::Heartbeat {
+            region: table.region.clone(),
+            bound,
+            age: Box::new(age),
+        };
+        LagBound {
+            bound: Some(bound),
+            text,
+        }
+    }
+
+    /// What a switch away from the active region may lose.
+    pub(crate) fn lost_writes(&self, service: &ServiceState, intent: &Intent) -> Option<LagBound> {
+        let has_table = service.service.region(&intent.to)?.dynamodb.is_some();
+        let changes_region = matches!(
+            intent.cause,
+            Cause::Failover
+                | Cause::Failback
+                | Cause::Manual { .. }
+                | Cause::Abort { .. }
+                | Cause::Practice { .. }
+                | Cause::TakeBack { .. }
+        );
+        (has_table && changes_region).then(|| self.lag_bound(service, &intent.to))
+    }
+
+    /// The gates of a region; none if it has no table.
+    pub fn gates(&self, service: &ServiceState, to: &Region) -> Vec<RuleResult> {
+        let Some(table) = &to.dynamodb else {
+            return vec![];
+        };
+        vec![
+            self.replica_gate(service, to, table),
+            self.lag_gate(service, to),
+        ]
+    }
+
+    /// The gates for a switch, after the policy has had its say on those that do not pass.
+    pub(crate) fn gates_for(
+        &self,
+        service: &ServiceState,
+        to: &Region,
+        cause: &Cause,
+    ) -> Vec<RuleResult> {
+        let mut gates = self.gates(service, to);
+        // The leader is about to say what it finds, and that may be a replica far behind.
+        let sample = self.current_sample(service, &to.name);
+        if matches!(
+            sample,
+            Err(Sentence::NotReadInTerm | Sentence::NotReadSince(_))
+        ) {
+            return gates;
+        }
+
+        let policy = &service.service.policy;
+        let down_since = service
+            .target()
+            .and_then(|active| service.down_since(active));
+        for gate in gates
+            .iter_mut()
+            .filter(|gate| gate.outcome != RuleOutcome::Pass)
+        {
+            if gate.outcome == RuleOutcome::Unknown && policy.gate_unknown == GateUnknown::Pass {
+                gate.overridden = true;
+            } else if let (Cause::Failover, Some(limit), Some(down)) =
+                (cause, policy.max_gate_hold, down_since)
+            {
+                limit_hold(gate, limit, down.after(limit), self.log_time);
+            }
+        }
+        gates
+    }
+
+    fn replica_gate(&self, service: &ServiceState, to: &Region, table: &Table) -> RuleResult {
+        let (table, region) = (table.table.clone(), table.region.clone());
+        let why = match self
+            .current_sample(service, &to.name)
+            .map(|logged| &logged.sample.replica)
+        {
+            Ok(replica @ (Replica::Usable(status) | Replica::Unusable(status))) => {
+                let is_usable = matches!(replica, Replica::Usable(_));
+                let detail = Sentence::Replica {
+                    table,
+                    region,
+                    status: status.clone(),
+                };
+                return RuleResult::new(Rule::GateReplica, is_usable, detail);
+            }
+            Ok(Replica::Unknown(why)) => why.into(),
+            Err(why) => why,
+        };
+        RuleResult::unknown(
+            Rule::GateReplica,
+            Sentence::UnknownReplica {
+                table,
+                region,
+                why: Box::new(why),
+            },
+        )
+    }
+
+    fn lag_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
+        let LagBound { bound, text } = self.lag_bound(service, &to.name);
+        let limit = service.service.policy.max_replication_lag;
+        let detail = Sentence::Lag {
+            bound,
+            limit,
+            text: Box::new(text),
+        };
+        let last_known = self
+            .current_sample(service, &to.name)
+            .ok()
+            .and_then(|logged| logged.last_known);
+        match (bound, limit) {
+            (Some(bound), Some(limit)) => RuleResult::new(Rule::GateLag, bound <= limit, detail),
+            // A replica does not catch up by falling silent.
+            (None, Some(limit)) if last_known > Some(limit) => {
+                RuleResult::new(Rule::GateLag, false, detail)
+            }
+            (None, Some(_)) => RuleResult::unknown(Rule::GateLag, detail),
+            // Without a limit the gate only measures, for the evidence.
+            (_, None) => RuleResult::new(Rule::GateLag, true, detail),
+        }
+    }
+}
+
+/// Lets a gate hold a failover until `end`, and no longer.
+fn limit_hold(result: &mut RuleResult, limit: Duration, end: LogTime, now: LogTime) {
+    let gate = Box::new(result.detail.clone());
+    if now < end {
+        result.clears_at = Some(end);
+        result.detail = Sentence::HoldLimit { gate, limit };
+    } else {
+        result.overridden = true;
+        result.detail = Sentence::HeldLongEnough { gate, limit };
+    }
+}
+
+/// How long before the verdict on a region its table may have failed, in the same outage.
+fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
+    let policy = &service.service.policy;
+    let confirmation = |probe| {
+        policy
+            .confirm_interval(probe)
+            .saturating_mul(policy.fall.saturating_sub(1))
+    };
+    let quickest = service
+        .probes(region)
+        .map(|(probe, _)| confirmation(probe))
+        .min()
+        .unwrap_or_default();
+    quickest.saturating_add(OUTAGE_SPREAD)
+}
+
+impl ServiceState {
+    /// The last sample of a region in any term, unless it is about an earlier active region.
+    pub fn last_sample(&self, region: &RegionName) -> Option<&LoggedSample> {
+        let logged = self.replication_samples.get(region)?;
+        let last_move = self
+            .switches()
+            .find(|switch| !switch.simulated && switch.from.as_ref() != Some(&switch.to));
+        let is_current = last_move.is_none_or(|last| last.authorised.index < logged.stamp.index);
+        (is_current && self.target() == Some(&logged.sample.through)).then_some(logged)
+    }
+
+    /// The longest time from the first failure of a region to its verdict.
+    pub fn detection_time(&self, region: &RegionName) -> Duration {
+        let fall = self.service.policy.fall;
+        let slowest = self
+            .probes(region)
+            .map(|(probe, _)| {
+                probe
+                    .interval
+                    .saturating_mul(fall)
+                    .saturating_add(probe.timeout)
+            })
+            .max();
+        slowest.unwrap_or_default().saturating_add(VERDICT_SLACK)
+    }
+}

@@ -1,0 +1,71 @@
+//! The switches of a service that have ended, and the chain of hashes over them.
+
+use crate::state::{HISTORY, ServiceState};
+use crate::decision::seal::{Hash, Sealed};
+use crate::decision::switch::{Stamp, Switch};
+
+impl ServiceState {
+    /// Ends the open switch, because a later epoch replaces it.
+    pub(crate) fn supersede(&mut self, stamp: Stamp) {
+        if let Some(mut open) = self.open.take() {
+            open.superseded = Some(stamp);
+            self.archive(open);
+        }
+    }
+
+    /// Ends the open switch of a service that Quorate only observes, before the leader could write anything.
+    ///
+    /// The active region follows the record, which another system moves. So a switch of Quorate's own is only noted.
+    pub(crate) fn end_unwritten(&mut self, stamp: Stamp) {
+        let Some(mut open) = self.open.take() else {
+            return;
+        };
+        if open.cause.is_automatic() {
+            open.simulated = true;
+        } else {
+            open.observed = Some(stamp);
+            self.active = Some(open.to.clone());
+        }
+        self.archive(open);
+    }
+
+    /// Adds an ended switch to the history.
+    pub(crate) fn archive(&mut self, switch: Switch) {
+        if self.history.len() == HISTORY
+            && let Some(oldest) = self.history.pop_front()
+        {
+            self.anchor = Some(oldest.seal(&self.service.name, self.anchor.as_ref()).hash);
+        }
+        self.history.push_back(switch);
+    }
+
+    /// Keeps the service file with this hash, and those behind the known switches.
+    pub(crate) fn keep_file(&mut self, file: &Hash) {
+        let mut used: Vec<Hash> = self
+            .switches()
+            .map(|switch| switch.evidence.file.clone())
+            .collect();
+        used.push(file.clone());
+        self.files.insert(file.clone(), self.source.clone());
+        self.files.retain(|file, _| used.contains(file));
+    }
+
+    /// The known ended switches, sealed, the oldest first. Each is sealed when the iterator reaches it: together they are large.
+    pub fn chain(&self) -> impl Iterator<Item = Sealed> {
+        self.history
+            .iter()
+            .scan(self.anchor.clone(), |previous, switch| {
+                let sealed = switch.seal(&self.service.name, previous.as_ref());
+                *previous = Some(sealed.hash.clone());
+                Some(sealed)
+            })
+    }
+
+    /// The hash of the last ended switch; `None` if there was none.
+    pub fn head(&self) -> Option<Hash> {
+        self.chain()
+            .last()
+            .map(|last| last.hash)
+            .or_else(|| self.anchor.clone())
+    }
+}

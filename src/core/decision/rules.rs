@@ -1,0 +1,153 @@
+//! The rules that a switch must pass: their names and what each one answers.
+//!
+//! An automatic switch needs every rule that applies to it. An operator may override a rule, but only by its name.
+//! [`State::check_rules`](crate::state::State::check_rules) checks them.
+
+use std::{fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::names::{LogTime, stored_as_text};
+use crate::decision::sentence::{Sentence};
+use crate::model::text::{clip};
+
+macro_rules! rules {
+    ($($(#[$doc:meta])* $rule:ident = $word:literal,)*) => {
+        /// The rules by name.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(try_from = "String", into = "String")]
+        pub enum Rule {
+            $($(#[$doc])* $rule,)*
+        }
+
+        impl Rule {
+            /// Every rule.
+            pub const ALL: &[Self] = &[$(Self::$rule,)*];
+
+            /// Its name.
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$rule => $word,)*
+                }
+            }
+        }
+    };
+}
+
+rules! {
+    /// A quorum of sites reports the active region as down.
+    ActiveDown = "active-down",
+    /// A quorum of sites reports the candidate as up.
+    CandidateUp = "candidate-up",
+    /// Neither the service nor the cluster is frozen.
+    Frozen = "frozen",
+    /// The candidate has been up long enough, see `steady`.
+    Steady = "steady",
+    /// Nobody gave the record values of no region. Only an operator's switch checks this; the leader never overwrites them.
+    Drift = "drift",
+    /// The policy allows an automatic failback.
+    Failback = "failback",
+    /// No maintenance window is open.
+    Window = "window",
+    /// The candidate's replica of the table is active.
+    GateReplica = "gate:dynamodb-replica",
+    /// The candidate's replica does not lag too far behind.
+    GateLag = "gate:dynamodb-lag",
+}
+
+impl Rule {
+    /// Whether it is a condition on the candidate's data.
+    pub fn is_gate(self) -> bool {
+        matches!(self, Self::GateReplica | Self::GateLag)
+    }
+
+    /// Whether another candidate could pass it.
+    pub(crate) fn is_about_candidate(self) -> bool {
+        matches!(
+            self,
+            Self::CandidateUp | Self::Steady | Self::GateReplica | Self::GateLag
+        )
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// A text that is not the name of a rule.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a rule; the rules are {list}", list = Rule::ALL.iter().map(|rule| rule.as_str()).collect::<Vec<_>>().join(", "))]
+pub struct UnknownRule(String);
+
+impl FromStr for Rule {
+    type Err = UnknownRule;
+    fn from_str(text: &str) -> Result<Self, UnknownRule> {
+        let rule = Self::ALL.iter().find(|rule| rule.as_str() == text);
+        rule.copied().ok_or_else(|| UnknownRule(clip(text, 40)))
+    }
+}
+
+stored_as_text!(Rule, UnknownRule);
+
+/// What a rule says about a switch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RuleOutcome {
+    /// It allows the switch.
+    Pass,
+    /// It blocks the switch.
+    Fail,
+    /// Too little is known; the policy decides whether that blocks the switch.
+    Unknown,
+}
+
+/// A rule's answer for one switch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleResult<R = Rule> {
+    pub rule: R,
+    pub outcome: RuleOutcome,
+    /// The measured value: `4 m 12 s left`.
+    pub detail: Sentence,
+    /// The log time at which it passes, if time alone is enough.
+    pub clears_at: Option<LogTime>,
+    /// It does not pass, but the operator named it, or the policy accepts the unknown or limits how long a gate holds.
+    pub overridden: bool,
+}
+
+impl RuleResult {
+    pub(crate) fn new(rule: Rule, passes: bool, detail: Sentence) -> Self {
+        let outcome = if passes {
+            RuleOutcome::Pass
+        } else {
+            RuleOutcome::Fail
+        };
+        Self {
+            rule,
+            outcome,
+            detail,
+            clears_at: None,
+            overridden: false,
+        }
+    }
+
+    pub(crate) fn unknown(rule: Rule, detail: Sentence) -> Self {
+        Self {
+            outcome: RuleOutcome::Unknown,
+            ..Self::new(rule, false, detail)
+        }
+    }
+
+    /// Whether it lets the switch through.
+    pub fn permits(&self) -> bool {
+        self.outcome == RuleOutcome::Pass || self.overridden
+    }
+}
+
+/// A rule's answer, and when it could let the switch through.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleForecast {
+    pub result: RuleResult,
+    /// The earliest instant at which it could pass. `None` if it passes already, or waits for a person or an event.
+    pub forecast: Option<LogTime>,
+}

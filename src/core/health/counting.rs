@@ -1,0 +1,217 @@
+//! From reports to verdicts: whose opinion counts, and for how long.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::state::{ServiceState, State};
+use crate::model::names::{EndpointId, NodeId, RegionName, Site};
+use crate::health::opinion::{LoggedRun, NodeObservations, Opinion};
+use crate::health::report::Outcome;
+use crate::sabotage::Sabotage;
+use crate::model::service::{Probe, Quorum};
+use crate::health::verdict::{CurrentVerdict, Tally};
+
+impl State {
+    /// Counts the sites' opinions on a region.
+    pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
+        Tally::count(
+            &self.site_opinions(service, region),
+            service.service.policy.quorum,
+        )
+    }
+
+    /// Counts how each site saw the region last. An opinion changes only after several equal results; this shows earlier that a
+    /// region is coming back, or that a candidate begins to fail.
+    pub(crate) fn latest_results(&self, service: &ServiceState, region: &RegionName) -> Tally {
+        let latest = |run: &LoggedRun| {
+            if run.outcome == Outcome::Pass {
+                Opinion::Up
+            } else {
+                Opinion::Down
+            }
+        };
+        Tally::count(
+            &self.opinions_by_site(service, region, latest),
+            Quorum::Majority,
+        )
+    }
+
+    /// The opinion of each site of the electorate on a region.
+    pub fn site_opinions(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeMap<&Site, Opinion> {
+        self.opinions_by_site(service, region, |run| run.opinion)
+    }
+
+    fn opinions_by_site(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+        opinion: impl Fn(&LoggedRun) -> Opinion + Copy,
+    ) -> BTreeMap<&Site, Opinion> {
+        let mut by_site: BTreeMap<&Site, Vec<Opinion>> = BTreeMap::new();
+        for (node, site) in &self.voters {
+            // A silent site stays in the electorate.
+            if Sabotage::QuorumOfReachable.active() && self.current_observations(*node).is_none() {
+                continue;
+            }
+            by_site
+                .entry(site)
+                .or_default()
+                .push(self.opinion_of(*node, service, region, opinion));
+        }
+        by_site
+            .into_iter()
+            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+            .collect()
+    }
+
+    /// One node's opinion on a region. It is unknown unless the node reported in this term, is not blind, and the report is
+    /// fresh (invariants 3 and 4).
+    pub fn node_opinion(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Opinion {
+        self.opinion_of(node, service, region, |run| run.opinion)
+    }
+
+    fn opinion_of(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+        opinion: impl Fn(&LoggedRun) -> Opinion,
+    ) -> Opinion {
+        let (Some(observations), Some(site)) =
+            (self.current_observations(node), self.voters.get(&node))
+        else {
+            return Opinion::Unknown;
+        };
+        let formed = |id: EndpointId, probe: &Probe| {
+            let is_fresh =
+                self.is_fresh(observations, service, probe) || Sabotage::ExpiredOpinions.active();
+            observations
+                .runs
+                .get(&id)
+                .filter(|_| is_fresh)
+                .map_or(Opinion::Unknown, &opinion)
+        };
+        Opinion::from_probes(
+            service
+                .probes(region)
+                .map(|(_, id)| self.endpoint_opinion(site, *id, formed)),
+        )
+    }
+
+    /// A node's observations, unless they are of an earlier term or the node is blind.
+    pub fn current_observations(&self, node: NodeId) -> Option<&NodeObservations> {
+        let observations = self.observations.get(&node)?;
+        let is_of_this_term =
+            observations.term == self.position.term || Sabotage::KeepOpinions.active();
+        (is_of_this_term && observations.blind.is_none()).then_some(observations)
+    }
+
+    /// The dependencies that any site sees failing in a region.
+    pub fn failing_dependencies(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> BTreeSet<&str> {
+        let mut failing = BTreeSet::new();
+        for observations in self
+            .voters
+            .keys()
+            .filter_map(|node| self.current_observations(*node))
+        {
+            for (probe, id) in service.probes(region) {
+                let run = observations
+                    .runs
+                    .get(id)
+                    .filter(|_| self.is_fresh(observations, service, probe));
+                failing.extend(
+                    run.into_iter()
+                        .flat_map(|run| &run.dependencies)
+                        .map(String::as_str),
+                );
+            }
+        }
+        failing
+    }
+
+    /// Whether a node reported recently enough for its observation of this probe to count.
+    fn is_fresh(
+        &self,
+        observations: &NodeObservations,
+        service: &ServiceState,
+        probe: &Probe,
+    ) -> bool {
+        self.log_time <= observations.received_at.after(service.ttl(probe))
+    }
+
+    /// Counts every region again.
+    pub(crate) fn refresh_verdicts(&mut self) {
+        let mut changes = vec![];
+        for (name, service) in &self.services {
+            for region in &service.service.regions {
+                let verdict = self.tally(service, &region.name).verdict();
+                if service
+                    .verdicts
+                    .get(&region.name)
+                    .is_none_or(|current| current.verdict != verdict)
+                {
+                    changes.push((name.clone(), region.name.clone(), verdict));
+                }
+            }
+        }
+        for (name, region, verdict) in changes {
+            if let Some(service) = self.services.get_mut(&name) {
+                let before = service.verdicts.get(&region);
+                let current = CurrentVerdict::after(before, verdict, self.log_time);
+                service.verdicts.insert(region, current);
+            }
+        }
+    }
+
+    /// The shortest and the longest time for which an observation counts.
+    pub(crate) fn ttl_range(&self) -> (Duration, Duration) {
+        let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
+        for service in self.services.values() {
+            for probe in service
+                .service
+                .regions
+                .iter()
+                .flat_map(|region| &region.probes)
+            {
+                let ttl = service.ttl(probe);
+                (shortest, longest) = (shortest.min(ttl), longest.max(ttl));
+            }
+        }
+        (shortest, longest)
+    }
+
+    /// The nodes whose observations are all fresh. `None` if only a part of some node's observations is.
+    ///
+    /// While this set stays the same and no run changes, no opinion changes either. That spares the count of every region at
+    /// every heartbeat.
+    pub(crate) fn fresh_nodes(
+        &self,
+        (shortest, longest): (Duration, Duration),
+    ) -> Option<BTreeSet<NodeId>> {
+        let mut fresh = BTreeSet::new();
+        for node in self.voters.keys() {
+            let Some(observations) = self.current_observations(*node) else {
+                continue;
+            };
+            if self.log_time <= observations.received_at.after(shortest) {
+                fresh.insert(*node);
+            } else if self.log_time <= observations.received_at.after(longest) {
+                return None;
+            }
+        }
+        Some(fresh)
+    }
+}

@@ -1,0 +1,408 @@
+//! Which probes there are, and which of them have proved themselves.
+//!
+//! A probe with a typing error fails everywhere, although the region is healthy. So a site's failures count only after the probe
+//! has passed from that site. An edited probe follows the one that it replaces until a quorum of sites has seen it pass: the
+//! region is down only if both fail. If the region's address changes with the probe, the old one says nothing, and failures count at once.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use crate::state::{EndpointState, ServiceState, State};
+use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
+use crate::health::opinion::{Opinion, Thresholds};
+use crate::health::report::{Catalogue, Endpoint, Outcome, Run};
+use crate::sabotage::Sabotage;
+use crate::model::service::{Probe, Service};
+
+/// A node that has not reported for this long counts as silent.
+const SILENT: Duration = Duration::from_secs(10);
+/// How many reasons are named why a service is not protected.
+const NAMED_REASONS: usize = 3;
+
+impl EndpointState {
+    /// Whether the probe has passed from a majority of the sites.
+    fn is_proven(&self, sites: &BTreeSet<Site>) -> bool {
+        let passed = sites
+            .iter()
+            .filter(|site| !self.unproven.contains(*site))
+            .count();
+        passed * 2 > sites.len()
+    }
+}
+
+impl State {
+    /// Whether all nodes of a site report, and none of them is blind.
+    fn sees(&self, site: &Site) -> bool {
+        let nodes = self
+            .voters
+            .iter()
+            .filter(|(_, node_site)| *node_site == site);
+        nodes.into_iter().all(|(node, _)| {
+            let observations = self.current_observations(*node);
+            observations.is_some_and(|seen| self.log_time.since(seen.received_at) < SILENT)
+        })
+    }
+
+    /// A warning if so many sites are silent or blind that the rest cannot reach a verdict on the region.
+    pub fn too_few_sites_warning(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Option<String> {
+        let (sites, needed) = (self.sites(), self.tally(service, region).needed);
+        let seeing = sites.iter().filter(|site| self.sees(site)).count();
+        let is_enough = u32::try_from(seeing).map_or(true, |seeing| seeing >= needed);
+        let sites = sites.len();
+        (!is_enough).then(|| {
+            format!("only {seeing} of {sites} sites report probe results, and {needed} must agree")
+        })
+    }
+
+    /// Every endpoint that the nodes must probe.
+    pub fn catalogue(&self) -> Catalogue {
+        let mut endpoints = Vec::with_capacity(self.endpoints.len());
+        for (id, endpoint) in &self.endpoints {
+            let Some(service) = self.services.get(&endpoint.service) else {
+                continue;
+            };
+            let policy = &service.service.policy;
+            endpoints.push(Endpoint {
+                id: *id,
+                service: endpoint.service.clone(),
+                region: endpoint.region.clone(),
+                other_regions: service.service.regions_beside(&endpoint.region),
+                confirm_interval: policy.confirm_interval(&endpoint.probe),
+                probe: endpoint.probe.clone(),
+                report_threshold: policy.fall.max(policy.rise),
+            });
+        }
+        Catalogue { endpoints }
+    }
+
+    /// The endpoints that have just begun to fail, in services with `confirm`. All nodes should probe them at once.
+    pub fn unconfirmed_failures(&self) -> BTreeSet<EndpointId> {
+        let quick = self
+            .services
+            .values()
+            .filter(|service| service.service.policy.confirm.is_some());
+        let endpoints = quick.flat_map(|service| {
+            service
+                .endpoints
+                .iter()
+                .flatten()
+                .map(move |id| (service, id))
+        });
+        let is_unconfirmed = |(service, id): &(&ServiceState, &EndpointId)| {
+            let mut runs = self
+                .observations
+                .values()
+                .filter_map(|node| node.runs.get(*id));
+            let recent = self
+                .endpoints
+                .get(*id)
+                .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
+            runs.any(|run| {
+                let is_young =
+                    run.count < service.service.policy.fall && self.log_time.since(run.at) < recent;
+                run.outcome == Outcome::Fail && is_young
+            })
+        };
+        endpoints
+            .filter(is_unconfirmed)
+            .map(|(_, id)| *id)
+            .collect()
+    }
+
+    /// Checks that the parts fit together, as they do in every state that `apply` built. A state from a file or from the network
+    /// must pass before it is used.
+    ///
+    /// # Errors
+    /// What does not fit.
+    pub fn check(&self) -> Result<(), String> {
+        let mut used = BTreeSet::new();
+        for (name, state) in &self.services {
+            let probes = state
+                .service
+                .regions
+                .iter()
+                .map(|region| region.probes.len());
+            if state.service.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
+                return Err(format!("service `{name}` does not fit its own endpoints"));
+            }
+            for region in &state.service.regions {
+                for (probe, id) in state.probes(&region.name) {
+                    let fits = |found: &&EndpointState| {
+                        (&found.service, &found.region, &found.probe) == (name, &region.name, probe)
+                    };
+                    let Some(endpoint) = self.endpoints.get(id).filter(fits) else {
+                        return Err(format!(
+                            "an endpoint of service `{name}` belongs to another probe"
+                        ));
+                    };
+                    used.insert(*id);
+                    used.extend(endpoint.replaces);
+                }
+            }
+        }
+        if !used.iter().eq(self.endpoints.keys()) {
+            return Err("an endpoint belongs to no service".to_owned());
+        }
+        match self.endpoints.last_key_value() {
+            Some((last, _)) if last.0 >= self.next_endpoint => {
+                Err("an endpoint's number would be given twice".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Numbers the endpoints of a new service file. An unchanged probe keeps its number and with it its runs.
+    pub(crate) fn number_endpoints(
+        &mut self,
+        before: Option<&ServiceState>,
+        service: &Service,
+    ) -> Vec<Vec<EndpointId>> {
+        let sites = self.sites();
+        let mut numbers = Vec::with_capacity(service.regions.len());
+        for region in &service.regions {
+            let mut old: Vec<(&Probe, EndpointId)> = before
+                .into_iter()
+                .flat_map(|before| before.probes(&region.name))
+                .map(|(probe, id)| (probe, *id))
+                .collect();
+            let first = old.first().map(|(_, id)| *id);
+            let mut ids = vec![None; region.probes.len()];
+            for (id, probe) in ids.iter_mut().zip(&region.probes) {
+                if let Some(i) = old.iter().position(|(known, _)| *known == probe) {
+                    *id = Some(old.remove(i).1);
+                }
+            }
+            // What the old probes say of an old address does not hold for the new one. Its failures count at once.
+            let has_moved = before
+                .and_then(|before| before.service.region(&region.name))
+                .is_some_and(|old| old.values != region.values);
+            // The rest was edited or added. An added probe follows one that the region had.
+            let mut edited = old.into_iter().map(|(_, id)| id);
+            let mut new_ids = Vec::with_capacity(ids.len());
+            for (id, probe) in ids.into_iter().zip(&region.probes) {
+                let id = id.unwrap_or_else(|| {
+                    let old = edited.next().or(first).filter(|_| !has_moved);
+                    let old = old.filter(|_| !Sabotage::UnprovenProbes.active());
+                    let replaces = old.and_then(|old| self.proven_ancestor(old, &sites));
+                    let id = EndpointId(self.next_endpoint);
+                    self.next_endpoint += 1;
+                    let (service, region, probe) =
+                        (service.name.clone(), region.name.clone(), probe.clone());
+                    let counts_at_once = has_moved || Sabotage::UnprovenProbes.active();
+                    let unproven = if counts_at_once {
+                        BTreeSet::new()
+                    } else {
+                        sites.clone()
+                    };
+                    self.endpoints.insert(
+                        id,
+                        EndpointState {
+                            service,
+                            region,
+                            probe,
+                            unproven,
+                            replaces,
+                        },
+                    );
+                    id
+                });
+                new_ids.push(id);
+            }
+            numbers.push(new_ids);
+        }
+        numbers
+    }
+
+    /// The endpoint itself if it is proven, or else the one that it follows.
+    fn proven_ancestor(&self, id: EndpointId, sites: &BTreeSet<Site>) -> Option<EndpointId> {
+        let endpoint = self.endpoints.get(&id)?;
+        if endpoint.is_proven(sites) {
+            Some(id)
+        } else {
+            endpoint.replaces
+        }
+    }
+
+    /// Forgets the endpoints of a service that no probe needs any more, and their runs.
+    pub(crate) fn forget_endpoints(&mut self, name: &ServiceName) {
+        let current = self
+            .services
+            .get(name)
+            .into_iter()
+            .flat_map(|service| service.endpoints.iter().flatten().copied());
+        let current: BTreeSet<EndpointId> = current.collect();
+        let followed = current
+            .iter()
+            .filter_map(|id| self.endpoints.get(id)?.replaces)
+            .collect::<BTreeSet<_>>();
+        let observations = &mut self.observations;
+        self.endpoints.retain(|id, endpoint| {
+            let stays = endpoint.service != *name || current.contains(id) || followed.contains(id);
+            if !stays {
+                for node in observations.values_mut() {
+                    node.runs.remove(id);
+                }
+            }
+            stays
+        });
+    }
+
+    /// Notes from where probes have passed. A probe that a quorum has seen pass no longer needs the one that it replaces.
+    pub(crate) fn prove(&mut self, node: NodeId, runs: &[Run], index: u64) {
+        let Some(site) = self.voters.get(&node).cloned() else {
+            return;
+        };
+        let mut replaced = vec![];
+        for run in runs
+            .iter()
+            .filter(|run| run.outcome == Outcome::Pass || run.before.is_some())
+        {
+            let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else {
+                continue;
+            };
+            if endpoint.unproven.remove(&site) && endpoint.replaces.is_some() {
+                replaced.push(run.endpoint);
+            }
+        }
+        if replaced.is_empty() {
+            return;
+        }
+        let sites = self.sites();
+        for id in replaced {
+            let Some(endpoint) = self
+                .endpoints
+                .get_mut(&id)
+                .filter(|endpoint| endpoint.is_proven(&sites))
+            else {
+                continue;
+            };
+            endpoint.replaces = None;
+            let service = endpoint.service.clone();
+            self.forget_endpoints(&service);
+            self.catalogue_at = index;
+        }
+    }
+
+    /// Takes over a new electorate. A new site's failures count at once where a quorum of the old ones has seen the probe pass.
+    pub(crate) fn change_sites(&mut self, before: &BTreeSet<Site>) {
+        let sites = self.sites();
+        let added: Vec<&Site> = sites.difference(before).collect();
+        for endpoint in self
+            .endpoints
+            .values_mut()
+            .filter(|endpoint| !endpoint.unproven.is_empty())
+        {
+            if !endpoint.is_proven(before) {
+                endpoint.unproven.extend(added.iter().copied().cloned());
+            }
+            endpoint.unproven.retain(|site| sites.contains(site));
+        }
+    }
+
+    pub(crate) fn sites(&self) -> BTreeSet<Site> {
+        self.voters.values().cloned().collect()
+    }
+
+    /// Computes the opinions of a service again after its thresholds changed.
+    pub(crate) fn refresh_opinions(&mut self, name: &ServiceName) {
+        let Some(service) = self.services.get(name) else {
+            return;
+        };
+        let thresholds = thresholds(service);
+        for id in service.endpoints.iter().flatten() {
+            for run in self
+                .observations
+                .values_mut()
+                .filter_map(|node| node.runs.get_mut(id))
+            {
+                run.opinion = run.opinion.after(run.outcome, run.count, thresholds);
+            }
+        }
+    }
+
+    /// A site's opinion on an endpoint, where `formed` is what the runs of an endpoint say.
+    pub(crate) fn endpoint_opinion(
+        &self,
+        site: &Site,
+        id: EndpointId,
+        formed: impl Fn(EndpointId, &Probe) -> Opinion,
+    ) -> Opinion {
+        let Some(endpoint) = self.endpoints.get(&id) else {
+            return Opinion::Unknown;
+        };
+        let opinion = formed(id, &endpoint.probe);
+        if opinion == Opinion::Up || !endpoint.unproven.contains(site) {
+            return opinion;
+        }
+        let Some((old_id, old)) = endpoint
+            .replaces
+            .and_then(|id| Some((id, self.endpoints.get(&id)?)))
+        else {
+            return Opinion::Unknown;
+        };
+        match formed(old_id, &old.probe) {
+            Opinion::Up => Opinion::Up,
+            Opinion::Down if opinion == Opinion::Down && !old.unproven.contains(site) => {
+                Opinion::Down
+            }
+            Opinion::Down | Opinion::Unknown => Opinion::Unknown,
+        }
+    }
+
+    /// Why the outage of a region may not be noticed yet. A region is protected once a quorum of sites has seen its probes pass.
+    pub(crate) fn why_unnoticed(&self, service: &ServiceState) -> Option<String> {
+        let sites = self.sites();
+        let mut reasons = vec![];
+        reasons.extend(
+            service
+                .target()
+                .and_then(|active| self.too_few_sites_warning(service, active)),
+        );
+        for region in &service.service.regions {
+            for (i, (_, id)) in service.probes(&region.name).enumerate() {
+                let Some(endpoint) = self
+                    .endpoints
+                    .get(id)
+                    .filter(|endpoint| !endpoint.is_proven(&sites))
+                else {
+                    continue;
+                };
+                let runs = self
+                    .observations
+                    .values()
+                    .filter_map(|node| node.runs.get(id));
+                let failure = runs
+                    .map(|run| &run.reason)
+                    .find(|reason| !reason.is_empty());
+                let failure = failure.map_or_else(String::new, |reason| format!(": {reason}"));
+                let (number, passed) = (i + 1, sites.len() - endpoint.unproven.len());
+                let old = if endpoint.replaces.is_some() {
+                    " (the earlier probe still counts)"
+                } else {
+                    ""
+                };
+                let (region, sites) = (&region.name, sites.len());
+                reasons.push(format!(
+                    "probe {number} of {region} has passed from {passed} of {sites} sites{failure}{old}"
+                ));
+            }
+        }
+        if reasons.len() > NAMED_REASONS {
+            let others = reasons.drain(NAMED_REASONS..).len();
+            reasons.push(format!("and {others} more"));
+        }
+        (!reasons.is_empty()).then(|| reasons.join("; "))
+    }
+}
+
+/// How many equal observations in a row form an opinion on the service's regions.
+pub(crate) fn thresholds(service: &ServiceState) -> Thresholds {
+    let policy = &service.service.policy;
+    Thresholds {
+        fall: policy.fall,
+        rise: policy.rise,
+    }
+}

@@ -1,0 +1,116 @@
+//! What a rollout checks besides the probes.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::names::{GuardName};
+
+/// A check of the new region during a rollout, besides its probes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guard {
+    /// Unique in the service.
+    pub name: GuardName,
+    /// Where its result comes from.
+    pub source: GuardSource,
+    /// The time between two checks.
+    pub interval: Duration,
+    /// Whether traffic also returns when the result is unknown. Otherwise the rollout waits.
+    pub unknown_returns: bool,
+}
+
+/// Where a guard's result comes from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GuardSource {
+    /// A number in a JSON answer of the region's first HTTP endpoint.
+    Json {
+        /// Path and query, beginning with `/`.
+        path: String,
+        /// Where the number is, as a JSON pointer (RFC 6901).
+        pointer: String,
+        /// What it must not exceed.
+        limit: Limit,
+    },
+    /// A program on the node, named like the guard. Exit code 0 passes, 1 fails, and anything else is unknown.
+    Program,
+}
+
+/// The limits of a value. It passes if it is within either one, because the ratio of two small numbers means little.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limit {
+    pub most: Option<Number>,
+    /// The limit as a multiple of the old region's value.
+    pub times: Option<Number>,
+}
+
+/// A number of a service file, which is finite.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Number(pub f64);
+
+/// Validation refuses NaN, the only number that does not equal itself.
+impl Eq for Number {}
+
+impl Limit {
+    /// Compares the new region's value with the limit. `old` is needed only for `times`.
+    /// `None`: a value is not known.
+    pub fn check(
+        &self,
+        new: Result<f64, String>,
+        old: Result<f64, String>,
+    ) -> (Option<bool>, String) {
+        let checked = new.and_then(|value| {
+            let most = self
+                .most
+                .map(|Number(most)| (value <= most, format!("{value}, at most {most} allowed")));
+            match (most, self.times) {
+                (Some(checked), None) | (Some(checked @ (true, _)), Some(_)) => Ok(checked),
+                (_, times) => {
+                    let (Number(times), old) = (times.ok_or("no limit")?, old?);
+                    let detail =
+                        format!("{value}, at most {times} times the old region's {old} allowed");
+                    Ok((value <= times * old, detail))
+                }
+            }
+        });
+        match checked {
+            Ok((is_good, detail)) => (Some(is_good), detail),
+            Err(why) => (None, why),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_compared_with_a_number_or_with_the_old_region() {
+        let (most, times) = (Some(Number(0.01)), Some(Number(1.5)));
+        let both = Limit { most, times };
+        let (most, times) = (Limit { most, times: None }, Limit { most: None, times });
+        let outcome = |limit: &Limit, new, old| limit.check(new, old).0;
+        let unknown = || Err("no answer".to_owned());
+        assert_eq!(
+            most.check(Ok(0.08), unknown()),
+            (Some(false), "0.08, at most 0.01 allowed".into())
+        );
+        assert_eq!(outcome(&most, Ok(0.01), unknown()), Some(true));
+        assert_eq!(outcome(&times, Ok(180.0), Ok(120.0)), Some(true));
+        assert_eq!(outcome(&times, Ok(181.0), Ok(120.0)), Some(false));
+        assert_eq!(outcome(&times, Ok(181.0), unknown()), None);
+        assert_eq!(outcome(&most, unknown(), Ok(1.0)), None);
+        assert_eq!(
+            outcome(&both, Ok(0.01), Ok(0.0)),
+            Some(true),
+            "the old region has no traffic any more"
+        );
+        assert_eq!(outcome(&both, Ok(0.02), Ok(0.02)), Some(true));
+        assert_eq!(outcome(&both, Ok(0.02), Ok(0.01)), Some(false));
+        assert_eq!(
+            outcome(&most, Ok(f64::NAN), Ok(1.0)),
+            Some(false),
+            "never good by accident"
+        );
+    }
+}

@@ -1,0 +1,9 @@
+//! What an operator configures, and the names that everything else is keyed by.
+
+pub(crate) mod effect;
+pub(crate) mod guard;
+pub(crate) mod names;
+pub(crate) mod record;
+pub(crate) mod service;
+pub(crate) mod text;
+pub(crate) mod window;

@@ -1,0 +1,361 @@
+//! A validated service: what fails over as one.
+//!
+//! [`Draft::validate`](crate::validate::Draft::validate) is the only way to a [`Service`]. The state checks only the times in it again,
+//! because a time that is too long would stop every node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::guard::{Guard};
+use crate::model::names::{RegionName, ServiceName};
+use crate::model::record::{DomainName, Record, RecordType, RecordValue, RrSet};
+use crate::model::window::{Window};
+
+/// The longest time that a service file may name.
+pub const LONGEST_TIME: Duration = Duration::from_hours(366 * 24);
+
+/// Records, regions in order of preference, and a policy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Service {
+    /// Unique in the cluster.
+    pub name: ServiceName,
+    /// What a switch changes; at least one, no two for the same provider, name and type.
+    pub records: Vec<Record>,
+    /// At least two, in order of preference, each with values for every record.
+    pub regions: Vec<Region>,
+    /// When to switch.
+    pub policy: Policy,
+    /// What a rollout checks besides the probes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guards: Vec<Guard>,
+    /// Decide as always, but write nothing: `mode = "observe"`. Another system moves the records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub observe_only: bool,
+}
+
+impl Service {
+    /// The region of that name.
+    pub fn region(&self, name: &RegionName) -> Option<&Region> {
+        self.regions.iter().find(|region| region.name == *name)
+    }
+
+    /// The tables of the regions that have one.
+    pub fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.regions
+            .iter()
+            .filter_map(|region| region.dynamodb.as_ref())
+    }
+
+    /// The names of all regions but this one.
+    pub fn regions_beside(&self, name: &RegionName) -> Vec<RegionName> {
+        self.regions
+            .iter()
+            .map(|region| region.name.clone())
+            .filter(|other| other != name)
+            .collect()
+    }
+
+    /// The values and TTL of `record` while `region` is active.
+    pub fn rrset(&self, record: &Record, region: &Region) -> Option<RrSet> {
+        let values = region.values.get(&record.rtype)?.clone();
+        Some(RrSet {
+            ttl: record.ttl,
+            values,
+        })
+    }
+
+    /// The records whose fences both services would write. A name at a provider has one fence, whatever the types of its records,
+    /// and that fence carries the epochs of one service.
+    pub fn conflicts<'s>(&'s self, other: &'s Self) -> impl Iterator<Item = RecordConflict<'s>> {
+        self.records
+            .iter()
+            .enumerate()
+            .filter_map(|(index, record)| {
+                let has_same_fence = |other: &&Record| {
+                    (&other.provider, &other.name) == (&record.provider, &record.name)
+                };
+                Some(RecordConflict {
+                    index,
+                    record,
+                    other: other.records.iter().find(has_same_fence)?,
+                })
+            })
+    }
+}
+
+/// A record of one service that shares its fence with a record of another.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordConflict<'s> {
+    /// The place of the record in its service.
+    pub index: usize,
+    pub record: &'s Record,
+    /// The record of the other service.
+    pub other: &'s Record,
+}
+
+/// One deployment of the service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Region {
+    /// Unique in the service.
+    pub name: RegionName,
+    /// The values that the service's records take, by type.
+    pub values: BTreeMap<RecordType, BTreeSet<RecordValue>>,
+    /// The checks of the region, at least one. It is up when all pass, and down when one fails.
+    pub probes: Vec<Probe>,
+    /// The table whose replica must be active here before traffic comes.
+    pub dynamodb: Option<Table>,
+}
+
+/// A DynamoDB table in one AWS region.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Table {
+    pub table: String,
+    /// The AWS region's name.
+    pub region: String,
+}
+
+/// `sessions in eu-west-3`
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in {}", self.table, self.region)
+    }
+}
+
+/// A repeated check of one endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probe {
+    /// From the start of one probe to the start of the next.
+    pub interval: Duration,
+    /// How long an answer may take, in all; less than the interval.
+    pub timeout: Duration,
+    /// Shared, because the service, its endpoint, the catalogue and the schedule each have the probe.
+    pub check: Arc<Check>,
+}
+
+/// The address of a probe.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    /// A host name or an address (IPv6 without brackets).
+    pub host: String,
+    pub port: u16,
+}
+
+/// `host:port`
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port } = self;
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
+    }
+}
+
+/// The kinds of probe.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Check {
+    Http(HttpCheck),
+    Tcp(TcpCheck),
+    Dns(DnsCheck),
+    /// The standard gRPC health check (`grpc.health.v1.Health/Check`).
+    Grpc(GrpcCheck),
+    /// A consistent read of one item.
+    Dynamodb(DynamodbCheck),
+}
+
+impl Check {
+    /// Where the probe connects to, if the service file says so.
+    pub fn target(&self) -> Option<&Target> {
+        match self {
+            Self::Http(check) => Some(&check.target),
+            Self::Tcp(check) => Some(&check.target),
+            Self::Dns(check) => Some(&check.target),
+            Self::Grpc(check) => Some(&check.target),
+            Self::Dynamodb(_) => None,
+        }
+    }
+}
+
+/// TLS options of a probe.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tls {
+    /// The name to send and to verify: by default the Host header, else the target's host.
+    pub server_name: String,
+    /// Accept a certificate that does not verify (the expiry is still checked).
+    pub insecure: bool,
+    /// The certificate must be valid for at least this long.
+    pub min_validity: Duration,
+}
+
+/// An HTTP request. It passes when everything that is configured matches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpCheck {
+    /// Where to connect.
+    pub target: Target,
+    /// `Some` for https.
+    pub tls: Option<Tls>,
+    /// The Host header (and `:authority`); the target's when `None`.
+    pub host: Option<String>,
+    /// Path and query, beginning with `/`.
+    pub path: String,
+    /// `GET` or `HEAD`.
+    pub method: String,
+    /// The status codes that pass.
+    pub statuses: BTreeSet<u16>,
+    /// JSON pointers (RFC 6901) into the body, each with the value that it must have.
+    pub json: BTreeMap<String, Scalar>,
+    /// Response headers (lower-case name) and the value that each must have.
+    pub headers: BTreeMap<String, String>,
+    /// What the body must contain.
+    pub body: Option<String>,
+    /// How many redirects to follow within the same host; 0 by default.
+    pub redirects: u8,
+}
+
+/// A JSON scalar.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Scalar {
+    Bool(bool),
+    Integer(i64),
+    Text(String),
+}
+
+/// A TCP connection. It passes when it is made and, if configured, the answer contains the text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TcpCheck {
+    /// Where to connect.
+    pub target: Target,
+    /// The text to send first.
+    pub send: Option<String>,
+    /// What the first 64 KiB of the answer must contain.
+    pub expect: Option<String>,
+}
+
+/// A DNS query. It passes when the server answers NOERROR and, if configured, with exactly these values.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DnsCheck {
+    pub target: Target,
+    pub name: DomainName,
+    pub rtype: RecordType,
+    /// The expected answer; if empty, any answer with a value passes.
+    pub values: BTreeSet<RecordValue>,
+}
+
+/// A gRPC health check. It passes when the service is SERVING.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrpcCheck {
+    /// Where to connect.
+    pub target: Target,
+    /// `Some` for TLS.
+    pub tls: Option<Tls>,
+    /// The service asked for; empty for the server as a whole.
+    pub service: String,
+}
+
+/// A read of one item. It passes when the table answers, whether or not the item exists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DynamodbCheck {
+    pub table: Table,
+    /// The whole key, by attribute.
+    pub key: BTreeMap<String, Scalar>,
+}
+
+/// When the cluster switches a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// Consecutive failures that make a site's opinion down.
+    pub fall: u32,
+    /// How long `fall` failures take when the sites probe faster to confirm one; `None`: the probes keep their
+    /// intervals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirm: Option<Duration>,
+    /// Consecutive successes that make a site's opinion up.
+    pub rise: u32,
+    /// How many sites must agree.
+    pub quorum: Quorum,
+    /// How long a region that came back must stay up before it may take over. It grows with each switch, see `steady`.
+    pub steady: Duration,
+    /// Whether traffic returns to a preferred region automatically.
+    pub failback: Failback,
+    /// For how long (in log time) an observation counts; `None`: three intervals and a timeout of the probe.
+    pub opinion_ttl: Option<Duration>,
+    /// How far the candidate's table may lag behind (gate `dynamodb-lag`).
+    pub max_replication_lag: Option<Duration>,
+    /// What to do when a gate has too little data.
+    pub gate_unknown: GateUnknown,
+    /// For how long after the verdict a gate holds a failover; `None`: until it passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_gate_hold: Option<Duration>,
+    /// What to do about a record that was changed outside Quorate.
+    pub drift: DriftPolicy,
+    /// How often the leader compares provider and state.
+    pub reconcile: Duration,
+    /// Maintenance windows, in which no automatic switch happens.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<Window>,
+    /// When to fail over and back for real, although everything is healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub practice: Option<Practice>,
+}
+
+/// A weekly practice.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Practice {
+    /// When it may begin.
+    pub window: Window,
+    /// Who enabled it, as in that person's certificate.
+    pub by: String,
+}
+
+impl Policy {
+    /// The time between two probes while no site knows yet whether a failure lasts.
+    pub fn confirm_interval(&self, probe: &Probe) -> Duration {
+        let steps = self.fall.saturating_sub(1).max(1);
+        self.confirm.map_or(probe.interval, |confirm| {
+            probe.interval.min(confirm / steps)
+        })
+    }
+}
+
+/// How many sites of the electorate must agree on a verdict. Never less than a majority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Quorum {
+    /// More than half of the sites.
+    Majority,
+    /// This many, or a majority if that is more.
+    AtLeast(u32),
+    All,
+}
+
+/// Who moves traffic back to a preferred region.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Failback {
+    /// An operator.
+    Manual,
+    /// The cluster, once the region has been up for long.
+    Automatic,
+}
+
+/// What an automatic switch does when a gate has too little data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GateUnknown {
+    /// It waits.
+    Hold,
+    /// It goes on as if the gate passed.
+    Pass,
+}
+
+/// What the leader does about drift.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DriftPolicy {
+    /// Reports it and changes nothing.
+    Alarm,
+    /// Writes the committed values again, under a new epoch.
+    Correct,
+}

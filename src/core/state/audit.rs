@@ -1,0 +1,384 @@
+//! The audit log: every administrative action, with the name in the certificate and the outcome.
+//!
+//! It is part of the state, so it is replicated, survives snapshots, and is the same on every node (invariant 8). Refused
+//! actions are in it too. Most actions are carried out by the log itself and take one entry. Consensus carries out membership
+//! changes and transfers of leadership. Each of those is logged before it is attempted, and its entry gets the outcome later.
+//! If the leader changes meanwhile, its successor logs the outcome.
+//!
+//! What is absent on purpose: reads, automatic switches (those have their own evidence), and calls that a
+//! certificate has no right to make. Anybody could send those without end, so the node that denied one writes a log line.
+
+use std::{collections::VecDeque, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::names::{Epoch, NodeId, RegionName, ServiceName, Site};
+use crate::state::refusal::{Refusal};
+use crate::state::revocation::{Holder};
+use crate::rollout::plan::{RolloutChange, RolloutPlan};
+use crate::decision::switch::{Stamp};
+
+/// How many entries are kept; the oldest go first.
+pub const AUDIT_LIMIT: usize = 1000;
+/// The longest reason of an outcome, in bytes.
+const REASON_LIMIT: usize = 500;
+
+/// The person who asked, by certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Actor {
+    pub name: String,
+    pub role: String,
+}
+
+impl Actor {
+    /// The cluster itself, when a leader that cannot write hands over. No certificate has this role.
+    pub fn cluster() -> Self {
+        Self {
+            name: "quorate".to_owned(),
+            role: "cluster".to_owned(),
+        }
+    }
+}
+
+/// A change of members or of the leader. Consensus carries it out, not the state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MembershipChange {
+    /// Forms the cluster from these members.
+    Init {
+        /// Their numbers, sites and addresses.
+        members: Vec<(NodeId, Site, String)>,
+    },
+    /// Adds a learner.
+    Add {
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    /// Makes a learner a voter.
+    Promote { id: NodeId },
+    /// Removes a member.
+    Remove { id: NodeId },
+    /// Replaces a member by a new one.
+    Replace {
+        old: NodeId,
+        id: NodeId,
+        site: Site,
+        address: String,
+    },
+    /// Transfers leadership to a voter.
+    Transfer {
+        to: NodeId,
+        /// Why the old leader handed over by itself; empty if a person asked for it.
+        reason: String,
+    },
+}
+
+/// What an operator asked for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuditAction {
+    /// Apply a service file.
+    ApplyService {
+        service: ServiceName,
+        /// The removed and added lines of the file; empty for a new service.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        changes: String,
+    },
+    /// Remove a service.
+    RemoveService { service: ServiceName },
+    /// Switch by hand.
+    Switch {
+        service: ServiceName,
+        to: RegionName,
+        epoch: Epoch,
+        /// The names that the rules had then.
+        overrides: Vec<String>,
+        reason: String,
+    },
+    /// Abort the open switch.
+    Abort {
+        service: ServiceName,
+        /// The region to go back to.
+        to: RegionName,
+        epoch: Epoch,
+        reason: String,
+    },
+    /// Start, pause or resume a rollout.
+    Rollout {
+        service: ServiceName,
+        change: RolloutChange,
+    },
+    /// Stop automatic switches.
+    Freeze {
+        /// The service; `None` for all.
+        service: Option<ServiceName>,
+        reason: String,
+    },
+    /// Allow automatic switches again.
+    Unfreeze {
+        /// The service; `None` for all.
+        service: Option<ServiceName>,
+    },
+    /// Change the members or the leader.
+    Membership(MembershipChange),
+    /// Restore the cluster on one node, from a backup or that node's state. A person asks for it on that node's machine.
+    RestoreCluster {
+        node: NodeId,
+        /// Where the state came from, in words.
+        source: String,
+        reason: String,
+    },
+    /// Refuse somebody's certificates.
+    Revoke { holder: Holder, reason: String },
+    /// Accept them again.
+    Reinstate { holder: Holder },
+}
+
+/// How an action ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuditOutcome {
+    /// It was about to be attempted; how it ended is not known here.
+    Started,
+    /// It took effect.
+    Done,
+    /// There was nothing to change.
+    Unchanged,
+    /// Consensus refused it. Nothing changed.
+    Refused(String),
+    /// It may or may not have taken effect.
+    Unknown(String),
+    /// The state refused it. Nothing changed.
+    Forbidden(Refusal),
+}
+
+/// One action.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditEntry {
+    /// When it was applied; the index identifies the entry.
+    pub at: Stamp,
+    pub by: Actor,
+    pub action: AuditAction,
+    pub outcome: AuditOutcome,
+    /// When it ended, if that was logged later.
+    pub ended: Option<Stamp>,
+}
+
+/// The audit log, the oldest entry first.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Audit {
+    /// At most [`AUDIT_LIMIT`].
+    pub entries: VecDeque<AuditEntry>,
+    /// How many older entries were dropped.
+    pub forgotten: u64,
+}
+
+impl Audit {
+    /// Whether nothing was ever recorded.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.forgotten == 0
+    }
+
+    pub(crate) fn record(
+        &mut self,
+        at: Stamp,
+        by: &Actor,
+        action: AuditAction,
+        outcome: AuditOutcome,
+    ) {
+        if self.entries.len() == AUDIT_LIMIT {
+            self.entries.pop_front();
+            self.forgotten += 1;
+        }
+        self.entries.push_back(AuditEntry {
+            at,
+            by: by.clone(),
+            action,
+            outcome: outcome.bounded(),
+            ended: None,
+        });
+    }
+
+    /// The membership changes that leaders of terms before `term` announced, and whose outcome is not logged.
+    pub fn unfinished_changes(&self, term: u64) -> Vec<(u64, MembershipChange)> {
+        let unfinished =
+            |entry: &&AuditEntry| entry.at.term < term && entry.outcome == AuditOutcome::Started;
+        let change = |entry: &AuditEntry| match &entry.action {
+            AuditAction::Membership(change) => Some((entry.at.index, change.clone())),
+            _ => None,
+        };
+        self.entries
+            .iter()
+            .filter(unfinished)
+            .filter_map(change)
+            .collect()
+    }
+
+    /// Records how the action of entry `started` ended. False if the entry is gone or has its outcome already.
+    pub(crate) fn record_end(&mut self, at: Stamp, started: u64, outcome: AuditOutcome) -> bool {
+        let is_open = |entry: &&mut AuditEntry| {
+            entry.at.index == started && entry.outcome == AuditOutcome::Started
+        };
+        let Some(entry) = self.entries.iter_mut().rev().find(is_open) else {
+            return false;
+        };
+        entry.outcome = outcome.bounded();
+        entry.ended = Some(at);
+        true
+    }
+}
+
+impl AuditOutcome {
+    fn bounded(mut self) -> Self {
+        match &mut self {
+            Self::Refused(why) | Self::Unknown(why) => {
+                why.truncate(why.floor_char_boundary(REASON_LIMIT))
+            }
+            // A service file can change many records.
+            Self::Forbidden(Refusal::Unconfirmed(effect)) => {
+                effect.answers.truncate(3);
+                effect.dropped.truncate(3);
+            }
+            _ => {}
+        }
+        self
+    }
+
+    /// The word for it in tables and JSON.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Started => "started",
+            Self::Done => "done",
+            Self::Unchanged => "unchanged",
+            Self::Refused(_) | Self::Forbidden(_) => "refused",
+            Self::Unknown(_) => "unknown",
+        }
+    }
+
+    /// Why it was refused, or is unknown; else empty.
+    pub fn why(&self) -> String {
+        match self {
+            Self::Refused(why) | Self::Unknown(why) => why.clone(),
+            Self::Forbidden(why) => why.to_string(),
+            Self::Started | Self::Done | Self::Unchanged => String::new(),
+        }
+    }
+}
+
+impl AuditAction {
+    /// The word for it in tables and JSON.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::ApplyService { .. } => "apply-service",
+            Self::RemoveService { .. } => "remove-service",
+            Self::Switch { .. } => "switch",
+            Self::Abort { .. } => "abort",
+            Self::Rollout { .. } => "rollout",
+            Self::Freeze { .. } => "freeze",
+            Self::Unfreeze { .. } => "unfreeze",
+            Self::Revoke { .. } => "revoke",
+            Self::Reinstate { .. } => "reinstate",
+            Self::RestoreCluster { .. } => "restore-cluster",
+            Self::Membership(MembershipChange::Init { .. }) => "init-cluster",
+            Self::Membership(MembershipChange::Add { .. }) => "add-member",
+            Self::Membership(MembershipChange::Promote { .. }) => "promote-member",
+            Self::Membership(MembershipChange::Remove { .. }) => "remove-member",
+            Self::Membership(MembershipChange::Replace { .. }) => "replace-member",
+            Self::Membership(MembershipChange::Transfer { .. }) => "transfer-leadership",
+        }
+    }
+
+    /// The service; `None` for the whole cluster.
+    pub fn service(&self) -> Option<&ServiceName> {
+        match self {
+            Self::ApplyService { service, .. }
+            | Self::RemoveService { service }
+            | Self::Switch { service, .. }
+            | Self::Abort { service, .. }
+            | Self::Rollout { service, .. } => Some(service),
+            Self::Freeze { service, .. } | Self::Unfreeze { service } => service.as_ref(),
+            Self::Membership(_)
+            | Self::RestoreCluster { .. }
+            | Self::Revoke { .. }
+            | Self::Reinstate { .. } => None,
+        }
+    }
+
+    /// In the operator's words; empty if none were given.
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::Switch { reason, .. }
+            | Self::Abort { reason, .. }
+            | Self::Rollout {
+                change: RolloutChange::Start(RolloutPlan { reason, .. }),
+                ..
+            }
+            | Self::Freeze { reason, .. }
+            | Self::RestoreCluster { reason, .. }
+            | Self::Revoke { reason, .. } => reason,
+            Self::Membership(MembershipChange::Transfer { reason, .. }) => reason,
+            Self::ApplyService { .. }
+            | Self::Rollout { .. }
+            | Self::RemoveService { .. }
+            | Self::Unfreeze { .. }
+            | Self::Membership(_)
+            | Self::Reinstate { .. } => "",
+        }
+    }
+}
+
+/// The details in words: `to us-east-1 under epoch 7, overriding candidate-up`.
+impl fmt::Display for AuditAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ApplyService { changes, .. } => f.write_str(changes),
+            Self::Rollout { change, .. } => change.fmt(f),
+            Self::RemoveService { .. } => Ok(()),
+            Self::Switch {
+                to,
+                epoch,
+                overrides,
+                ..
+            } => {
+                write!(f, "to {to} under epoch {epoch}")?;
+                for (i, rule) in overrides.iter().enumerate() {
+                    write!(f, "{}{rule}", if i == 0 { ", overriding " } else { ", " })?;
+                }
+                Ok(())
+            }
+            Self::Abort { to, epoch, .. } => write!(f, "back to {to} under epoch {epoch}"),
+            Self::Freeze { service, .. } | Self::Unfreeze { service } => {
+                f.write_str(if service.is_some() {
+                    ""
+                } else {
+                    "the whole cluster"
+                })
+            }
+            Self::Membership(change) => change.fmt(f),
+            Self::RestoreCluster { node, source, .. } => {
+                write!(f, "node {node} alone, from {source}")
+            }
+            Self::Revoke { holder, .. } | Self::Reinstate { holder } => holder.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for MembershipChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Init { members } => {
+                for (i, (id, site, address)) in members.iter().enumerate() {
+                    write!(f, "{}{id}={site}@{address}", if i == 0 { "" } else { ", " })?;
+                }
+                Ok(())
+            }
+            Self::Add { id, site, address } => write!(f, "{id}={site}@{address}"),
+            Self::Promote { id } | Self::Remove { id } => write!(f, "{id}"),
+            Self::Replace {
+                old,
+                id,
+                site,
+                address,
+            } => write!(f, "{old} by {id}={site}@{address}"),
+            Self::Transfer { to, .. } => write!(f, "to {to}"),
+        }
+    }
+}

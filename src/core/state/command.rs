@@ -1,0 +1,302 @@
+//! What the log carries: a leader's proposal as a [`Command`], and the [`Response`] of the state that applied it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::state::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
+use crate::model::names::{Epoch, LogTime, NodeId, ServiceName};
+use crate::status::notice::{Topic};
+pub use crate::state::refusal::{Refusal};
+use crate::health::replication::{ReplicationSample};
+use crate::health::report::{Report};
+use crate::state::revocation::{Holder};
+use crate::rollout::plan::{RolloutChange};
+use crate::sabotage::{Sabotage};
+use crate::decision::seal::{Hash};
+use crate::decision::sentence::{Sentence};
+use crate::model::service::{Service};
+use crate::decision::switch::{Cause, Intent, NameserverLine};
+use crate::model::text::{changed_lines};
+use crate::state::version::{ClusterVersion};
+
+/// The place of an entry in the log.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// The term of the leader that appended it.
+    pub term: u64,
+    pub index: u64,
+}
+
+/// An action with the leader's stamps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Command {
+    /// The leader's log time. The state takes the maximum of this and its own, so that log time never goes back.
+    #[serde(rename = "t")]
+    pub at: LogTime,
+    /// Wall time in ms since 1970, for people and for the windows of maintenance and practice (see `window`).
+    #[serde(rename = "w")]
+    pub wall: u64,
+    #[serde(rename = "a")]
+    pub action: Action,
+}
+
+impl Command {
+    /// An action with the leader's two clocks. The state decides by log time alone.
+    #[must_use]
+    pub fn stamped(log_time: LogTime, wall: u64, action: Action) -> Self {
+        let at = if Sabotage::WallClock.active() {
+            LogTime(wall)
+        } else {
+            log_time
+        };
+        Self { at, wall, action }
+    }
+}
+
+/// What a command does. New kinds are added at the end; a kind never changes its meaning. See `version`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Moves log time and nothing else.
+    Tick,
+    /// Reports that arrived together.
+    #[serde(rename = "R")]
+    Reports(Vec<Report>),
+    /// Creates or replaces a service.
+    ApplyService {
+        /// The validated service.
+        service: Box<Service>,
+        /// The text of its file.
+        source: String,
+        /// The name in the operator's certificate.
+        by: String,
+        /// The [`digest`](crate::model::effect::Effect::digest) of the change that the operator confirmed. Any other change is refused.
+        confirmed: Hash,
+    },
+    /// Forgets a service; its record keeps its values.
+    RemoveService { service: ServiceName },
+    /// Authorises a switch.
+    Authorise(Intent),
+    /// The provider has accepted every record of the open switch.
+    Written {
+        service: ServiceName,
+        epoch: Epoch,
+        /// What the provider answered, by record.
+        receipts: BTreeMap<String, String>,
+    },
+    /// The leader has asked the nameservers. This ends the switch.
+    Observed {
+        service: ServiceName,
+        epoch: Epoch,
+        /// What they answered.
+        answers: Vec<NameserverLine>,
+    },
+    /// A switch or an adoption does not finish.
+    Stalled {
+        service: ServiceName,
+        /// Why; `None` when it goes on.
+        text: Option<String>,
+    },
+    /// The record was changed outside Quorate.
+    Drift {
+        service: ServiceName,
+        /// What the provider answers; `None` when the record is in sync again.
+        text: Option<String>,
+        /// Whether a record has values of no region.
+        is_foreign: bool,
+    },
+    /// Stops automatic switches.
+    Freeze {
+        /// The service; `None` for all.
+        service: Option<ServiceName>,
+        freeze: Freeze,
+    },
+    /// Allows automatic switches again.
+    Unfreeze {
+        /// The service; `None` for all.
+        service: Option<ServiceName>,
+    },
+    /// An administrative action, which goes into the audit log together with its outcome.
+    Audited {
+        /// Who asked for it.
+        by: Actor,
+        action: Box<Action>,
+    },
+    /// A membership change is about to be attempted. Always inside [`Action::Audited`]: it changes nothing but the audit log.
+    MembershipChangeStarted(MembershipChange),
+    /// A membership change has ended.
+    MembershipChangeEnded {
+        /// The index of the entry that announced it.
+        started: u64,
+        outcome: AuditOutcome,
+    },
+    /// Measurements of table replicas.
+    #[serde(rename = "G")]
+    ReplicationSamples(Vec<ReplicationSample>),
+    /// Refuses somebody's certificates.
+    Revoke {
+        holder: Holder,
+        /// The name in the admin's certificate.
+        by: String,
+        reason: String,
+    },
+    /// Accepts them again.
+    Reinstate { holder: Holder },
+    /// Applies newer rules from now on.
+    RaiseVersion(ClusterVersion),
+    /// Something began that people want to know.
+    NoticeBegins { topic: Topic, text: String },
+    /// It is over.
+    NoticeEnds {
+        topic: Topic,
+        /// The message for people. If it is empty, none is sent.
+        text: String,
+    },
+    /// A rollout begins, goes on or pauses.
+    Rollout {
+        service: ServiceName,
+        change: RolloutChange,
+    },
+    /// The notices up to this one were delivered to a channel.
+    NoticesDelivered {
+        /// The channel's name in the nodes' configuration.
+        channel: String,
+        up_to: u64,
+    },
+}
+
+impl Action {
+    /// The action without its [`Action::Audited`] wrapper.
+    pub fn inner(&self) -> &Self {
+        match self {
+            Self::Audited { action, .. } => action.inner(),
+            plain => plain,
+        }
+    }
+
+    /// The same by value.
+    #[must_use]
+    pub fn into_inner(self) -> Self {
+        match self {
+            Self::Audited { action, .. } => action.into_inner(),
+            plain => plain,
+        }
+    }
+
+    /// What the audit log keeps of this action; `None` if no person asked for it. `file` has the present file of each service.
+    pub(crate) fn to_audit<'f>(
+        &self,
+        file: impl Fn(&ServiceName) -> Option<&'f str>,
+    ) -> Option<AuditAction> {
+        Some(match self {
+            Self::ApplyService {
+                service, source, ..
+            } => {
+                let changes = file(&service.name)
+                    .map(|old| changed_lines(old, source))
+                    .unwrap_or_default();
+                AuditAction::ApplyService {
+                    service: service.name.clone(),
+                    changes,
+                }
+            }
+            Self::RemoveService { service } => AuditAction::RemoveService {
+                service: service.clone(),
+            },
+            Self::Authorise(Intent {
+                service,
+                epoch,
+                to,
+                cause,
+            }) => {
+                let (service, to, epoch) = (service.clone(), to.clone(), *epoch);
+                match cause {
+                    Cause::Manual {
+                        reason, overrides, ..
+                    } => {
+                        let overrides = overrides.iter().map(ToString::to_string).collect();
+                        AuditAction::Switch {
+                            service,
+                            to,
+                            epoch,
+                            overrides,
+                            reason: reason.clone(),
+                        }
+                    }
+                    Cause::Abort { reason, .. } => AuditAction::Abort {
+                        service,
+                        to,
+                        epoch,
+                        reason: reason.clone(),
+                    },
+                    _ => return None,
+                }
+            }
+            Self::Freeze { service, freeze } => AuditAction::Freeze {
+                service: service.clone(),
+                reason: freeze.reason.to_string(),
+            },
+            Self::Unfreeze { service } => AuditAction::Unfreeze {
+                service: service.clone(),
+            },
+            Self::Rollout {
+                change: RolloutChange::Complete | RolloutChange::Guard { .. },
+                ..
+            } => return None,
+            Self::Rollout { service, change } => AuditAction::Rollout {
+                service: service.clone(),
+                change: change.clone(),
+            },
+            Self::MembershipChangeStarted(change) => AuditAction::Membership(change.clone()),
+            Self::Revoke { holder, reason, .. } => AuditAction::Revoke {
+                holder: holder.clone(),
+                reason: reason.clone(),
+            },
+            Self::Reinstate { holder } => AuditAction::Reinstate {
+                holder: holder.clone(),
+            },
+            _ => return None,
+        })
+    }
+}
+
+/// Why automatic switches are stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Freeze {
+    /// The name in the operator's certificate, or `quorate`.
+    pub by: String,
+    /// In the operator's words, if it was an operator.
+    pub reason: Sentence,
+}
+
+/// What the state answers to a command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Response {
+    /// It took effect.
+    Done,
+    /// There was nothing to change.
+    Unchanged,
+    /// The reports were read.
+    Reports {
+        /// The nodes that must send a full report next, and the number that it must exceed.
+        needs_full: Vec<(NodeId, u64)>,
+    },
+    /// A switch is authorised under this epoch.
+    Authorised(Epoch),
+    /// The state forbids the command and has not changed.
+    Refused(Refusal),
+    /// A membership change is in the audit log, at this index.
+    Started(u64),
+}
+
+impl Response {
+    /// The same as an outcome for the audit log.
+    pub(crate) fn to_audit(&self) -> AuditOutcome {
+        match self {
+            Self::Done | Self::Authorised(_) | Self::Reports { .. } => AuditOutcome::Done,
+            Self::Unchanged => AuditOutcome::Unchanged,
+            Self::Started(_) => AuditOutcome::Started,
+            Self::Refused(refusal) => AuditOutcome::Forbidden(refusal.clone()),
+        }
+    }
+}

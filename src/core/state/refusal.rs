@@ -1,0 +1,105 @@
+//! Why the state refuses a command, for the operator who asked.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::effect::{Effect};
+use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
+use crate::model::record::{Record};
+use crate::health::report::{ENDPOINTS_LIMIT};
+use crate::state::revocation::{REVOCATIONS_LIMIT};
+use crate::decision::rules::{Rule};
+use crate::decision::sentence::{Sentence};
+use crate::model::text::{human_duration};
+
+/// Why the state refuses a command.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum Refusal {
+    #[error("there is no service `{0}`")]
+    NoService(ServiceName),
+    #[error("service `{service}` has no region `{region}`")]
+    NoRegion {
+        service: ServiceName,
+        region: RegionName,
+    },
+    #[error("the service's epoch is {current}, not {expected}: another switch came first")]
+    Epoch {
+        /// The current epoch that the command expected.
+        expected: Epoch,
+        /// The current epoch.
+        current: Epoch,
+    },
+    #[error("`{0}` is the active region already")]
+    AlreadyActive(RegionName),
+    #[error("rule `{rule}` blocks it: {detail}")]
+    Rule { rule: Rule, detail: Sentence },
+    /// The command is about a switch that is over, or has not come that far.
+    #[error("epoch {0} is not open")]
+    NotOpen(Epoch),
+    #[error("the switch of epoch {0} is still open: wait until it is observed")]
+    SwitchOpen(Epoch),
+    #[error("`{0}` is the active region and must stay in the service: switch away from it first")]
+    ActiveRegionRemoved(RegionName),
+    #[error("the record was changed to `{0}`, which is down, a second time in this outage")]
+    Restored(RegionName),
+    #[error("the record is adopted already")]
+    Adopted,
+    #[error("the cluster would have {0} endpoints, and the limit is {ENDPOINTS_LIMIT}")]
+    TooManyEndpoints(usize),
+    #[error("no switch is under way, epoch {0} is over: to move the service, start a switch")]
+    NothingToAbort(Epoch),
+    #[error(
+        "epoch {0} does not leave a region that was active before, so nothing is there to go back to: start a switch"
+    )]
+    NothingToGoBackTo(Epoch),
+    /// Another service has this name at this provider. Both would write one fence.
+    #[error(
+        "service `{service}` cannot have {record}: service `{owner}` has {owner_record}, and both would write one fence; put \
+         them into one service, or take one of them out"
+    )]
+    RecordConflict {
+        /// The service that was to be applied.
+        service: ServiceName,
+        record: Box<Record>,
+        /// The service that has the name already.
+        owner: ServiceName,
+        /// The record of that service.
+        owner_record: Box<Record>,
+    },
+    /// The new service file changes DNS in this way, and that is not what the caller confirmed.
+    #[error("this change was not confirmed: {0}")]
+    Unconfirmed(Effect),
+    #[error("epoch {epoch} is under way to `{to}` already")]
+    UnderWay { epoch: Epoch, to: RegionName },
+    #[error("a service cannot have a time of {}: use 1 ms to 366 days", human_duration(*.0))]
+    ImpossibleTime(Duration),
+    #[error(
+        "node {0} is a member: `quoratectl member remove {0}` removes it, and then no node accepts its certificate"
+    )]
+    IsMember(NodeId),
+    #[error(
+        "{REVOCATIONS_LIMIT} revocations are in force, which is the limit: a new CA makes all of them unnecessary"
+    )]
+    TooManyRevocations,
+    #[error(
+        "Quorate only observes `{0}` and writes nothing: to let it switch, remove `mode = \"observe\"` from the service file, then \
+         run `quoratectl service apply FILE`"
+    )]
+    ObserveOnly(ServiceName),
+    /// Also returned when a leader proposes a step that is not due.
+    #[error("`{0}` has no running rollout: see `quoratectl rollout status {0}`")]
+    NoRollout(ServiceName),
+    #[error(
+        "a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort`"
+    )]
+    RolloutUnderWay(RegionName),
+    #[error(
+        "`{0}` is preferred, so traffic would return there by itself: set failback = \"manual\" first"
+    )]
+    WouldFailBack(RegionName),
+    #[error(
+        "this change takes {length} bytes in the log, and the limit is {limit}: make it smaller"
+    )]
+    TooLong { length: usize, limit: usize },
+}

@@ -1,0 +1,40 @@
+//! Whose certificates the cluster refuses, although they are still valid.
+//!
+//! A revocation applies to every certificate of a name, also to later ones. So a replacement certificate needs a new name.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::names::{NodeId};
+
+/// How many can be in force at a time.
+pub const REVOCATIONS_LIMIT: usize = 1_000;
+
+/// The holder of a certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Holder {
+    /// A person or program, in every role.
+    Person(String),
+    /// A node that is not a voting member.
+    Node(NodeId),
+}
+
+/// A holder whose certificates are refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revocation {
+    pub holder: Holder,
+    /// Who revoked them.
+    pub by: String,
+    /// When, in ms since 1970.
+    pub wall: u64,
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Person(name) => f.write_str(name),
+            Self::Node(id) => write!(f, "node {id}"),
+        }
+    }
+}

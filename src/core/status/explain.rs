@@ -1,0 +1,331 @@
+//! Why a service switches or does not, in words that an operator can act on.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::status::forecast::{all_pass_at, blocked_by};
+use crate::state::{ServiceState, State};
+use crate::model::names::{LogTime, RegionName, ServiceName};
+use crate::decision::rules::{Rule, RuleForecast, RuleResult};
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::{Cause, Intent, Switch};
+use crate::model::text::{earliest, human_duration};
+use crate::health::verdict::Verdict;
+
+/// The answer to "why does it not switch?".
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// The switch in question. `None` while the record is not adopted, and if the region asked for is the active one.
+    pub intent: Option<Intent>,
+    /// Every rule for it.
+    pub rules: Vec<RuleForecast>,
+    /// Whether it would be authorised now.
+    pub due: bool,
+    /// When it is due if nothing changes; `None` if waiting is not enough.
+    pub due_at: Option<LogTime>,
+    /// When it could be due if all sites make the necessary observations; `None` while it waits for a person or an
+    /// event.
+    pub forecast: Option<LogTime>,
+    /// The rule that blocks it longest: one that waits for a person or an event, else the one that clears last.
+    pub blocked_by: Option<Rule>,
+    /// The state of the active region, and what follows: `eu-west-3 is up at 3 of 3 sites. No switch is planned.`
+    pub conclusion: String,
+}
+
+impl State {
+    /// Explains a service's next switch, to `to` or to where it would go.
+    pub fn explain(&self, name: &ServiceName, to: Option<&RegionName>) -> Option<Explanation> {
+        let service = self.services.get(name)?;
+        let without_switch = |conclusion| {
+            Some(Explanation {
+                conclusion,
+                ..Explanation::default()
+            })
+        };
+        let Some(active) = service.target() else {
+            let reason = service
+                .stalled
+                .as_ref()
+                .map(ToString::to_string)
+                .or(service.drift.clone());
+            let reason = reason.unwrap_or_else(|| "its provider has not been read yet".to_owned());
+            let advice = self.overwrite_advice(service).unwrap_or_default();
+            return without_switch(format!("The record is not adopted yet: {reason}.{advice}"));
+        };
+        if to == Some(active) {
+            return without_switch(service.refuse_target(active).to_string());
+        }
+        let intent = self.intent_to_explain(service, to)?;
+        let results = self.check_rules(&intent);
+        let due = results.iter().all(RuleResult::permits);
+        let rules: Vec<_> = results
+            .into_iter()
+            .map(|result| self.forecast_rule(service, &intent, result))
+            .collect();
+        let mut explanation = Explanation {
+            due,
+            due_at: all_pass_at(&rules, self.log_time, |rule| rule.result.clears_at)
+                .filter(|_| !due),
+            forecast: all_pass_at(&rules, self.log_time, |rule| rule.forecast),
+            blocked_by: blocked_by(&rules),
+            intent: Some(intent),
+            rules,
+            conclusion: String::new(),
+        };
+        explanation.conclusion = self.conclude(service, active, &explanation);
+        if service.is_only_observed() {
+            explanation
+                .conclusion
+                .push_str(" Quorate only observes this service: nothing is written.");
+        }
+        if let Some(rollout) = service.running_rollout() {
+            let (percent, to) = (rollout.percent(), &rollout.plan.to);
+            let next = self
+                .next_step(service)
+                .err()
+                .unwrap_or_else(|| "due now".to_owned());
+            explanation.conclusion.push_str(&format!(
+                " A rollout gives {percent}% to {to}; next step: {next}."
+            ));
+        }
+        if let Some((home, ..)) = service.practice_away() {
+            explanation.conclusion.push_str(&format!(
+                " This is practice: traffic returns to {home} after a minute."
+            ));
+        }
+        if let Some(drift) = &service.drift {
+            // This comes first: the active region's health says nothing while DNS answers something else.
+            let advice = self.overwrite_advice(service).unwrap_or_default();
+            explanation.conclusion.insert_str(
+                0,
+                &format!("The record was changed outside Quorate: {drift}.{advice} "),
+            );
+        }
+        if let (None, Some(Sentence::Text(why))) = (&service.open, &service.stalled) {
+            explanation
+                .conclusion
+                .push_str(&format!(" A switch may fail: {why}."));
+        }
+        if let Some(why) = self.not_protected(service) {
+            explanation
+                .conclusion
+                .push_str(&format!(" Not protected: {why}."));
+        }
+        Some(explanation)
+    }
+
+    /// How a person replaces values of no region, if a record has such values and some region is up.
+    fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
+        if !service.has_foreign_values || service.service.observe_only {
+            return None;
+        }
+        let to = service
+            .target()
+            .into_iter()
+            .chain(service.others())
+            .find(|to| service.verdict(to) == Verdict::Up)?;
+        let command = self.switch_command(service, to)?;
+        Some(format!(" To overwrite it: `{command}`."))
+    }
+
+    /// Where an automatic switch will move the traffic if nothing changes, and after what time.
+    pub fn planned_switch(&self, name: &ServiceName) -> Option<(RegionName, Duration)> {
+        self.services
+            .get(name)
+            .filter(|service| !service.is_only_observed())?;
+        let Explanation {
+            intent,
+            due,
+            due_at,
+            ..
+        } = self.explain(name, None)?;
+        let wait = if due {
+            Duration::ZERO
+        } else {
+            due_at?.since(self.log_time)
+        };
+        Some((intent?.to, wait))
+    }
+
+    /// The rule that blocks a failover although the active region is down.
+    pub fn failover_blocked_by(&self, service: &ServiceState) -> Option<Rule> {
+        let is_down = service
+            .target()
+            .is_some_and(|active| service.verdict(active) == Verdict::Down);
+        if !is_down || service.open.is_some() {
+            return None;
+        }
+        self.explain(&service.service.name, None)?.blocked_by
+    }
+
+    fn conclude(
+        &self,
+        service: &ServiceState,
+        active: &RegionName,
+        explanation: &Explanation,
+    ) -> String {
+        let tally = self.tally(service, active);
+        let failing = self.failing_probes(service, active);
+        let is_failing = failing.iter().any(|run| run.is_proven);
+        let is_healthy = tally.verdict() == Verdict::Up && !is_failing;
+        let health = if is_healthy {
+            format!("{active} is up at {} of {} sites", tally.up, tally.sites)
+        } else if is_failing {
+            Sentence::SitesDown(active.clone(), tally).to_string()
+        } else {
+            Sentence::SitesUp(active.clone(), tally).to_string()
+        };
+
+        let to = explanation
+            .intent
+            .as_ref()
+            .map_or(active, |intent| &intent.to);
+        let time_left = |at: LogTime| human_duration(at.since(self.log_time));
+        let outcome = if let Some(open) = &service.open {
+            self.describe_open_switch(service, open)
+        } else if explanation.due && service.service.observe_only {
+            format!("Quorate would switch to {to}")
+        } else if explanation.due {
+            format!("A switch to {to} is due now")
+        } else if let Some(at) = explanation.due_at {
+            format!("A switch to {to} is due in {}", time_left(at))
+        } else if is_healthy {
+            let has_standby = service
+                .others()
+                .any(|region| service.verdict(region) == Verdict::Up);
+            let warning = if has_standby {
+                ""
+            } else {
+                " No other region is up, so none could take over."
+            };
+            return format!("{health}. No switch is planned.{warning}");
+        } else if let Some(at) = explanation.forecast.filter(|_| is_failing) {
+            format!(
+                "No switch yet: one to {to} could come {}",
+                earliest(at.since(self.log_time))
+            )
+        } else if tally.verdict() == Verdict::Undecided && failing.iter().any(|run| !run.is_proven)
+        {
+            let command = self
+                .switch_command(service, to)
+                .filter(|_| !service.service.observe_only);
+            let advice = command
+                .map(|command| format!(". If {active} is really down: `{command}`"))
+                .unwrap_or_default();
+            format!(
+                "No switch: a site ignores the failures of a new probe until it has seen it pass{advice}"
+            )
+        } else {
+            format!("No switch: {active} stays active")
+        };
+
+        // Begin with the region that DNS still sends users to.
+        let unwritten = service
+            .open
+            .as_ref()
+            .filter(|open| open.written.is_none() && service.stalled.is_some());
+        let left = unwritten
+            .and_then(|open| open.from.as_ref())
+            .filter(|from| *from != active);
+        // After drift, or after a switch that was never written, DNS may answer something else.
+        let left =
+            left.filter(|from| service.drift.is_none() && service.active.as_ref() == Some(from));
+        let users = left.map(|from| {
+            let state = if service.verdict(from) == Verdict::Down {
+                ", which is down"
+            } else {
+                ""
+            };
+            format!("DNS still answers {from}{state}. ")
+        });
+        let mut conclusion = format!("{}{health}. {outcome}.", users.unwrap_or_default());
+        let results = || {
+            explanation
+                .rules
+                .iter()
+                .map(|rule| &rule.result)
+                .filter(|result| result.rule != Rule::ActiveDown)
+        };
+        let blocking: Vec<String> = results()
+            .filter(|result| !result.permits())
+            .map(|result| format!("{}: {}", result.rule, result.detail))
+            .collect();
+        // During a switch, blocking rules matter only if its target is failing.
+        if !blocking.is_empty() && (service.open.is_none() || is_failing) {
+            conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
+            if tally.verdict() == Verdict::Down
+                && service.open.is_none()
+                && !service.service.observe_only
+            {
+                conclusion.push_str(&match self.switch_command(service, to) {
+                    Some(command) if service.verdict(to) == Verdict::Up => {
+                        format!(" To switch now: `{command}`.")
+                    }
+                    Some(command) => format!(" Only if you know that {to} works: `{command}`."),
+                    None => format!(" {to} is down too, so a switch there would not help."),
+                });
+            }
+        }
+        if let Some(lag) = results().find(|result| result.rule == Rule::GateLag && result.permits())
+        {
+            let permits = if lag.overridden {
+                "lets it through"
+            } else {
+                "passes"
+            };
+            conclusion.push_str(&format!(" {} {permits}: {}.", lag.rule, lag.detail));
+        }
+        conclusion
+    }
+
+    fn describe_open_switch(
+        &self,
+        service: &ServiceState,
+        Switch {
+            epoch, to, cause, ..
+        }: &Switch,
+    ) -> String {
+        let progress = match cause {
+            Cause::Withdraw | Cause::Abort { .. } => {
+                format!("The switch was called off. Epoch {epoch} returns to {to}")
+            }
+            _ => format!("Epoch {epoch} is under way to {to}"),
+        };
+        let Some(why) = &service.stalled else {
+            return progress;
+        };
+        // While both regions are up, only a person calls off a switch that may have been sent.
+        let back = self
+            .withdrawal(service)
+            .filter(|back| service.verdict(&back.to) == Verdict::Up);
+        let advice = back.map(|Intent { service, to, .. }| {
+            format!(". {to} is up. To call off the switch: `quoratectl switch abort {service}`")
+        });
+        format!(
+            "{progress}, but it is stalled: {why}{}",
+            advice.unwrap_or_default()
+        )
+    }
+
+    /// What an operator types to switch to a region now, whatever blocks the cluster. `None` if that region is down.
+    pub fn switch_command(&self, service: &ServiceState, to: &RegionName) -> Option<String> {
+        if service.verdict(to) == Verdict::Down {
+            return None;
+        }
+        let name = &service.service.name;
+        let cause = Cause::Manual {
+            by: String::new(),
+            reason: String::new(),
+            overrides: BTreeSet::new(),
+        };
+        let mut command = format!("quoratectl switch start {name} --to {to}");
+        for result in self
+            .check_rules(&service.next_intent(to, cause))
+            .iter()
+            .filter(|result| !result.permits())
+        {
+            command.push_str(&format!(" --override {}", result.rule));
+        }
+        Some(command)
+    }
+}

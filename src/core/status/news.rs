@@ -1,0 +1,202 @@
+//! Finds the events and problems that need a notice, and writes their texts.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use crate::state::{ServiceState, State};
+use crate::model::names::{RegionName, ServiceName};
+use crate::status::notice::Topic;
+use crate::decision::switch::{Cause, Switch, SwitchStatus};
+use crate::model::text::human_duration;
+use crate::health::verdict::Verdict;
+
+/// A switch that was authorised longer ago than this gets no notice.
+const STALE: Duration = Duration::from_mins(10);
+
+impl State {
+    /// Everything about the services that people should know, each with its text.
+    pub fn news(&self) -> BTreeMap<Topic, String> {
+        let mut news = BTreeMap::new();
+        if let Some(freeze) = &self.freeze {
+            let text = format!(
+                "all automatic switches are stopped by {}: {}",
+                freeze.by, freeze.reason
+            );
+            news.insert(Topic::Frozen(None), text);
+        }
+        for (name, service) in &self.services {
+            for region in &service.service.regions {
+                if service.down_since(&region.name).is_some() {
+                    let tally = self.tally(service, &region.name);
+                    let topic = Topic::RegionDown {
+                        service: name.clone(),
+                        region: region.name.clone(),
+                    };
+                    let (region, down, sites) = (&region.name, tally.down, tally.sites);
+                    // After an election all sites report again, which takes a moment.
+                    let sites = if tally.verdict() == Verdict::Down {
+                        format!(" ({down} of {sites} sites report it down)")
+                    } else {
+                        String::new()
+                    };
+                    news.insert(topic, format!("{name}: region {region} is down{sites}"));
+                }
+            }
+            for switch in self.switches_to_announce(name, service) {
+                let topic = Topic::Switch {
+                    service: name.clone(),
+                    epoch: switch.epoch,
+                };
+                news.insert(topic, switch.describe(name));
+            }
+            let states = [
+                (
+                    Topic::Stuck(name.clone()),
+                    service.stalled.as_ref().map(ToString::to_string),
+                ),
+                (
+                    Topic::Blocked(name.clone()),
+                    self.blocked_failover(name, service),
+                ),
+                (
+                    Topic::Frozen(Some(name.clone())),
+                    service.frozen.as_ref().map(|freeze| {
+                        format!(
+                            "automatic switches are stopped by {}: {}",
+                            freeze.by, freeze.reason
+                        )
+                    }),
+                ),
+                (
+                    Topic::Drift(name.clone()),
+                    service
+                        .drift
+                        .as_ref()
+                        .map(|drift| format!("the record was changed outside Quorate: {drift}")),
+                ),
+                (
+                    Topic::NotProtected(name.clone()),
+                    self.missing_protection(service),
+                ),
+                (Topic::Rollout(name.clone()), self.late_step(service)),
+            ];
+            news.extend(
+                states
+                    .into_iter()
+                    .filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))),
+            );
+        }
+        news
+    }
+
+    /// The switches that move traffic and are news: recent ones without a notice, and the last announced one while it is open.
+    fn switches_to_announce<'s>(
+        &'s self,
+        name: &ServiceName,
+        service: &'s ServiceState,
+    ) -> impl Iterator<Item = &'s Switch> {
+        let last = self.notices.last_switch(name);
+        let moves_traffic = |switch: &&Switch| {
+            matches!(switch.cause, Cause::TakeBack { .. })
+                || switch.from.as_ref().is_some_and(|from| *from != switch.to)
+        };
+        let is_new = move |switch: &&Switch| {
+            switch.epoch > last && self.log_time.since(switch.authorised.at) < STALE
+                || switch.epoch == last
+                    && service.open.as_ref().is_some_and(|open| open.epoch == last)
+        };
+        service.switches().filter(moves_traffic).filter(is_new)
+    }
+
+    fn missing_protection(&self, service: &ServiceState) -> Option<String> {
+        let why = self.not_protected(service)?;
+        let what = if self.why_unnoticed(service).is_some() {
+            "an outage would not be noticed"
+        } else {
+            "not protected"
+        };
+        Some(format!("{what}: {why}"))
+    }
+
+    fn blocked_failover(&self, name: &ServiceName, service: &ServiceState) -> Option<String> {
+        self.failover_blocked_by(service)?;
+        if service
+            .others()
+            .all(|region| service.verdict(region) == Verdict::Down)
+        {
+            return Some(
+                "ALL regions are down, so no switch can help: repair one of them".to_owned(),
+            );
+        }
+        Some(self.explain(name, None)?.conclusion)
+    }
+
+    /// The message for the end of a topic. If it is empty, none is sent.
+    pub fn resolved_text(&self, topic: &Topic) -> String {
+        let Some(name) = topic.service() else {
+            return match topic {
+                Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
+                Topic::Node(id) => format!("node {id} is healthy again"),
+                Topic::Certificate(id) => format!("node {id} has a new certificate"),
+                _ => String::new(),
+            };
+        };
+        let Some(service) = self.services.get(name) else {
+            return format!("{name}: the service was removed");
+        };
+        let text = match topic {
+            Topic::RegionDown { region, .. } if service.service.region(region).is_none() => {
+                format!("region {region} was removed from the service")
+            }
+            Topic::RegionDown { region, .. } => {
+                let tally = self.tally(service, region);
+                format!(
+                    "region {region} is up again ({} of {} sites report it up)",
+                    tally.up, tally.sites
+                )
+            }
+            Topic::Switch { epoch, .. } => {
+                let Some(switch) = service.switches().find(|switch| switch.epoch == *epoch) else {
+                    return String::new();
+                };
+                match (switch.status(), switch.observed) {
+                    (SwitchStatus::Observed, Some(observed)) => {
+                        let took = human_duration(observed.at.since(switch.authorised.at));
+                        let text = format!(
+                            "DNS answers {}, {took} after the decision",
+                            switch.traffic()
+                        );
+                        if matches!(switch.cause, Cause::Practice { .. }) {
+                            let outage = human_duration(service.outage_of(switch, observed.at));
+                            format!(
+                                "{text}; in an outage, users would have noticed it for up to {outage}"
+                            )
+                        } else {
+                            text
+                        }
+                    }
+                    (SwitchStatus::Superseded, _) => {
+                        format!("the switch to {} was replaced by a newer one", switch.to)
+                    }
+                    // The first notice says it all.
+                    _ => return String::new(),
+                }
+            }
+            Topic::Stuck(_) => "the record can be written again".to_owned(),
+            Topic::Blocked(_) => {
+                let active = service.target().map_or("no region", RegionName::as_str);
+                let frozen = if self.why_frozen(service).is_some() {
+                    ", but automatic switches are stopped"
+                } else {
+                    ""
+                };
+                format!("{active} is active, and no failover is blocked any more{frozen}")
+            }
+            Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
+            Topic::Drift(_) => "the record is in sync again".to_owned(),
+            Topic::NotProtected(_) => "protected again".to_owned(),
+            Topic::Rollout(_) => "the rollout does not wait any more".to_owned(),
+            Topic::Node(_) | Topic::Certificate(_) => String::new(),
+        };
+        format!("{name}: {text}")
+    }
+}

@@ -1,0 +1,215 @@
+//! What a service file can say, as written. A field that is `None` was not written.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use crate::model::service::Scalar;
+
+/// How many records a service may have.
+pub const MAX_RECORDS: usize = 64;
+/// How many regions a service may have.
+pub const MAX_REGIONS: usize = 16;
+/// How many probes a region may have.
+pub const MAX_PROBES: usize = 16;
+/// How many maintenance windows a policy may have.
+pub const MAX_WINDOWS: usize = 64;
+/// How many values a region may give for one type of record.
+pub const MAX_VALUES: usize = 32;
+
+/// A service as written.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Draft {
+    /// Required.
+    pub name: Option<String>,
+    /// `switch` or `observe`.
+    pub mode: Option<String>,
+    /// `[[record]]`, at least one.
+    pub records: Vec<RecordDraft>,
+    /// `[[region]]`, at least two, in order of preference.
+    pub regions: Vec<RegionDraft>,
+    /// `[policy]`.
+    pub policy: PolicyDraft,
+    /// `[[guard]]`: what a rollout checks besides the probes.
+    pub guards: Vec<GuardDraft>,
+}
+
+/// One `[[guard]]`. Without `path`, `value` and a limit, it is a program.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct GuardDraft {
+    /// Required.
+    pub name: Option<String>,
+    /// Path and query at the region's first HTTP endpoint.
+    pub path: Option<String>,
+    /// A JSON pointer to a number.
+    pub value: Option<String>,
+    /// The most that the number may be.
+    pub max: Option<f64>,
+    /// The same, as a multiple of the old region's number.
+    pub max_ratio: Option<f64>,
+    /// Default: 10 s.
+    pub interval: Option<Duration>,
+    /// Default: `hold`.
+    pub unknown: Option<String>,
+}
+
+/// One `[[record]]`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RecordDraft {
+    /// Required: a provider that the nodes are configured for.
+    pub provider: Option<String>,
+    /// Required.
+    pub zone: Option<String>,
+    /// Required: relative to the zone; `@` or empty for the zone itself; absolute when it ends with a dot.
+    pub name: Option<String>,
+    /// Required: A, AAAA, CNAME or POOL.
+    pub rtype: Option<String>,
+    /// In seconds. Required, except for a POOL, which must have none.
+    pub ttl: Option<i64>,
+}
+
+/// One `[[region]]`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RegionDraft {
+    /// Required.
+    pub name: Option<String>,
+    /// Values by type of record, as written.
+    pub values: BTreeMap<String, Vec<String>>,
+    /// At least one.
+    pub probes: Vec<ProbeDraft>,
+    /// `dynamodb = { … }`
+    pub dynamodb: Option<TableDraft>,
+}
+
+/// `dynamodb = { table = …, region = … }`
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct TableDraft {
+    /// Required.
+    pub table: Option<String>,
+    /// Required.
+    pub region: Option<String>,
+}
+
+/// `dynamodb = { table = …, region = …, key = { … } }` of a probe.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ItemDraft {
+    pub at: TableDraft,
+    /// Required: the whole key of the item.
+    pub key: BTreeMap<String, Scalar>,
+}
+
+/// One probe. Exactly one of `http`, `tcp`, `dns`, `grpc` and `dynamodb` is given.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ProbeDraft {
+    /// `http[s]://host[:port]/path`
+    pub http: Option<String>,
+    /// `host:port`
+    pub tcp: Option<String>,
+    /// `host[:port]`
+    pub dns: Option<String>,
+    /// `http[s]://host[:port]`
+    pub grpc: Option<String>,
+    /// Default: 2 s.
+    pub interval: Option<Duration>,
+    /// Default: 1 s, or half of the interval if that is less.
+    pub timeout: Option<Duration>,
+    /// HTTP: the Host header.
+    pub host: Option<String>,
+    /// TLS: the name to send and to verify.
+    pub sni: Option<String>,
+    /// TLS: accept any certificate that has not expired.
+    pub insecure: Option<bool>,
+    /// TLS: how long the certificate must still be valid.
+    pub min_cert_validity: Option<Duration>,
+    /// HTTP: GET or HEAD.
+    pub method: Option<String>,
+    /// HTTP: the codes that pass. Default: 200.
+    pub status: Option<Vec<StatusDraft>>,
+    /// HTTP: JSON pointers and the values that they must have.
+    pub json: BTreeMap<String, Scalar>,
+    /// HTTP: response headers and their values.
+    pub headers: BTreeMap<String, String>,
+    /// HTTP: a text that the body must contain.
+    pub body: Option<String>,
+    /// HTTP: how many redirects to follow.
+    pub redirects: Option<i64>,
+    /// TCP: the text to send.
+    pub send: Option<String>,
+    /// TCP: a text that the answer must contain.
+    pub expect: Option<String>,
+    /// DNS: the query.
+    pub query: Option<QueryDraft>,
+    /// gRPC: the service to ask for.
+    pub service: Option<String>,
+    /// `dynamodb = { table = …, region = …, key = { … } }`
+    pub dynamodb: Option<ItemDraft>,
+}
+
+/// `status = [200, "2xx", "200-204"]`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StatusDraft {
+    /// One code.
+    Code(i64),
+    /// A class (`2xx`) or a range (`200-204`).
+    Range(String),
+}
+
+/// `query = { name = …, type = …, values = […] }`
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct QueryDraft {
+    /// Required: an absolute name.
+    pub name: Option<String>,
+    /// Default: A.
+    pub rtype: Option<String>,
+    /// Default: any answer passes.
+    pub values: Vec<String>,
+}
+
+/// `quorum = "majority"`, `"all"` or a number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum QuorumDraft {
+    /// A number of sites.
+    Sites(i64),
+    /// `majority` or `all`.
+    Word(String),
+}
+
+/// `[policy]`; every key has a default.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PolicyDraft {
+    /// Default: 3.
+    pub fall: Option<i64>,
+    /// Default: the probes keep their interval.
+    pub confirm: Option<Duration>,
+    /// Default: 3.
+    pub rise: Option<i64>,
+    /// Default: a majority.
+    pub quorum: Option<QuorumDraft>,
+    /// Default: 15 s.
+    pub steady: Option<Duration>,
+    /// Default: `manual`.
+    pub failback: Option<String>,
+    /// Default: three intervals and a timeout.
+    pub opinion_ttl: Option<Duration>,
+    /// Default: no limit.
+    pub max_replication_lag: Option<Duration>,
+    /// Default: `hold`.
+    pub gate_unknown: Option<String>,
+    /// Default: no limit.
+    pub max_gate_hold: Option<Duration>,
+    /// Default: `alarm`.
+    pub drift: Option<String>,
+    /// Default: 30 s.
+    pub reconcile: Option<Duration>,
+    /// Default: none.
+    pub windows: Vec<String>,
+    /// `practice = { window = …, by = … }`. Default: none.
+    pub practice: Option<PracticeDraft>,
+}
+
+/// `practice = { window = …, by = … }`
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PracticeDraft {
+    /// Required.
+    pub window: Option<String>,
+    /// Required: the name of the person who applies the file.
+    pub by: Option<String>,
+}

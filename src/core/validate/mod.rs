@@ -1,0 +1,77 @@
+//! A service as an operator wrote it, and its validation.
+//!
+//! [`Draft::validate`] refuses everything that would surprise at three in the morning, names all problems at once, and adds the
+//! defaults. It never reads a file, resolves a name or asks a provider: its answer depends on the draft alone. Numbers and
+//! durations arrive as they were written, however absurd.
+
+mod fields;
+mod guard;
+mod policy;
+mod probe;
+mod problem;
+mod record;
+mod region;
+mod table;
+pub mod url;
+
+pub use self::fields::{
+    Draft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES, MAX_WINDOWS,
+    PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft, RecordDraft, RegionDraft,
+    StatusDraft, TableDraft,
+};
+pub use self::problem::{Path, Problem, Segment, Warning};
+
+use self::problem::Findings;
+use crate::model::names::ServiceName;
+use crate::model::service::{Policy, Probe, Region, Service};
+
+impl Draft {
+    /// The service that this draft describes, and what is allowed in it but worth knowing.
+    pub fn validate(self) -> Result<(Service, Vec<Warning>), Vec<Problem>> {
+        let mut findings = Findings::default();
+        let root = Path::default();
+        let name = findings.required::<ServiceName>(&root.key("name"), self.name.as_deref());
+        let records = record::validate(&self.records, &mut findings);
+        let regions = region::validate(&self.regions, &records, &mut findings);
+        let policy = policy::validate(&self.policy, &regions, &mut findings);
+        let guards = guard::validate(&self.guards, &mut findings);
+        let modes = [("switch", false), ("observe", true)];
+        let observe_only = policy::word(
+            &root.key("mode"),
+            self.mode.as_deref(),
+            &modes,
+            &mut findings,
+        );
+        findings.into_result(move || {
+            let regions = regions.into_iter().collect::<Option<Vec<_>>>()?;
+            let (name, records, policy, guards) = (name?, records.into_valid()?, policy?, guards?);
+            Some(Service {
+                name,
+                records,
+                regions,
+                policy,
+                guards,
+                observe_only,
+            })
+        })
+    }
+}
+
+impl PolicyDraft {
+    /// The policy that this draft describes for a service with these regions.
+    pub fn validate(&self, regions: &[Region]) -> Result<(Policy, Vec<Warning>), Vec<Problem>> {
+        let mut findings = Findings::default();
+        let regions: Vec<_> = regions.iter().cloned().map(Some).collect();
+        let policy = policy::validate(self, &regions, &mut findings);
+        findings.into_result(move || policy)
+    }
+}
+
+impl ProbeDraft {
+    /// The probe that this draft at `path` describes, outside of any service.
+    pub fn validate(&self, path: &Path) -> Result<(Probe, Vec<Warning>), Vec<Problem>> {
+        let mut findings = Findings::default();
+        let probe = probe::one(path, self, &mut findings);
+        findings.into_result(move || probe)
+    }
+}
