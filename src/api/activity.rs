@@ -3,19 +3,10 @@
 //! `…/active` is for traffic. A node without a leader goes on with what it knew last, and says how old that is: two regions that serve
 //! are better than none.
 //!
-//! `…/lease` is for jobs, which must run in one region only. A quorum confirms each answer. The lease lasts `LEASE`, and after a
-//! switch the new region gets no lease until the old region's last lease has ended:
-//!
-//! ```text
-//!    west: confirmed ──────── lease ────────┤
-//!               the switch is authorised ─▶ … ─▶ it is complete ──────── LEASE ────────┤ east gets its first one
-//! ```
-//! A confirmation of west comes before the authorisation. The completion is proposed after it, and log time never runs faster than
-//! the nodes' clocks. So the log alone keeps the leases apart, whatever the nodes' time of day is.
-//!
+//! `…/lease` is for jobs, which must run in one region only. A quorum confirms each answer, and [`JobLease`] says who gets it.
 //! A lease also names the last *gap*, the time in which jobs may have run nowhere. A scheduler can catch up on it.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::extract::{Path, State as Shared};
 use axum::http::StatusCode;
@@ -26,12 +17,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::grpc::{Cluster, Consistency};
-use crate::core::{Cause, LogTime, RegionName, ServiceName, ServiceState, State, Switch, millis};
-
-/// How long a lease lasts.
-const LEASE: Duration = Duration::from_secs(30);
-/// Clocks may differ in speed by this much of a lease.
-const DRIFT: Duration = Duration::from_secs(1);
+use crate::core::{
+    JobLease, LEASE, LogTime, RegionName, ServiceName, ServiceState, State, human_duration, millis,
+};
 
 /// Why the answer for a region is not HTTP 200.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +64,7 @@ async fn active(
     cluster.with_state(&mut |state, read| {
         answer = find(state, &names).and_then(|(service, region)| match service.target() {
             Some(active) if *active == region => {
-                Ok(json!({ "epoch": service.epoch, "age_ms": read.age_ms }))
+                Ok(json!({ "epoch": service.epoch(), "age_ms": read.age_ms }))
             }
             Some(active) => Err(Refusal::Standby(format!("{active} is active"))),
             None => Err(Refusal::Unknown("no region is active yet".into())),
@@ -93,8 +81,10 @@ async fn lease(
     let read = cluster.read(Consistency::Linearizable, |state| {
         let (service, region) = find(state, &names)?;
         let epoch = hold(state, service, &region)?;
-        let ago = |at: LogTime| millis(state.log_time.since(at));
-        let gap = last_gap(service)
+        let ago = |at: LogTime| millis(state.log_time().since(at));
+        let gap = service
+            .lease()
+            .and_then(JobLease::gap)
             .map(|gap| json!({ "began_ms_ago": ago(gap.start), "ended_ms_ago": ago(gap.end) }));
         Ok::<_, Refusal>((epoch, gap))
     });
@@ -126,16 +116,16 @@ fn find<'s>(
         .0
         .parse::<ServiceName>()
         .ok()
-        .and_then(|name| state.services.get(&name))
+        .and_then(|name| state.services().get(&name))
         .ok_or_else(|| {
-            let known = list(state.services.keys().map(ToString::to_string).collect());
+            let known = list(state.services().keys().map(ToString::to_string).collect());
             Refusal::NotFound(format!(
                 "there is no service {:?}; the services are: {known}",
                 names.0
             ))
         })?;
     let region = service
-        .service
+        .config()
         .regions
         .iter()
         .map(|region| &region.name)
@@ -143,7 +133,7 @@ fn find<'s>(
     let region = region.ok_or_else(|| {
         let known = list(
             service
-                .service
+                .config()
                 .regions
                 .iter()
                 .map(|region| region.name.to_string())
@@ -159,82 +149,41 @@ fn find<'s>(
 
 /// The epoch of the region's lease, if it may have one now.
 fn hold(state: &State, service: &ServiceState, region: &RegionName) -> Result<u64, Refusal> {
-    if let Some(open) = &service.open {
-        return Err(Refusal::Standby(format!(
-            "a switch to {} is under way",
-            open.to
-        )));
+    let now = state.log_time();
+    if service.lease_holder(now) == Some(region) {
+        return Ok(service.epoch().0);
     }
-    if service.unconfirmed {
-        return Err(Refusal::Standby(
-            "the cluster was restored, and nobody has confirmed it yet".into(),
-        ));
-    }
-    match &service.active {
-        Some(active) if active == region => {}
-        Some(active) => return Err(Refusal::Standby(format!("{active} is active"))),
-        None => return Err(Refusal::Standby("no region is active yet".into())),
-    }
-    let first = service.history.back().and_then(first_lease);
-    let wait = first.map_or(LEASE + DRIFT, |first| first.since(state.log_time));
-    if wait.is_zero() {
-        Ok(service.epoch.0)
-    } else {
-        let wait = crate::core::human_duration(wait);
-        Err(Refusal::Standby(format!(
-            "{region} is active, and gets its first lease in {wait}"
-        )))
-    }
-}
-
-/// When the first lease after a switch is given.
-fn first_lease(switch: &Switch) -> Option<LogTime> {
-    switch
-        .observed
-        .or(switch.superseded)
-        .map(|complete| complete.at.after(LEASE + DRIFT))
-}
-
-/// The last time in which no region had a lease, or the region that had it may have been dead.
-fn last_gap(service: &ServiceState) -> Option<Range<LogTime>> {
-    let mut gap: Option<Range<LogTime>> = None;
-    // Nobody had a lease before the adoption. Switches in quick succession have one gap.
-    for switch in service
-        .history
-        .iter()
-        .rev()
-        .filter(|switch| !switch.simulated)
-    {
-        let Some((from, end)) = switch.from.as_ref().zip(first_lease(switch)) else {
-            break;
-        };
-        if gap.as_ref().is_some_and(|later| end < later.start) {
-            break;
+    Err(Refusal::Standby(match service.lease() {
+        _ if service.is_unconfirmed() => {
+            "the cluster was restored, and nobody has confirmed it yet".into()
         }
-        let mut start = switch.authorised.at;
-        if switch.cause == Cause::Failover {
-            // A gate or a freeze may have held the switch for long.
-            let down = service
-                .down_since(from)
-                .map_or(start, |down| down.min(start));
-            start = LogTime(down.0.saturating_sub(millis(service.detection_time(from))));
+        None => "no region is active yet".into(),
+        Some(lease) if lease.region() != region => format!("{} is active", lease.region()),
+        Some(lease) => {
+            let wait = human_duration(lease.time_left(now));
+            format!("{region} is active, and gets its first lease in {wait}")
         }
-        gap = Some(gap.map_or(start..end, |later| start.min(later.start)..later.end));
-    }
-    gap
+    }))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::time::Duration;
+
     use crate::core::Outcome;
     use crate::core::fixtures::{Cluster, service};
 
     #[test]
     fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {
         let mut cluster = Cluster::serving(&[service("app", &["west", "east"])]);
-        let gap =
-            |cluster: &Cluster| last_gap(cluster.service("app")).map(|gap| gap.start.0..gap.end.0);
+        let gap = |cluster: &Cluster| {
+            cluster
+                .service("app")
+                .lease()
+                .unwrap()
+                .gap()
+                .map(|gap| gap.start.0..gap.end.0)
+        };
         let switch = |cluster: &mut Cluster, after: u64, to: &str| {
             cluster.pass_time(Duration::from_secs(after));
             cluster.apply(cluster.manual("app", to, &[]));

@@ -9,7 +9,7 @@ use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandl
 
 use crate::api::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
 use crate::api::http::Answers;
-use crate::core::{FLAPPING, ServiceState, State, Verdict};
+use crate::core::{FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict};
 use crate::proto::v1::{MemberHealth, MemberStatus};
 use crate::upgrade::names::metrics::publish_earlier_name;
 
@@ -190,7 +190,7 @@ fn gauges(state: &State, read: ReadInfo) {
     let has_leader = read
         .age_ms
         .is_some_and(|age| Duration::from_millis(age) <= MAX_STATE_AGE);
-    for service in state.services.values() {
+    for service in state.services().values() {
         service_gauges(state, service, has_leader);
     }
 }
@@ -227,26 +227,34 @@ fn member_gauges(member: &MemberStatus) {
 }
 
 fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
-    let name = service.service.name.to_string();
-    gauge!("quorate_service_epoch", "service" => name.clone()).set(count(service.epoch.0));
-    let frozen = service.frozen.is_some() || state.freeze.is_some();
+    let name = service.config().name.to_string();
+    gauge!("quorate_service_epoch", "service" => name.clone()).set(count(service.epoch().0));
+    let status = state.status(service);
+    // An alert must not end because an election has made the verdict unknown.
+    let is_blocked = matches!(
+        status.failover,
+        FailoverStatus::Blocked(_) | FailoverStatus::Unknown
+    );
     for (metric, set) in [
-        ("quorate_service_switch_open", service.open.is_some()),
-        ("quorate_service_frozen", frozen),
         (
-            "quorate_service_blocked",
-            has_leader && state.failover_blocked_by(service).is_some(),
+            "quorate_service_switch_open",
+            matches!(status.phase, Phase::Authorised | Phase::Written),
         ),
-        ("quorate_service_observe_only", service.is_only_observed()),
-        ("quorate_service_drift", service.drift.is_some()),
-        ("quorate_service_stalled", service.stalled.is_some()),
+        ("quorate_service_frozen", status.frozen.is_some()),
+        ("quorate_service_blocked", has_leader && is_blocked),
+        (
+            "quorate_service_observe_only",
+            status.phase == Phase::Observing,
+        ),
+        ("quorate_service_drift", status.drift.is_some()),
+        ("quorate_service_stalled", status.stalled.is_some()),
         (
             "quorate_service_protected",
-            has_leader && service.active.is_some() && state.not_protected(service).is_none(),
+            has_leader && status.active.is_some() && status.not_protected.is_none(),
         ),
         (
             "quorate_service_flapping",
-            service.recent.in_last_hour(state.log_time) >= FLAPPING,
+            service.recent().in_last_hour(state.log_time()) >= FLAPPING,
         ),
     ] {
         gauge!(metric, "service" => name.clone()).set(flag(set));
@@ -254,9 +262,9 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
     }
     let away = service
         .away_since()
-        .map_or(0.0, |since| state.log_time.since(since).as_secs_f64());
+        .map_or(0.0, |since| state.log_time().since(since).as_secs_f64());
     gauge!("quorate_service_away_seconds", "service" => name.clone()).set(away);
-    for region in &service.service.regions {
+    for region in &service.config().regions {
         let labels = [
             ("service", name.clone()),
             ("region", region.name.to_string()),
@@ -273,7 +281,7 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
             if has_leader && let Some(lag) = state.lag_bound(service, &region.name).bound {
                 gauge!("quorate_replication_lag_seconds", &labels).set(lag);
             }
-            if let Some(limit) = service.service.policy.max_replication_lag {
+            if let Some(limit) = service.config().policy.max_replication_lag {
                 gauge!("quorate_replication_lag_limit_seconds", &labels).set(limit);
             }
         }

@@ -110,7 +110,7 @@ impl Contents {
         let service = |(name, service): (&ServiceName, &ServiceState)| SavedService {
             service: name.clone(),
             active_region: service.target().cloned(),
-            epoch: service.epoch.0,
+            epoch: service.epoch().0,
         };
         Self {
             cluster: backup.cluster.to_string(),
@@ -118,7 +118,7 @@ impl Contents {
             written_at_ms: backup.written_at,
             index: backup.position().index,
             term: backup.position().term,
-            services: backup.state().services.iter().map(service).collect(),
+            services: backup.state().services().iter().map(service).collect(),
         }
     }
 }

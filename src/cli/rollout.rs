@@ -10,7 +10,7 @@ use super::connect::{Admin, Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use crate::core::{human_duration, millis};
-use crate::proto::v1::{self, GuardResult, Rollout, RolloutStatus};
+use crate::proto::v1::{self, GuardResult, Phase, Rollout, RolloutStatus};
 
 /// How often `--wait` asks for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -188,7 +188,8 @@ async fn pause(
     follow(&service, Wait { wait: None }, session, screen).await
 }
 
-async fn current(service: &str, session: &Session) -> Result<Rollout, Failure> {
+/// The last rollout, and the phase of its service.
+async fn current(service: &str, session: &Session) -> Result<(Rollout, Phase), Failure> {
     let request = v1::GetVerdictRequest {
         service: service.to_owned(),
         consistency: session.consistency(),
@@ -197,7 +198,9 @@ async fn current(service: &str, session: &Session) -> Result<Rollout, Failure> {
         .call(Kind::Read, request, Verdicts::get_verdict)
         .await?
         .verdict;
-    verdict.and_then(|verdict| verdict.rollout).ok_or_else(|| {
+    let phase = verdict.as_ref().map(v1::ServiceVerdict::phase);
+    let rollout = verdict.and_then(|verdict| verdict.rollout);
+    rollout.zip(phase).ok_or_else(|| {
         Failure::new(
             Exit::NotFound,
             format!("service `{service}` had no rollout yet"),
@@ -217,8 +220,8 @@ async fn follow(
 ) -> Result<Exit, Failure> {
     let (began, mut shown) = (Instant::now(), String::new());
     loop {
-        let rollout = match current(service, session).await {
-            Ok(rollout) => rollout,
+        let (rollout, phase) = match current(service, session).await {
+            Ok(current) => current,
             // The next leader continues the rollout.
             Err(failure)
                 if wait.wait.is_some_and(|limit| began.elapsed() < limit)
@@ -229,10 +232,12 @@ async fn follow(
             }
             Err(failure) => return Err(failure),
         };
-        let is_over = matches!(
-            rollout.status(),
-            RolloutStatus::Complete | RolloutStatus::Ended
-        );
+        // Traffic has returned only when the nameservers answer the way back.
+        let is_over = match rollout.status() {
+            RolloutStatus::Complete => true,
+            RolloutStatus::Ended => !matches!(phase, Phase::Authorised | Phase::Written),
+            RolloutStatus::Running | RolloutStatus::Paused | RolloutStatus::Unspecified => false,
+        };
         let Some(limit) = wait.wait.filter(|_| !is_over) else {
             screen.answer(&rollout, |rollout| status(service, rollout))?;
             let has_returned = wait.wait.is_some() && rollout.status() == RolloutStatus::Ended;

@@ -1,28 +1,30 @@
 //! The failover protocol: pure and deterministic, without I/O, clocks, randomness, async or hash order.
 //!
 //! ```text
-//! reports ─▶ opinions (rise and fall) ─▶ verdicts (a quorum of sites) ─▶ due ─▶ rules ─▶ switch
+//! reports ─▶ opinions ─▶ verdicts ─▶ rules ─▶ DECISION ─▶ DELIVERY, for each record
+//!                                      ▲                      │
+//!                                      └── where traffic is ──┘
+//!                        verdicts + decision + delivery ─▶ STATUS
 //! ```
-//! Start with `state`. `state::State::apply` is the only way in: it takes a committed command with the leader's stamps and
-//! changes the state. `state::State::due` says what a leader should propose, and `apply` checks that proposal again.
+//! Start with `state`. [`State::apply`] is the only way in: it takes a committed command with the leader's stamps and changes the
+//! state. [`State::due`] says what a leader should propose, and `apply` checks that proposal again.
 //!
-//! The files build on each other without a circle:
-//!
-//! | | |
+//! | folder | contents |
 //! |---|---|
-//! | `names`, `text` | what everything else is keyed by; texts for people |
-//! | `record`, `window`, `guard`, `service`, `draft` | what an operator configures, and its validation |
-//! | `report`, `opinion`, `verdict` | what the nodes observe, and what follows |
-//! | `rules`, `steady`, `replication`, `rollout`, `switch`, `seal` | a switch, the rules for it, and its evidence |
-//! | `sentence`, `effect` | why the state is as it is, and what a new service file changes |
-//! | `audit`, `command`, `version` | what the log carries, and the version of the rules that apply it |
-//! | `state` | the replicated state, and all decisions |
+//! | `model`, `validate` | what an operator configures, and its validation |
+//! | `health` | what the nodes observe, and the verdicts that follow |
+//! | `decision` | where traffic should be, why, and whether that is allowed |
+//! | `delivery` | what is known of each record |
+//! | `rollout` | rollouts and practice |
+//! | `status` | what people and programs are told |
+//! | `state` | the replicated state, and the commands that change it |
 //!
 //! What is absent on purpose: clocks (log time comes with the command) and `HashMap` (hash order differs between nodes). Clippy denies
 //! both. It is a crate of its own, so it cannot use the rest of Quorate, and `cargo test -p quorate-core` needs none of it.
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod decision;
+mod delivery;
 #[cfg(any(test, feature = "fixtures"))]
 #[path = "tests/fixtures.rs"]
 pub mod fixtures;
@@ -36,23 +38,23 @@ mod status;
 mod tests;
 pub mod validate;
 
-pub use self::state::audit::{
-    AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
+pub use self::decision::cause::Cause;
+pub use self::decision::cause::{Author, Destination, Powers, Recall};
+pub use self::decision::evidence::{
+    Evidence, LagBound, NameserverLine, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote,
 };
-pub use self::state::command::{Action, Command, Freeze, Position, Response};
-pub use self::model::effect::{AnswerChange, Effect};
-pub use self::model::guard::{Guard, GuardSource, Limit, Number};
-pub use self::model::names::{
-    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName,
-    RegionName, ServiceName, Site, millis,
-};
-pub use self::status::notice::{Notice, Notices, Topic};
+pub use self::decision::lease::{JobLease, LEASE};
+pub use self::decision::outside::LeftToPerson;
+pub use self::decision::placement::Placement;
+pub use self::decision::placement::Share;
+pub use self::decision::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
+pub use self::decision::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
+pub use self::decision::sentence::Sentence;
+pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
+pub use self::decision::switch::{Inherited, Intent, RULES_VERSION, Stamp, Switch, SwitchStatus};
+pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
+pub use self::delivery::records::Delivery;
 pub use self::health::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
-pub use self::model::record::{
-    Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError,
-    RecordType, RecordValue, RrSet,
-};
-pub use self::state::refusal::Refusal;
 pub use self::health::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
@@ -61,32 +63,42 @@ pub use self::health::report::{
     REPORT_LIMIT, Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, ZONES_LIMIT,
     clean,
 };
-pub use self::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-pub use self::rollout::plan::{
-    GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share, Steps, StepsError,
+pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
+pub use self::model::effect::{AnswerChange, Effect};
+pub use self::model::guard::{Guard, GuardSource, Limit, Number};
+pub use self::model::names::{
+    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName,
+    RegionName, ServiceName, Site, millis,
 };
-pub use self::decision::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, UnknownRule};
-pub use self::sabotage::Sabotage;
-#[cfg(feature = "testing")]
-pub use self::sabotage::UnknownSabotage;
-pub use self::decision::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
-pub use self::decision::sentence::Sentence;
+pub use self::model::record::{
+    Alias, DomainName, FENCE_LABEL, Fence, FenceError, Member, Part, Record, RecordError,
+    RecordType, RecordValue, RrSet,
+};
 pub use self::model::service::{
     Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck,
     LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table,
     Target, TcpCheck, Tls,
 };
-pub use self::status::explain::Explanation;
-pub use self::state::{HISTORY, ServiceState, State};
-pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
-pub use self::decision::switch::{
-    Cause, Evidence, Inherited, Intent, LagBound, NameserverLine, RULES_VERSION, RegionEvidence,
-    RunEvidence, SelfCheckEvidence, Stamp, Switch, SwitchStatus, Vote,
-};
 pub use self::model::text::{
     changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,
     innermost, is_host_and_port,
 };
-pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
-pub use self::state::version::{ClusterVersion, UnknownVersion};
 pub use self::model::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};
+pub use self::rollout::plan::{
+    GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Steps, StepsError,
+};
+pub use self::rollout::steps::RolloutWait;
+pub use self::sabotage::Sabotage;
+#[cfg(feature = "testing")]
+pub use self::sabotage::UnknownSabotage;
+pub use self::state::audit::{
+    AUDIT_LIMIT, Actor, Audit, AuditAction, AuditEntry, AuditOutcome, MembershipChange,
+};
+pub use self::state::command::{Action, Command, Freeze, Position, Response};
+pub use self::state::refusal::Refusal;
+pub use self::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+pub use self::state::version::{ClusterVersion, UnknownVersion};
+pub use self::state::{HISTORY, ServiceState, State};
+pub use self::status::explain::Explanation;
+pub use self::status::notice::{Notice, Notices, Topic};
+pub use self::status::service::{FailoverStatus, Obstacle, Phase, ServiceStatus, Stalled};

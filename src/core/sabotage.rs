@@ -62,6 +62,18 @@ sabotages! {
     OneByOne = "one-by-one",
     /// A node answers linearizable reads from its own state, without asking a quorum.
     StaleReads = "stale-reads",
+    /// A way back leads to the last switch that was observed, or to where a rollout began, whatever became of that region.
+    UndoByHistory = "undo-by-history",
+    /// A record is not read again while another one cannot be written.
+    RecordsWait = "records-wait",
+    /// Nameservers that do not answer a switch in time count as if they did.
+    ObservedByTimeout = "observed-by-timeout",
+    /// No region gets the lease while a switch is open.
+    LeaseWaitsForDns = "lease-waits-for-dns",
+    /// A new primary gets the lease before those of the old one have ended.
+    NoLeaseWait = "no-lease-wait",
+    /// A notice ends as soon as its condition is unknown.
+    ElectionsResolve = "elections-resolve",
     /// This process is the release before, which does not know the cluster version that tests have. No rule is broken.
     LastRelease = "last-release",
     /// This process is the next release, which proposes that version. No rule is broken.

@@ -14,7 +14,6 @@ use hickory_proto::rr::{RData, RecordType as WireType};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::backoff::Backoff;
 use super::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
 use crate::core::{DomainName, ProviderName, Record, RecordValue, RrSet};
 
@@ -24,9 +23,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(800);
 /// The most addresses that are asked. The largest zones have 13 nameservers with two addresses each.
 const TARGETS_LIMIT: usize = 64;
-/// The first and the longest pause between two rounds of questions.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// Where the system names its resolvers (resolv.conf(5)).
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
@@ -38,6 +34,13 @@ pub struct NameserverAnswer {
     pub answer: Answer,
     /// From the question to the answer or the timeout.
     pub elapsed: Duration,
+}
+
+impl NameserverAnswer {
+    /// The nameserver, without the address at which it was asked.
+    pub fn host(&self) -> &str {
+        self.server.split(' ').next().unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,15 +71,6 @@ impl Answer {
         };
         *ttl == wanted.ttl && wanted.parts().iter().any(|part| part.values == *values)
     }
-}
-
-/// The last round of answers, and whether all had the wanted values.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Agreement {
-    /// Every nameserver answered with the wanted RRset.
-    pub agreed: bool,
-    /// The last answer of each.
-    pub answers: Vec<NameserverAnswer>,
 }
 
 /// Finds the nameservers of a zone and asks them.
@@ -113,43 +107,6 @@ impl NameserverClient {
         match self.targets(record, deadline).await {
             Ok(targets) => ask_round(&targets, record, deadline + ANSWER_TIMEOUT).await,
             Err(error) => vec![error],
-        }
-    }
-
-    /// Asks until every nameserver answers with `wanted`, or until `deadline`. Asks at least once, and never waits past
-    /// the deadline.
-    pub async fn wait_for_agreement(
-        &self,
-        record: &Record,
-        wanted: &RrSet,
-        deadline: Instant,
-    ) -> Agreement {
-        // Nameservers do not know pools, and the provider chooses what an alias answers.
-        if !wanted.is_in_dns() {
-            return Agreement {
-                agreed: true,
-                answers: vec![],
-            };
-        }
-        let targets = match self.targets(record, deadline).await {
-            Ok(targets) => targets,
-            Err(error) => {
-                return Agreement {
-                    agreed: false,
-                    answers: vec![error],
-                };
-            }
-        };
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE, deadline);
-        loop {
-            let answers = ask_round(&targets, record, deadline).await;
-            let agreed = !answers.is_empty()
-                && answers
-                    .iter()
-                    .all(|answer| answer.answer.agrees_with(wanted));
-            if agreed || !backoff.wait().await {
-                return Agreement { agreed, answers };
-            }
         }
     }
 

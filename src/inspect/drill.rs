@@ -106,9 +106,9 @@ impl Rehearsal<'_> {
 
     fn open_switch(&self) -> DrillFinding {
         const SWITCH: &str = "switch";
-        let service = self.state.services.get(&self.intent.service);
+        let service = self.state.services().get(&self.intent.service);
         DrillFinding::of_cluster(
-            match service.map(|service| (&service.open, &service.active)) {
+            match service.map(|service| (service.open(), service.target())) {
                 Some((Some(open), _)) => Finding::fail(
                     SWITCH,
                     format!("epoch {} is under way to {}", open.epoch, open.to),
@@ -133,7 +133,7 @@ impl Rehearsal<'_> {
     /// The fresh probes of each node, and whether enough sites reach the candidate.
     fn probes(&self) -> Vec<DrillFinding> {
         let to = &self.intent.to;
-        let Some(service) = self.state.services.get(&self.intent.service) else {
+        let Some(service) = self.state.services().get(&self.intent.service) else {
             return vec![];
         };
         let votes = self.state.site_votes(service, to);
@@ -153,8 +153,8 @@ impl Rehearsal<'_> {
                     vote.reason
                 );
             }
-            if let Some(view) = self.state.observations.get(&answer.node) {
-                let age = self.state.log_time.since(view.received_at);
+            if let Some(view) = self.state.observations().get(&answer.node) {
+                let age = self.state.log_time().since(view.received_at);
                 context += &format!(", last report {} ago", human_duration(age));
             }
             findings.push(
@@ -267,10 +267,10 @@ impl Rehearsal<'_> {
             }
         }
         if findings.is_empty() {
-            let service = self.state.services.get(&self.intent.service);
+            let service = self.state.services().get(&self.intent.service);
             let has_pools_only = service.is_some_and(|service| {
                 service
-                    .service
+                    .config()
                     .records
                     .iter()
                     .all(|record| !record.rtype.is_in_dns())

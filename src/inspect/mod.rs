@@ -227,27 +227,20 @@ pub struct InspectedServices(Vec<ServiceState>);
 impl InspectedServices {
     #[must_use]
     pub fn of(state: &State, request: &InspectionRequest) -> Self {
-        let requested = state.services.values().filter(|service| {
+        let requested = state.services().values().filter(|service| {
             request
                 .service
                 .as_ref()
-                .is_none_or(|name| *name == service.service.name)
+                .is_none_or(|name| *name == service.config().name)
         });
         // Their history is of no use here, and may be large.
-        Self(
-            requested
-                .map(|service| ServiceState {
-                    history: [].into(),
-                    ..service.clone()
-                })
-                .collect(),
-        )
+        Self(requested.map(ServiceState::without_history).collect())
     }
 
     fn records(&self) -> impl Iterator<Item = (&ServiceState, &Record)> {
         self.0.iter().flat_map(|service| {
             service
-                .service
+                .config()
                 .records
                 .iter()
                 .map(move |record| (service, record))
@@ -255,7 +248,7 @@ impl InspectedServices {
     }
 
     fn regions(&self) -> impl Iterator<Item = &Region> {
-        self.0.iter().flat_map(|service| &service.service.regions)
+        self.0.iter().flat_map(|service| &service.config().regions)
     }
 }
 
@@ -359,7 +352,7 @@ impl InspectContext {
             access: None,
             services: records
                 .iter()
-                .filter_map(|(service, _)| Some((*service)?.service.name.clone()))
+                .filter_map(|(service, _)| Some((*service)?.config().name.clone()))
                 .collect(),
             records: vec![],
             policy: vec![],
@@ -410,7 +403,7 @@ impl InspectContext {
         candidate: Option<&RegionName>,
     ) -> Vec<Finding> {
         let inspector = match service {
-            Some(service) => inspector.for_service(&service.service.name),
+            Some(service) => inspector.for_service(&service.config().name),
             None => inspector.clone(),
         };
         let inspection = record::inspect(&inspector, &self.cluster, service, record, candidate);
@@ -547,7 +540,7 @@ impl InspectContext {
                     .collect(),
             ));
         }
-        let mut services = services.0.iter().map(|state| &state.service);
+        let mut services = services.0.iter().map(|state| state.config());
         let candidate = services
             .find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
         if let Some((service, region)) = candidate {
@@ -595,14 +588,24 @@ impl InspectContext {
         let answers = services
             .0
             .iter()
-            .filter_map(|service| Some(service.answers(service.target()?)))
-            .flatten();
+            .filter(|service| !service.config().policy.skips_nameservers)
+            .flat_map(ServiceState::wanted_answers);
         let calls = answers.map(async |(record, rrset)| {
-            let provider = self.providers.get(&record.provider);
-            let published = provider.map_or(rrset.clone(), |provider| provider.normalize(&rrset));
-            self.nameservers
-                .wait_for_answer(&record, &published, NAMESERVERS_TIMEOUT)
+            let published = match self.providers.get(&record.provider) {
+                Some(provider) if !provider.publishes_values(&record) => return vec![],
+                Some(provider) => provider.normalize(&rrset),
+                None => rrset,
+            };
+            let silence = NameserverLine {
+                record: record.to_string(),
+                server: format!("zone {}", record.zone),
+                answer: format!("{}none in time", NameserverLine::SILENT),
+                agrees: false,
+            };
+            let answers = self.nameservers.ask(&record, &published);
+            tokio::time::timeout(NAMESERVERS_TIMEOUT, answers)
                 .await
+                .unwrap_or_else(|_| vec![silence])
         });
         join_all(calls).await.concat()
     }
@@ -614,7 +617,7 @@ fn record_findings(
     findings: Vec<Finding>,
 ) -> RecordFindings {
     RecordFindings {
-        service: service.map(|service| service.service.name.clone()),
+        service: service.map(|service| service.config().name.clone()),
         record: record.to_string(),
         findings,
     }

@@ -71,16 +71,16 @@ impl RecordInspection<'_> {
     /// What the provider should answer now; `None` while no region is active.
     fn desired(&self) -> Option<RrSet> {
         let service = self.service?;
-        let region = service.service.region(service.target()?)?;
+        let region = service.config().region(service.target()?)?;
         Some(
             self.inspector
-                .normalize(&service.service.rrset(self.record, region)?),
+                .normalize(&service.config().rrset(self.record, region)?),
         )
     }
 
     /// The record's values in the candidate, or in every region.
     fn regions(&self, candidate: Option<&RegionName>) -> Vec<(RegionName, RrSet)> {
-        let Some(ServiceState { service, .. }) = self.service else {
+        let Some(service) = self.service.map(ServiceState::config) else {
             return vec![];
         };
         let regions = service
@@ -169,7 +169,7 @@ impl RecordInspection<'_> {
 
     fn fence(&self, reading: &Reading) -> Finding {
         let place = self.inspector.fence_place(self.record);
-        let adopted = self.service.filter(|service| service.active.is_some());
+        let adopted = self.service.filter(|service| service.target().is_some());
         match &reading.fence {
             FenceReading::Present(fence) if fence.cluster != *self.cluster => Finding::fail(
                 subject::FENCE,
@@ -180,19 +180,20 @@ impl RecordInspection<'_> {
                 format!("if that cluster is gone, delete {place}"),
             ),
             FenceReading::Present(fence) => match adopted {
-                Some(service) if service.open.is_none() && service.epoch != fence.epoch => {
+                Some(service) if service.open().is_none() && service.epoch() != fence.epoch => {
                     Finding::fail(
                         subject::FENCE,
                         format!(
                             "ours, but it says epoch {}, the cluster's state {}",
-                            fence.epoch, service.epoch
+                            fence.epoch,
+                            service.epoch()
                         ),
                         "wait for the next reconciliation; if it stays, somebody restored an old zone",
                     )
                 }
                 _ => Finding::pass(subject::FENCE, format!("ours, epoch {}", fence.epoch)),
             },
-            FenceReading::Absent if adopted.is_some_and(|service| service.open.is_none()) => {
+            FenceReading::Absent if adopted.is_some_and(|service| service.open().is_none()) => {
                 Finding::fail(
                     subject::FENCE,
                     format!("{place} is gone"),
@@ -213,20 +214,20 @@ impl RecordInspection<'_> {
     /// What the leader would do about this reading. The leader's own function decides it.
     fn rehearse(&self, reading: Reading, to: &RegionName) -> Option<Finding> {
         let service = self.service?;
-        let region = service.service.region(to)?;
+        let region = service.config().region(to)?;
         let rrset = self
             .inspector
-            .normalize(&service.service.rrset(self.record, region)?);
+            .normalize(&service.config().rrset(self.record, region)?);
         let fence = Fence {
             cluster: self.cluster.clone(),
-            epoch: service.epoch.next(),
+            epoch: service.epoch().next(),
         };
         let found = reading
             .rrset
             .as_ref()
             .map_or_else(|| "nothing".to_owned(), ToString::to_string);
         let writes_atomically = self.inspector.writes_atomically(self.record);
-        let may_replace = service.service.policy.drift == DriftPolicy::Correct
+        let may_replace = service.config().policy.drift == DriftPolicy::Correct
             || may_replace(
                 service,
                 self.record,

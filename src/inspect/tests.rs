@@ -75,12 +75,7 @@ struct AgreeingNameservers;
 
 #[async_trait]
 impl Nameservers for AgreeingNameservers {
-    async fn wait_for_answer(
-        &self,
-        record: &Record,
-        wanted: &RrSet,
-        _: Duration,
-    ) -> Vec<NameserverLine> {
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
         let (record, server, answer) = (record.to_string(), "ns1".into(), wanted.to_string());
         vec![NameserverLine {
             record,
@@ -363,15 +358,10 @@ async fn the_record_is_compared_with_the_state() {
 async fn a_raised_ttl_is_a_finding_that_passes() {
     let mut world = World::new(Grade::C, 60);
     // The record is written with 60 s and read back with the same; a wish for 30 would be raised.
-    world
-        .cluster
-        .state
-        .services
-        .get_mut("app")
-        .unwrap()
-        .service
-        .records[0]
-        .ttl = 30;
+    let mut app = world.cluster.service("app").config().clone();
+    app.records[0].ttl = 30;
+    world.cluster.apply_service(&app);
+    world.cluster.settle("app");
     let ttl = world.finding("ttl").await;
     assert!(
         ttl.outcome == RuleOutcome::Pass

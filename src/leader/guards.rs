@@ -51,12 +51,12 @@ impl<L: Log> Leader<L> {
         while let Some((check, since, new, old)) = self.log.with_state(|state| {
             let (service, rollout) = rolling(state, &name)?;
             let check = service
-                .service
+                .config()
                 .guards
                 .iter()
                 .find(|it| it.name == guard)?
                 .clone();
-            let region = |name| service.service.region(name).cloned();
+            let region = |name| service.config().region(name).cloned();
             Some((
                 check,
                 rollout.since,
@@ -89,18 +89,18 @@ impl<L: Log> Leader<L> {
 }
 
 fn rolling<'s>(state: &'s State, name: &ServiceName) -> Option<(&'s ServiceState, &'s Rollout)> {
-    let service = state.services.get(name)?;
+    let service = state.services().get(name)?;
     Some((service, service.running_rollout()?))
 }
 
 fn guards(state: &State) -> Vec<Watched> {
     let rolling = state
-        .services
+        .services()
         .iter()
         .filter(|(_, service)| service.running_rollout().is_some());
     let guards = rolling.flat_map(|(name, service)| {
         service
-            .service
+            .config()
             .guards
             .iter()
             .map(|it| (name.clone(), it.name.clone()))

@@ -117,10 +117,10 @@ impl<L: Log> Leader<L> {
 /// Every region with a table except the active one.
 fn candidates(state: &State) -> Vec<Candidate> {
     let mut candidates = vec![];
-    for (name, service) in &state.services {
+    for (name, service) in state.services() {
         let Some(active) = service
             .target()
-            .and_then(|active| service.service.region(active))
+            .and_then(|active| service.config().region(active))
         else {
             continue;
         };
@@ -128,7 +128,7 @@ fn candidates(state: &State) -> Vec<Candidate> {
             continue;
         };
         for region in service
-            .service
+            .config()
             .regions
             .iter()
             .filter(|region| region.name != active.name)

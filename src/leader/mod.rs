@@ -1,20 +1,25 @@
-//! What only the leader does: propose due switches, write DNS records, and keep the records in sync.
+//! What only the leader does: propose due decisions, and deliver them to the records.
 //!
 //! ```text
-//! due ─▶ propose the intent ─▶ (committed) ─▶ ReadIndex ─▶ read ─▶ conditional write ─▶ read back ─▶ ask every nameserver
-//!        `apply` checks again                 └────────── under a lease that is renewed ─────────┘
+//! dispatch:  due ─▶ propose the intent ─▶ (committed; `apply` checks again)
+//!                                              │
+//! delivery, a loop for each record:            └▶ ReadIndex ─▶ read ─▶ conditional write ─▶ read back ─▶ ask every nameserver
+//!                                                 └────────── under a lease that is renewed ─────────┘
 //! ```
 //! A node's belief that it leads decides nothing. Proposals carry the term, and the log refuses those of another term. A write
 //! names a committed intent, begins only after a quorum confirmed the leader, and goes on only while a quorum confirms it
 //! (invariant 2). A node that loses leadership drops its work. Its successor finds the intent in the state and continues under
 //! the same epoch (invariant 10).
 
-mod execute;
+pub mod adopt;
+mod delivery;
+mod dispatch;
 mod guards;
 mod lease;
 mod measure;
-mod observe;
+mod pace;
 pub mod plan;
+mod publication;
 pub mod reconcile;
 mod reminders;
 mod telemetry;
@@ -23,17 +28,16 @@ mod term_clocks;
 #[cfg(test)]
 mod tests;
 mod verdict_log;
+mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::join_all;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -45,10 +49,10 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 
 use crate::aws::dynamodb::Tables;
 use crate::core::{
-    Action, ClusterId, Command, Epoch, Intent, NameserverLine, NodeId, Position, Record, Report,
-    Response, RolloutChange, RrSet, Sabotage, ServiceName, ServiceState, State, Verdict, millis,
+    Action, ClusterId, Command, NameserverLine, NodeId, Position, Record, Report, Response, RrSet,
+    Sabotage, ServiceName, ServiceState, State, millis,
 };
-use crate::providers::{Grade, Providers};
+use crate::providers::Providers;
 use crate::runtime::WallClock;
 
 /// How many reports may wait for the next log entry.
@@ -57,13 +61,6 @@ const PENDING_REPORTS_LIMIT: usize = 64;
 const REPORTS_LIMIT: usize = 512 * 1024;
 /// The pause after no quorum confirmed the leader.
 const UNCONFIRMED_PAUSE: Duration = Duration::from_millis(200);
-/// How often the leader reads the records of a service that it has not adopted yet.
-const ADOPTION_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the leader reads a record that may answer a region that is down: a late write, a person or another system may have
-/// changed it.
-const OUTDATED_INTERVAL: Duration = Duration::from_secs(5);
-/// Reads that are due this soon begin together with the present work. Waking a thread for each costs as much as the read.
-const READ_AHEAD: Duration = Duration::from_millis(250);
 
 /// This node no longer leads, or no quorum confirms it. Its successor continues the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -101,13 +98,8 @@ pub trait Log: Send + Sync + 'static {
 /// Asks the authoritative nameservers.
 #[async_trait]
 pub trait Nameservers: Send + Sync {
-    /// Asks every nameserver of the record's zone until all of them answer `wanted` or `within` has passed.
-    async fn wait_for_answer(
-        &self,
-        record: &Record,
-        wanted: &RrSet,
-        within: Duration,
-    ) -> Vec<NameserverLine>;
+    /// Asks every nameserver of the record's zone once whether it answers `wanted`. Empty if DNS cannot show such values.
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine>;
 }
 
 /// What a leader works with.
@@ -119,8 +111,6 @@ pub struct LeaderContext {
     pub providers: Providers,
     /// How the leader checks that the world sees a switch.
     pub nameservers: Arc<dyn Nameservers>,
-    /// After this time a switch ends, and nameservers that still give another answer are reported.
-    pub nameserver_timeout: Duration,
     /// Stamps commands with the time of day.
     pub wall: WallClock,
     /// What rollouts check besides the verdicts.
@@ -194,7 +184,7 @@ impl<L: Log> Leader<L> {
             () = cancel.cancelled() => return,
         };
         // A provisional state belongs to an earlier release, and only that release may act on it.
-        if !confirmed || log.with_state(|state| state.is_provisional) {
+        if !confirmed || log.with_state(|state| state.is_provisional()) {
             return;
         }
         tenure.take_if(|earlier| earlier.term != term);
@@ -292,173 +282,32 @@ impl<L: Log> Leader<L> {
         }
     }
 
-    /// Proposes what is due, and runs one worker for each service that needs its provider.
-    async fn dispatch(self: Arc<Self>) {
+    /// Reads the applied state of one service; `None` if it was removed.
+    fn with_service<R>(
+        &self,
+        name: &ServiceName,
+        read: impl FnOnce(&State, &ServiceState) -> R,
+    ) -> Option<R> {
+        self.log
+            .with_state(|state| Some(read(state, state.services().get(name)?)))
+    }
+
+    /// Whether the service exists, and the condition holds for it.
+    fn service_is(
+        &self,
+        name: &ServiceName,
+        condition: impl FnOnce(&ServiceState) -> bool,
+    ) -> bool {
+        self.with_service(name, |_, service| condition(service)) == Some(true)
+    }
+
+    async fn wait_for_state(&self, is_reached: impl Fn(&State) -> bool) {
         let mut applied = self.log.applied();
-        let mut workers: JoinSet<(ServiceName, Result<(), LeadershipLost>)> = JoinSet::new();
-        let mut busy: BTreeSet<ServiceName> = BTreeSet::new();
-        let (mut next_run, mut planned_at) = (
-            self.log.with_state(|state| self.initial_schedule(state)),
-            None,
-        );
-        loop {
-            // Timers and workers wake this loop too. Only a new entry can make a switch due.
-            let position = *applied.borrow_and_update();
-            if planned_at.replace(position) != Some(position) {
-                if self.propose_due().await.is_err() {
-                    return;
-                }
-                self.log
-                    .with_state(|state| self.update_schedule(state, &mut next_run));
-            }
-            let now = Instant::now();
-            let (soon, mut wake) = (now + READ_AHEAD, now + ADOPTION_INTERVAL);
-            for (service, at) in &mut next_run {
-                if *at <= soon && busy.insert(service.clone()) {
-                    let interval = self
-                        .log
-                        .with_state(|state| Some(self.interval(state.services.get(service)?)));
-                    *at = now + interval.unwrap_or(ADOPTION_INTERVAL);
-                    workers.spawn(self.clone().work(service.clone()));
-                } else if *at < wake && !busy.contains(service) {
-                    wake = *at;
-                }
-            }
-            tokio::select! {
-                changed = applied.changed() => if changed.is_err() { return },
-                Some(done) = workers.join_next() => match done {
-                    Ok((service, result)) => {
-                        busy.remove(&service);
-                        // If no quorum confirms this leader for long, another one is elected and this one steps down.
-                        if result.is_err() {
-                            sleep(UNCONFIRMED_PAUSE).await;
-                        }
-                    }
-                    Err(panic) => {
-                        warn!(%panic, "a worker failed: this leader steps down");
-                        return;
-                    }
-                },
-                () = sleep_until(wake) => {}
+        while !self.log.with_state(&is_reached) {
+            if applied.changed().await.is_err() {
+                // The node is stopping, and this task with it.
+                return std::future::pending().await;
             }
         }
     }
-
-    /// Proposes the switches that are due, all at once: many services may leave a region together.
-    async fn propose_due(&self) -> Result<(), LeadershipLost> {
-        let mut due = self.log.with_state(State::due);
-        if Sabotage::OneByOne.active() {
-            let is_idle = |state: &State| {
-                state
-                    .services
-                    .values()
-                    .all(|service| service.open.is_none())
-            };
-            due.truncate(usize::from(self.log.with_state(is_idle)));
-        }
-        let proposals = due.into_iter().map(async |intent| {
-            let Intent {
-                service, epoch, to, ..
-            } = &intent;
-            // `execute_switch` logs a switch that is to be written, no matter who proposed it.
-            if let Response::Refused(why) = self.propose(Action::Authorise(intent.clone())).await? {
-                warn!(%service, %epoch, "no switch to {to}: {why}");
-            } else if let Some(text) = self
-                .log
-                .with_state(|state| describe_simulated(state, service, *epoch))
-            {
-                warn!(%service, %epoch, "{text}");
-            }
-            Ok(())
-        });
-        join_all(proposals)
-            .await
-            .into_iter()
-            .collect::<Result<(), _>>()?;
-        for service in self.log.with_state(State::finished_rollouts) {
-            info!(%service, "the rollout is complete");
-            self.propose(Action::Rollout {
-                service,
-                change: RolloutChange::Complete,
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Spreads a new leader's first reads over each service's interval, because providers limit the rate of requests.
-    fn initial_schedule(&self, state: &State) -> BTreeMap<ServiceName, Instant> {
-        let now = Instant::now();
-        let count = u32::try_from(state.services.len()).unwrap_or(u32::MAX);
-        let first_run = |i: u32, service| now + self.interval(service) / count * i;
-        (0..)
-            .zip(&state.services)
-            .map(|(i, (name, service))| (name.clone(), first_run(i, service)))
-            .collect()
-    }
-
-    /// Adds new services to the schedule, drops removed ones, and moves those whose interval has become shorter.
-    fn update_schedule(&self, state: &State, next_run: &mut BTreeMap<ServiceName, Instant>) {
-        let now = Instant::now();
-        if !next_run.keys().eq(state.services.keys()) {
-            let planned =
-                |name: &ServiceName| (name.clone(), next_run.get(name).copied().unwrap_or(now));
-            *next_run = state.services.keys().map(planned).collect();
-        }
-        for (at, service) in next_run.values_mut().zip(state.services.values()) {
-            *at = (*at).min(now + self.interval(service));
-        }
-    }
-
-    /// How long a service's records may wait for the leader.
-    fn interval(&self, service: &ServiceState) -> Duration {
-        let providers = service
-            .service
-            .records
-            .iter()
-            .filter_map(|record| self.context.providers.get(&record.provider));
-        let mut without_condition = providers.filter(|provider| provider.grade() == Grade::C);
-        let is_down = service
-            .verdicts
-            .values()
-            .any(|current| current.verdict == Verdict::Down);
-        let longest = if service.open.is_some() {
-            Duration::ZERO
-        } else if service.active.is_none() {
-            // An operator probably waits for the adoption.
-            ADOPTION_INTERVAL
-        } else if (service.drift.is_some() || service.is_only_observed()) && is_down
-            || without_condition
-                .any(|provider| self.may_be_late(service, provider.longest_request()))
-        {
-            OUTDATED_INTERVAL
-        } else {
-            Duration::MAX
-        };
-        service.service.policy.reconcile.min(longest)
-    }
-
-    async fn work(
-        self: Arc<Self>,
-        service: ServiceName,
-    ) -> (ServiceName, Result<(), LeadershipLost>) {
-        let is_switching = self.log.with_state(|state| {
-            state
-                .services
-                .get(&service)
-                .is_some_and(|service| service.open.is_some())
-        });
-        if is_switching {
-            self.execute_switch(&service).await;
-            return (service, Ok(()));
-        }
-        let result = self.adopt_or_reconcile(&service).await;
-        (service, result)
-    }
-}
-
-/// The switch that Quorate would have made under `epoch`, if it only observes the service.
-fn describe_simulated(state: &State, name: &ServiceName, epoch: Epoch) -> Option<String> {
-    let last = state.services.get(name)?.history.back()?;
-    (last.epoch == epoch && last.simulated).then(|| last.describe(name))
 }

@@ -1,7 +1,9 @@
 //! What to do about one record, given what was read: pure, so that every case is a line in a table.
 
 use super::Lease;
-use crate::core::{ClusterId, Epoch, Fence, Record, RrSet, Sabotage, ServiceState, clip};
+use crate::core::{
+    ClusterId, Epoch, Fence, Record, RecordDelivery, RrSet, Sabotage, ServiceState, clip,
+};
 use crate::providers::{ConditionalWrite, FenceReading, Reading};
 
 /// Whether the leader of `term` may act: only after a quorum confirmed it as the leader of exactly this term.
@@ -40,7 +42,8 @@ pub struct DesiredRecord<'a> {
 ///
 /// It may if the record is empty, holds a region's values, or holds what this cluster wrote last. It may also correct a late write of
 /// its own, whose fence is older than the last one: people leave the fence as it is. If a provider writes in steps, it may complete
-/// an interrupted switch: values of two regions under this cluster's fence.
+/// an interrupted switch: values of two regions under this cluster's fence. And a switch takes a dead region's value out
+/// of the record, whatever stands beside it.
 pub fn may_replace(
     service: &ServiceState,
     record: &Record,
@@ -51,13 +54,20 @@ pub fn may_replace(
     let Some(rrset) = &found.rrset else {
         return true;
     };
+    let known = service.delivery().record(record);
+    let is_being_switched = known.is_some_and(|known| !known.is_held());
+    if service.is_ours(record, rrset)
+        || is_being_switched && service.dead_region_in(rrset).is_some()
+    {
+        return true;
+    }
+
     let FenceReading::Present(fence) = &found.fence else {
-        return service.is_ours(record, rrset);
+        return false;
     };
-    let is_our_fence = fence.cluster == *cluster;
-    service.is_ours(record, rrset)
-        || is_our_fence && Some(fence.epoch) < service.written_epoch()
-        || is_our_fence && !writes_atomically && service.is_partial_switch(record, rrset)
+    let is_late_write = Some(fence.epoch) < known.and_then(RecordDelivery::held_epoch);
+    let is_interrupted = !writes_atomically && service.is_partial_switch(record, rrset);
+    fence.cluster == *cluster && (is_late_write || is_interrupted)
 }
 
 /// Why the cluster and incarnation of `ours` must not write the record: somebody else's fence, or a text that is not a fence.

@@ -31,7 +31,7 @@ impl Reminders {
     pub fn update(&mut self, state: &State) -> Vec<Reminder> {
         let mut due = vec![];
         let mut weeks_now = BTreeMap::new();
-        for (name, service) in &state.services {
+        for (name, service) in state.services() {
             let Some(reminder) = reminder(state, service) else {
                 continue;
             };
@@ -51,11 +51,11 @@ impl Reminders {
 }
 
 fn reminder(state: &State, service: &ServiceState) -> Option<Reminder> {
-    let away = state.log_time.since(service.away_since()?);
+    let away = state.log_time().since(service.away_since()?);
     Some(Reminder {
-        service: service.service.name.clone(),
-        active: service.active.clone()?,
-        preferred: service.service.regions.first()?.name.clone(),
+        service: service.config().name.clone(),
+        active: service.target()?.clone(),
+        preferred: service.config().regions.first()?.name.clone(),
         weeks: away.as_secs() / WEEK.as_secs(),
     })
 }

@@ -1,18 +1,51 @@
-//! Metrics of switches: how many, and how long users waited.
+//! The leader's log lines and metrics of delivery: how far a switch is, and how long users waited.
 
 use std::time::Duration;
 
 use metrics::{counter, histogram};
+use tracing::{info, warn};
 
-use crate::core::{Cause, LogTime, Outcome, Service, ServiceName, State, Switch};
+use crate::core::{
+    Cause, LogTime, Outcome, Position, Record, RecordReport, Service, ServiceState, Stamp, Switch,
+};
 
-/// Counts the open switch, whose records are written now. After a failover, also how long users waited.
-pub(super) fn count_written(state: &State, name: &ServiceName) {
-    let Some(service) = state.services.get(name) else {
+/// Logs what a report changes for a record that its provider has held.
+pub(super) fn log_report(service: &ServiceState, record: &Record, report: &RecordReport) {
+    let name = &service.config().name;
+    let Some(before) = service
+        .delivery()
+        .record(record)
+        .filter(|known| known.is_held())
+    else {
         return;
     };
-    if let Some(switch) = &service.open {
-        count(&service.service, switch, state.log_time);
+    match report {
+        RecordReport::Failed { why, .. } => {
+            warn!(service = %name, "records cannot be checked: {why}")
+        }
+        RecordReport::Changed(change) => warn!(service = %name, "drift: {}", change.what),
+        RecordReport::Held { .. } if before.change().is_some() => {
+            info!(service = %name, "drift resolved: {record} is in sync again");
+        }
+        RecordReport::Held { .. } | RecordReport::Sending | RecordReport::Answers(_) => {}
+    }
+}
+
+/// Logs and counts a switch that the entry at `position` has made written or observed.
+pub(super) fn note_progress(service: &ServiceState, position: Position) {
+    let name = &service.config().name;
+    let is_now = |stamp: &Stamp| stamp.index == position.index;
+    // The next decision may have followed already.
+    for switch in service.switches().take(2) {
+        let epoch = switch.epoch;
+        if let Some(written) = switch.written.filter(is_now) {
+            info!(service = %name, %epoch, "all records are written");
+            count(service.config(), switch, written.at);
+        }
+        if switch.observed.as_ref().is_some_and(is_now) {
+            let nameservers = switch.evidence.answers.len();
+            info!(service = %name, %epoch, nameservers, agreeing = nameservers, "switch complete: traffic goes to {}", switch.placement());
+        }
     }
 }
 

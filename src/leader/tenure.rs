@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::core::{LogTime, Record, ServiceName, State, Switch, clip, millis};
+use crate::core::{Epoch, LogTime, Record, RrSet, ServiceName, State, Switch, clip, millis};
 use crate::providers::ProviderError;
 
 /// One node's time as the leader of one term.
@@ -14,16 +14,16 @@ pub struct Tenure {
     pub(super) term: u64,
     /// The log time at the beginning, and this node's clock then.
     pub(super) start: LogTime,
-    started: Instant,
+    pub(super) started: Instant,
     /// The last entry that was applied before the beginning.
     start_index: u64,
-    /// For each service: the entry that authorised its last switch, and what became of the writes.
-    writes: Mutex<BTreeMap<ServiceName, (u64, Arc<WriteOutcomes>)>>,
+    /// For each service: the epoch of its last decision, and what became of the writes.
+    writes: Mutex<BTreeMap<ServiceName, (Epoch, Arc<WriteOutcomes>)>>,
 }
 
 impl Tenure {
     pub(super) fn begin(term: u64, state: &State) -> Arc<Self> {
-        let (start, start_index) = (state.log_time, state.position.index);
+        let (start, start_index) = (state.log_time(), state.position().index);
         Arc::new(Self {
             term,
             start,
@@ -53,12 +53,13 @@ impl Tenure {
         switch.authorised.index > self.start_index
     }
 
-    /// What this leader has sent for the switch. If that is nothing, it can still be withdrawn (invariant 14).
-    pub(super) fn writes(&self, service: &ServiceName, switch: &Switch) -> Arc<WriteOutcomes> {
+    /// What this leader has sent for a decision. If that is nothing, it can still be withdrawn (invariant 14).
+    pub(super) fn writes(&self, service: &ServiceName, epoch: Epoch) -> Arc<WriteOutcomes> {
         let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
-        let (index, outcomes) = writes.entry(service.clone()).or_default();
-        if *index < switch.authorised.index {
-            (*index, *outcomes) = (switch.authorised.index, Arc::default());
+        let (known, outcomes) = writes.entry(service.clone()).or_default();
+        if *known < epoch {
+            *known = epoch;
+            *outcomes = Arc::default();
         }
         outcomes.clone()
     }
@@ -108,39 +109,70 @@ impl WriteOutcome {
 
 /// What this leader knows of its writes under one epoch, by record. Records are written side by side.
 #[derive(Debug, Default)]
-pub(super) struct WriteOutcomes(Mutex<BTreeMap<Record, WriteOutcome>>);
+pub(super) struct WriteOutcomes(Mutex<BTreeMap<Record, RecordWrites>>);
+
+#[derive(Debug, Default)]
+struct RecordWrites {
+    outcome: WriteOutcome,
+    /// What the record held before, if no service file says that.
+    replaced: Option<String>,
+    /// Whether this leader has proposed to log that nothing was sent. The entry may be committed although it got no answer.
+    is_declared_unsent: bool,
+}
 
 impl WriteOutcomes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Record, WriteOutcome>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Record, RecordWrites>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn with<R>(&self, record: &Record, act: impl FnOnce(&mut RecordWrites) -> R) -> R {
+        act(self.lock().entry(record.clone()).or_default())
     }
 
     /// Notes an outcome and returns the one before.
     pub(super) fn replace(&self, record: &Record, outcome: WriteOutcome) -> WriteOutcome {
-        self.lock()
-            .insert(record.clone(), outcome)
-            .unwrap_or_default()
+        self.with(record, |writes| {
+            std::mem::replace(&mut writes.outcome, outcome)
+        })
     }
 
-    pub(super) fn receipts<'r>(
-        &self,
-        records: impl Iterator<Item = &'r Record>,
-    ) -> BTreeMap<String, String> {
-        let outcomes = self.lock();
-        let receipt = |record| {
-            outcomes
-                .get(record)
-                .unwrap_or(&WriteOutcome::NotWritten)
-                .receipt_text()
-        };
-        records
-            .map(|record| (record.to_string(), receipt(record)))
-            .collect()
+    pub(super) fn note_replaced(&self, record: &Record, found: &RrSet) {
+        self.with(record, |writes| {
+            writes
+                .replaced
+                .get_or_insert_with(|| clip(&found.to_string(), 500));
+        });
+    }
+
+    /// The receipt for the evidence, once the record reads back as desired.
+    pub(super) fn receipt(&self, record: &Record) -> String {
+        self.with(record, |writes| {
+            let receipt = writes.outcome.receipt_text();
+            match &writes.replaced {
+                Some(replaced) => format!("{receipt}; it held {replaced}"),
+                None => receipt,
+            }
+        })
+    }
+
+    /// Whether no write of the record can have been applied. The caller is about to log that.
+    pub(super) fn declare_unsent(&self, record: &Record) -> bool {
+        self.with(record, |writes| {
+            writes.is_declared_unsent = writes.outcome == WriteOutcome::NotWritten;
+            writes.is_declared_unsent
+        })
+    }
+
+    /// Whether the log may say that no write of the record was sent.
+    pub(super) fn is_declared_unsent(&self, record: &Record) -> bool {
+        self.with(record, |writes| {
+            writes.is_declared_unsent && writes.outcome == WriteOutcome::NotWritten
+        })
     }
 
     pub(super) fn nothing_sent(&self) -> bool {
         self.lock()
             .values()
-            .all(|outcome| *outcome == WriteOutcome::NotWritten)
+            .all(|writes| writes.outcome == WriteOutcome::NotWritten)
     }
 }

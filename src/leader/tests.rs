@@ -14,6 +14,8 @@ mod write_outcomes;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use tokio::time::sleep;
+
 use super::*;
 use crate::aws::dynamodb::tests::NoTables;
 use crate::core::fixtures::{Cluster, service};
@@ -24,8 +26,8 @@ use crate::core::{
 use crate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
-use execute::WRITE_ATTEMPTS;
 use provider::{TestProvider, WriteFate};
+use write::WRITE_ATTEMPTS;
 
 /// How a step fails.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -158,7 +160,7 @@ struct NoNameservers;
 
 #[async_trait]
 impl Nameservers for NoNameservers {
-    async fn wait_for_answer(&self, _: &Record, _: &RrSet, _: Duration) -> Vec<NameserverLine> {
+    async fn ask(&self, _: &Record, _: &RrSet) -> Vec<NameserverLine> {
         vec![]
     }
 }
@@ -292,7 +294,6 @@ impl World {
             cluster: "prod".parse().unwrap(),
             providers: Arc::new([("main".parse().unwrap(), provider)].into()),
             nameservers: Arc::new(NoNameservers),
-            nameserver_timeout: Duration::from_secs(1),
             wall: crate::runtime::WallClock::default(),
             guards: Arc::new(rollout::ErrorsAt25(None, Mutex::default())),
             tables: Arc::new(NoTables),
@@ -332,7 +333,7 @@ impl World {
         let mut applied = self.log.applied();
         let seen = async {
             while !self.log.countdown.is_over()
-                && !self.log.with_state(|state| until(&state.services["app"]))
+                && !self.log.with_state(|state| until(&state.services()["app"]))
             {
                 let _ = tokio::time::timeout(Duration::from_secs(1), applied.changed()).await;
             }
@@ -377,14 +378,14 @@ async fn a_successor_finishes_the_same_epoch_whatever_the_step_that_failed() {
     for fault in [Fault::Before, Fault::After] {
         for step in 1.. {
             let world = World::switching(step, fault);
-            world.lead(|app| app.open.is_none()).await;
+            world.lead(|app| app.open().is_none()).await;
             let finished_first = !world.log.countdown.is_over();
             world.next_term();
-            world.lead(|app| app.open.is_none()).await;
+            world.lead(|app| app.open().is_none()).await;
             world.log.with_state(|state| {
-                let app = &state.services["app"];
+                let app = &state.services()["app"];
                 assert_eq!(
-                    (app.epoch, app.active.as_ref().unwrap().as_str()),
+                    (app.epoch(), app.serving().unwrap().as_str()),
                     (Epoch(2), "us"),
                     "{fault:?} at {step}"
                 );
@@ -428,11 +429,11 @@ async fn adoption_keeps_the_region_that_the_record_answers() {
         (Some(0), FenceReading::Present(fence("prod", 41)), "eu", 42),
     ] {
         let world = World::new(found, fence_found, u32::MAX, Fault::Before);
-        world.lead(|app| app.active.is_some()).await;
+        world.lead(|app| app.serving().is_some()).await;
         world.log.with_state(|state| {
-            let app = &state.services["app"];
+            let app = &state.services()["app"];
             assert_eq!(
-                (app.active.as_ref().unwrap().as_str(), app.epoch),
+                (app.serving().unwrap().as_str(), app.epoch()),
                 (region, Epoch(epoch))
             );
         });
@@ -462,11 +463,13 @@ async fn a_record_that_is_not_ours_is_reported_and_not_written() {
         (Some(0), unreadable, "is not a fence: `hello`"),
     ] {
         let world = World::new(found, fence_found, u32::MAX, Fault::Before);
-        let said = |app: &ServiceState| format!("{:?} {:?}", app.stalled, app.drift);
+        let said = |app: &ServiceState| format!("{:?} {:?}", app.error(), app.drift());
         world.lead(move |app| said(app).contains(says)).await;
         assert!(world.writes().is_empty());
         assert_eq!(
-            world.log.with_state(|state| state.services["app"].epoch),
+            world
+                .log
+                .with_state(|state| state.services()["app"].epoch()),
             Epoch(0)
         );
     }
@@ -475,7 +478,7 @@ async fn a_record_that_is_not_ours_is_reported_and_not_written() {
 #[tokio::test(start_paused = true)]
 async fn reconcile_rewrites_older_epochs_and_only_reports_outside_changes() {
     let world = World::switching(u32::MAX, Fault::Before);
-    world.lead(|app| app.open.is_none()).await;
+    world.lead(|app| app.open().is_none()).await;
     let strange = Reading {
         rrset: Some(rrset(9)),
         fence: FenceReading::Present(fence("prod", 2)),
@@ -483,7 +486,7 @@ async fn reconcile_rewrites_older_epochs_and_only_reports_outside_changes() {
     *world.provider.record.lock().unwrap() = strange.clone();
     world
         .lead(|app| {
-            app.drift
+            app.drift()
                 .as_ref()
                 .is_some_and(|drift| drift.contains("answers 192.0.2.9"))
         })
@@ -498,7 +501,7 @@ async fn reconcile_rewrites_older_epochs_and_only_reports_outside_changes() {
         rrset: Some(rrset(0)),
         fence: FenceReading::Present(fence("prod", 1)),
     };
-    world.lead(|app| app.drift.is_none()).await;
+    world.lead(|app| app.drift().is_none()).await;
     let wanted = Reading {
         rrset: Some(rrset(1)),
         fence: FenceReading::Present(fence("prod", 2)),
@@ -515,7 +518,7 @@ async fn a_leader_whose_confirmation_is_of_another_term_writes_nothing() {
     let began = Instant::now();
     let over = tokio::time::timeout(
         Duration::from_secs(60),
-        world.lead(|app| app.open.is_none()),
+        world.lead(|app| app.open().is_none()),
     )
     .await;
     assert!(
@@ -572,7 +575,7 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
     for fault in [Fault::Before, Fault::After] {
         for step in 1.. {
             let world = World::switching(step, fault);
-            world.lead(|app| app.open.is_none()).await;
+            world.lead(|app| app.open().is_none()).await;
             if !world.log.countdown.is_over() {
                 break;
             }
@@ -580,7 +583,7 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
             // The last step's answer was lost, not the step: the switch is over.
             if world
                 .log
-                .with_state(|state| state.services["app"].open.is_none())
+                .with_state(|state| state.services()["app"].open().is_none())
             {
                 assert_eq!(
                     abort(&world),
@@ -594,7 +597,7 @@ async fn an_abort_ends_in_the_region_before_whatever_the_step_that_failed() {
                 "{fault:?} at {step}"
             );
             let writes = world.writes().len();
-            world.lead(|app| app.open.is_none()).await;
+            world.lead(|app| app.open().is_none()).await;
             let wanted = Reading {
                 rrset: Some(rrset(0)),
                 fence: FenceReading::Present(fence("prod", 3)),
@@ -626,7 +629,7 @@ async fn an_abort_is_carried_out_although_the_switch_had_lost_its_reason() {
         .unwrap()
         .extend([Some(WriteFate::Stale); WRITE_ATTEMPTS as usize]);
     let operator = async {
-        let is_stalled = |state: &State| state.services["app"].stalled.is_some();
+        let is_stalled = |state: &State| state.services()["app"].error().is_some();
         let _ = world
             .log
             .applied()
@@ -643,7 +646,7 @@ async fn an_abort_is_carried_out_although_the_switch_had_lost_its_reason() {
         assert_eq!(world.commit(freeze), Response::Done);
     };
     tokio::join!(
-        world.lead(|app| app.open.is_none() && app.epoch == Epoch(3)),
+        world.lead(|app| app.open().is_none() && app.epoch() == Epoch(3)),
         operator
     );
     assert_eq!(world.writes(), [(3, rrset(0))]);
@@ -677,7 +680,7 @@ async fn a_write_under_way_is_dropped_only_if_the_fence_refuses_it() {
             );
             released.notify_one();
         };
-        tokio::join!(world.lead(|app| app.open.is_none()), operator);
+        tokio::join!(world.lead(|app| app.open().is_none()), operator);
         assert_eq!(
             world.writes(),
             [(3, rrset(0))],
@@ -697,7 +700,7 @@ async fn an_epoch_that_comes_during_a_read_ends_the_attempt() {
             tokio::time::sleep(LEASE * 5).await;
             assert_eq!(abort(&world), Response::Authorised(Epoch(3)));
         };
-        tokio::join!(world.lead(|app| app.open.is_none()), operator);
+        tokio::join!(world.lead(|app| app.open().is_none()), operator);
         assert_eq!(world.writes(), [(3, rrset(0))], "{grade:?}");
     }
 }

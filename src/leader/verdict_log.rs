@@ -39,13 +39,13 @@ impl VerdictLog {
     pub fn update(&mut self, state: &State) -> Vec<VerdictChange> {
         self.down.retain(|(service, region)| {
             state
-                .services
+                .services()
                 .get(service)
-                .is_some_and(|service| service.service.region(region).is_some())
+                .is_some_and(|service| service.config().region(region).is_some())
         });
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
-        for (name, service) in &state.services {
-            for (region, current) in &service.verdicts {
+        for (name, service) in state.services() {
+            for (region, current) in service.verdicts() {
                 let is_down = current.down_since().is_some();
                 let key = || (name.clone(), region.clone());
                 let is_change = if is_down {
@@ -59,7 +59,7 @@ impl VerdictLog {
                         .decided
                         .map(|decided| decided.since)
                         .unwrap_or_default();
-                    let blocked_by = state.failover_blocked_by(service);
+                    let blocked_by = state.failover_status(service).blocked_by();
                     let (service, region) = key();
                     changes.push(VerdictChange {
                         service,

@@ -52,13 +52,13 @@ impl Cluster for Node {
                     term,
                 },
                 answered_by,
-            ) = (state.position, self.raft.id());
+            ) = (state.position(), self.raft.id());
             read(
                 state,
                 ReadInfo {
                     applied_index,
                     term,
-                    log_time_ms: state.log_time.0,
+                    log_time_ms: state.log_time().0,
                     age_ms,
                     answered_by,
                 },
@@ -146,7 +146,7 @@ impl Cluster for Node {
         let write_errors = |id: NodeId| {
             self.raft.with_state(|state| {
                 let check = state
-                    .observations
+                    .observations()
                     .get(&id)
                     .and_then(|observations| observations.self_check.as_ref());
                 check
@@ -158,7 +158,7 @@ impl Cluster for Node {
         let certificate_expires = |id: NodeId| {
             let expires = self.raft.with_state(|state| {
                 state
-                    .observations
+                    .observations()
                     .get(&id)?
                     .self_check
                     .as_ref()?
@@ -240,7 +240,7 @@ impl Node {
             if let Some(leader) = leader {
                 for (started, change) in self
                     .raft
-                    .with_state(|state| state.audit.unfinished_changes(leader.term()))
+                    .with_state(|state| state.audit().unfinished_changes(leader.term()))
                 {
                     let outcome = if self.is_in_effect(&change) {
                         AuditOutcome::Done
@@ -271,7 +271,7 @@ impl Node {
         while answers.changed().await.is_ok() {
             let is_older = self
                 .raft
-                .with_state(|state| state.version.number < version.number);
+                .with_state(|state| state.version().number < version.number);
             let knows_it = |member: &MemberStatus| member.program.known_version >= version.number;
             if is_older && self.raft.status().members.iter().all(knows_it) {
                 // Another leader may have been first.

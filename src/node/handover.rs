@@ -172,17 +172,17 @@ impl Node {
 fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option<ZoneToCheck> {
     let rank = |service: &ServiceState| {
         (
-            service.open.as_ref().map(|open| open.authorised.index),
-            service.active.is_some(),
+            service.open().map(|open| open.authorised.index),
+            service.target().is_some(),
         )
     };
     let mut zones = BTreeMap::new();
     for service in state
-        .services
+        .services()
         .values()
         .filter(|service| !service.is_only_observed())
     {
-        for record in &service.service.records {
+        for record in &service.config().records {
             let chosen = zones
                 .entry(record.zone_place())
                 .or_insert((service, record));
@@ -192,7 +192,7 @@ fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option
         }
     }
     checks.retain(|zone, _| zones.contains_key(zone));
-    let stalled = |service: &ServiceState| service.stalled.as_ref().map(|_| service.epoch);
+    let stalled = |service: &ServiceState| service.error().map(|_| service.epoch());
     let due = |(zone, (service, _)): &(String, (&ServiceState, &Record))| {
         checks
             .get(zone)
@@ -206,7 +206,7 @@ fn next_check(state: &State, checks: &mut BTreeMap<String, ZoneCheck>) -> Option
     let (zone, (service, record)) = next;
     Some(ZoneToCheck {
         zone,
-        service: service.service.name.clone(),
+        service: service.config().name.clone(),
         record: record.clone(),
         stalled: stalled(service),
     })

@@ -66,8 +66,6 @@ use crate::tls::{Identity, PeerTls, TlsError};
 
 /// Log entries between two snapshots: about an hour at three reports a second.
 const SNAPSHOT_EVERY: u64 = 10_000;
-/// After this time a switch ends, and nameservers that still give another answer are reported.
-const NAMESERVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many inspections a node makes at a time. Providers limit how often they are asked.
 const INSPECTIONS: usize = 2;
 /// How many changes of verdicts are kept for the status page.
@@ -161,7 +159,6 @@ pub async fn run(
         guard_programs: file.with_file_name("guards"),
         wall: WallClock::default(),
         snapshot_every: SNAPSHOT_EVERY,
-        nameserver_timeout: NAMESERVER_TIMEOUT,
         reload: Arc::default(),
         reloads,
         tables: None,
@@ -192,8 +189,6 @@ pub struct NodeDeps {
     pub wall: WallClock,
     /// Log entries between two snapshots.
     pub snapshot_every: u64,
-    /// After this time a switch ends, and nameservers that still give another answer are reported.
-    pub nameserver_timeout: Duration,
     /// Asks the node to read its certificates again.
     pub reload: Arc<Notify>,
     /// Brings new secrets.
@@ -286,7 +281,6 @@ pub async fn run_with(
         cluster: config.node.cluster.clone(),
         providers: deps.providers,
         nameservers: deps.nameservers,
-        nameserver_timeout: deps.nameserver_timeout,
         wall: deps.wall,
         guards: Arc::new(GuardReader {
             client: node.inspect_context.prober.clone(),
@@ -445,8 +439,8 @@ async fn follow_state(
     loop {
         let position = *applied.borrow_and_update();
         let (new_catalogue, verdict_changes, due_reminders) = node.raft.with_state(|state| {
-            let is_new = catalogue_at != Some(state.catalogue_at);
-            catalogue_at = Some(state.catalogue_at);
+            let is_new = catalogue_at != Some(state.catalogue_at());
+            catalogue_at = Some(state.catalogue_at());
             update(&phase, phase_of(state, id));
             update(&failing, state.unconfirmed_failures());
             (
@@ -496,9 +490,9 @@ async fn follow_state(
 
 /// This site's place among the sites, so that their probes of one endpoint interleave.
 fn phase_of(state: &State, id: NodeId) -> Phase {
-    let sites: BTreeSet<_> = state.voters.values().collect();
+    let sites: BTreeSet<_> = state.voters().values().collect();
     let rank = state
-        .voters
+        .voters()
         .get(&id)
         .and_then(|own| sites.iter().position(|site| *site == own))
         .unwrap_or_default();
@@ -529,7 +523,7 @@ async fn run_leader(
             }
             continue;
         }
-        if raft.with_state(|state| state.is_provisional) {
+        if raft.with_state(|state| state.is_provisional()) {
             upgrade.lead(&raft, term, millis(context.wall.now())).await;
             continue;
         }
@@ -553,7 +547,7 @@ async fn run_leader(
             // In a handover the work ends a moment before the leadership does.
             () = &mut leader => {
                 let is_still_leader = timeout(LEADER_RETRY, leadership_ends).await.is_err();
-                let is_upgrading = raft.with_state(|state| state.is_provisional);
+                let is_upgrading = raft.with_state(|state| state.is_provisional());
                 if is_still_leader && !is_upgrading && warned_in.replace(term) != Some(term) {
                     warn!(term, "no quorum confirms this leader: it keeps trying");
                 }

@@ -1,9 +1,6 @@
 //! Gives the leader the answers of real nameservers, as lines for the evidence.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
-use tokio::time::Instant;
 
 use crate::core::{NameserverLine, Record, RrSet};
 use crate::dns::nameservers::{Answer, NameserverAnswer, NameserverClient};
@@ -11,22 +8,30 @@ use crate::leader::Nameservers;
 
 #[async_trait]
 impl Nameservers for NameserverClient {
-    async fn wait_for_answer(
-        &self,
-        record: &Record,
-        wanted: &RrSet,
-        within: Duration,
-    ) -> Vec<NameserverLine> {
-        let settled = self
-            .wait_for_agreement(record, wanted, Instant::now() + within)
-            .await;
-        let line = |answer: NameserverAnswer| NameserverLine {
-            record: record.to_string(),
-            agrees: answer.answer.agrees_with(wanted),
-            answer: describe(&answer.answer),
-            server: answer.server,
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
+        // Nameservers do not know pools, and the provider chooses what an alias answers.
+        if !wanted.is_in_dns() {
+            return vec![];
+        }
+        let answers = self.ask_all(record).await;
+
+        // A node without IPv6 reaches each nameserver at only some of its addresses.
+        let is_silent = |answer: &NameserverAnswer| matches!(answer.answer, Answer::Error(_));
+        let has_answered_elsewhere = |silent: &NameserverAnswer| {
+            answers
+                .iter()
+                .any(|other| other.host() == silent.host() && !is_silent(other))
         };
-        settled.answers.into_iter().map(line).collect()
+        answers
+            .iter()
+            .filter(|answer| !(is_silent(answer) && has_answered_elsewhere(answer)))
+            .map(|answer| NameserverLine {
+                record: record.to_string(),
+                server: answer.server.clone(),
+                answer: describe(&answer.answer),
+                agrees: answer.answer.agrees_with(wanted),
+            })
+            .collect()
     }
 }
 

@@ -32,6 +32,8 @@ const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_mins(1)];
 const LONG_ELECTION: Duration = Duration::from_secs(4);
 /// How long it may be without one before it alerts people.
 const WITHOUT_LEADER: Duration = Duration::from_mins(1);
+/// How long a node must have led before it knows the health of every member.
+const MEMBERS_KNOWN_AFTER: Duration = Duration::from_secs(10);
 /// How often a dead man's switch is called.
 const HEARTBEAT: Duration = Duration::from_mins(1);
 
@@ -39,7 +41,7 @@ const HEARTBEAT: Duration = Duration::from_mins(1);
 fn notice_delay(state: &State, topic: &Topic) -> Duration {
     let is_held = |name| {
         state
-            .services
+            .services()
             .get(name)
             .is_some_and(|service| state.why_held(service).is_some())
     };
@@ -94,17 +96,20 @@ impl Node {
     async fn log_notices(self: Arc<Self>) {
         let mut applied = self.raft.applied();
         let mut since: BTreeMap<Topic, Instant> = BTreeMap::new();
+        let mut followed_at = Instant::now();
         loop {
             applied.mark_unchanged();
             if self.leads() {
                 let (news, open) = (
                     self.news(),
                     self.raft
-                        .with_state(|state| state.notices.open().cloned().collect()),
+                        .with_state(|state| state.notices().open().cloned().collect()),
                 );
-                self.log_changes(news, open, &mut since).await;
+                self.log_changes(news, open, &mut since, followed_at.elapsed())
+                    .await;
             } else {
                 since.clear();
+                followed_at = Instant::now();
             }
             sleep(PAUSE).await;
             tokio::select! {
@@ -120,15 +125,22 @@ impl Node {
         news: BTreeMap<Topic, String>,
         open: BTreeSet<Topic>,
         since: &mut BTreeMap<Topic, Instant>,
+        leading_for: Duration,
     ) {
         since.retain(|topic, _| news.contains_key(topic));
-        for topic in open
-            .iter()
-            .filter(|topic| !news.contains_key(topic))
-            .cloned()
-        {
-            let text = self.raft.with_state(|state| state.resolved_text(&topic));
-            let _ = self.commit(Action::NoticeEnds { topic, text }).await;
+        for topic in open.iter().filter(|topic| !news.contains_key(topic)) {
+            // A new leader has not yet had the time to find a member silent.
+            let is_about_member = matches!(topic, Topic::Node(_) | Topic::Certificate(_));
+            if is_about_member && leading_for < MEMBERS_KNOWN_AFTER {
+                continue;
+            }
+            let text = self
+                .raft
+                .with_state(|state| state.is_over(topic).then(|| state.resolved_text(topic)));
+            if let Some(text) = text {
+                let topic = topic.clone();
+                let _ = self.commit(Action::NoticeEnds { topic, text }).await;
+            }
         }
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
@@ -175,7 +187,7 @@ impl Node {
             applied.mark_unchanged();
             let pending = self
                 .raft
-                .with_state(|state| state.notices.pending(&channel.name));
+                .with_state(|state| state.notices().pending(&channel.name));
             // A leader that was cut off would repeat what its successor sends.
             if pending.is_empty() || !self.leads() || self.raft.confirm().await.is_err() {
                 tokio::select! {
@@ -210,7 +222,7 @@ impl Node {
     async fn send_notices(&self, channel: &Channel, pending: &[Notice]) -> Result<u64, String> {
         let (cluster, incarnation) = (
             self.raft.cluster(),
-            self.raft.with_state(|state| state.incarnation),
+            self.raft.with_state(|state| state.incarnation()),
         );
         let mut messages = vec![];
         let mut up_to = 0;

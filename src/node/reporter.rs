@@ -78,7 +78,7 @@ impl Node {
     /// Notes when the leader received the last report of this node that the state has.
     fn read_leaders_clock(&self, accepted: &mut VecDeque<Accepted>, clocks: &TermClocks) {
         self.raft.with_state(|state| {
-            let Some(logged) = state.observations.get(&self.raft.id()) else {
+            let Some(logged) = state.observations().get(&self.raft.id()) else {
                 return;
             };
             while let Some((seq, within)) = accepted.pop_front_if(|(seq, _)| *seq <= logged.seq) {

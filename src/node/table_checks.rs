@@ -142,12 +142,12 @@ impl Node {
 fn used_tables(state: &State) -> BTreeMap<Table, bool> {
     let mut tables = BTreeMap::new();
     for service in state
-        .services
+        .services()
         .values()
         .filter(|service| !service.is_only_observed())
     {
         let mut samples = service
-            .service
+            .config()
             .regions
             .iter()
             .filter_map(|region| state.current_sample(service, &region.name).ok());
@@ -162,7 +162,7 @@ fn used_tables(state: &State) -> BTreeMap<Table, bool> {
                         }
                 )
         });
-        for table in service.service.tables() {
+        for table in service.config().tables() {
             *tables.entry(table.clone()).or_default() |= is_unmeasured;
         }
     }

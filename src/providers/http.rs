@@ -14,7 +14,7 @@ use rustls::ClientConfig;
 use rustls_platform_verifier::BuilderVerifierExt;
 
 use super::ProviderError;
-use crate::core::{validate::url, innermost};
+use crate::core::{innermost, validate::url};
 use crate::runtime::unix_time;
 
 /// The longest answer that is accepted, in bytes. Normal answers have a few hundred to a few thousand.

@@ -182,6 +182,10 @@ impl Inspector {
         self.0.longest_request()
     }
 
+    pub fn publishes_values(&self, record: &Record) -> bool {
+        self.0.publishes_values(record)
+    }
+
     pub fn normalize(&self, wanted: &RrSet) -> RrSet {
         self.0.normalize(wanted)
     }

@@ -78,6 +78,11 @@ pub trait Provider: Send + Sync + fmt::Debug {
         false
     }
 
+    /// Whether nameservers answer the record with its own values. It may rely on the last read of the record.
+    fn publishes_values(&self, _: &Record) -> bool {
+        true
+    }
+
     /// Where the fence of a record is, in words for a person who must look at it or remove it.
     fn fence_place(&self, record: &Record) -> String {
         record.fence_place()

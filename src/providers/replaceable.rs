@@ -126,6 +126,10 @@ impl Provider for Replaceable {
         self.current().forgets()
     }
 
+    fn publishes_values(&self, record: &Record) -> bool {
+        self.current().publishes_values(record)
+    }
+
     fn supports_weights(&self, record: &Record) -> bool {
         self.current().supports_weights(record)
     }

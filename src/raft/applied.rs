@@ -135,7 +135,7 @@ impl AppliedState {
     /// Applies a command of an earlier release.
     fn follow(&mut self, at: Position, command: &[u8]) -> Result<Record, ApplyError> {
         if let Era::Unknown = self.era {
-            let state = EarlierState::begin(self.state.position, self.state.voters.clone());
+            let state = EarlierState::begin(self.state.position(), self.state.voters().clone());
             self.state = state.view()?;
             self.era = Era::Earlier {
                 state,

@@ -93,7 +93,11 @@ impl Backup {
             let cluster = file.cluster.parse().map_err(Unreadable::damaged)?;
             let mut applied = AppliedState::decode(&file.snapshot)?;
             applied.convert()?;
-            applied.state.version.check().map_err(Unreadable::unknown)?;
+            applied
+                .state
+                .version()
+                .check()
+                .map_err(Unreadable::unknown)?;
             Ok(Self::new(cluster, file.node, file.written_at, applied))
         };
         read().map_err(|why| BackupError::Unusable(why.to_string()))
@@ -199,7 +203,7 @@ impl StoppedNode {
         let term = incarnation.start().max(voted).max(last.term) + 1;
         let at = log_id(term, last.index + 1);
         let stamp = Stamp {
-            at: applied.state.log_time,
+            at: applied.state.log_time(),
             wall: now,
             term,
             index: at.index(),
@@ -318,14 +322,13 @@ mod tests {
             let own = node.own_state(now).await.unwrap().unwrap();
             assert!(
                 own.state()
-                    .freeze
-                    .as_ref()
+                    .freeze()
                     .unwrap()
                     .reason
                     .to_string()
                     .contains("tests"),
                 "{:?}",
-                own.state().freeze
+                own.state().freeze()
             );
             node.restore(own, restoration(now)).await.unwrap();
             let restored = StoppedNode::open(dir.path())
@@ -334,7 +337,7 @@ mod tests {
                 .await
                 .unwrap()
                 .unwrap();
-            let incarnation = restored.state().incarnation;
+            let incarnation = restored.state().incarnation();
             assert!(incarnation > first && restored.position().term > incarnation.start());
             assert_eq!(
                 restored.members().map(|(id, _)| *id).collect::<Vec<_>>(),

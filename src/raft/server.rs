@@ -280,9 +280,12 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
             .bounded()
             .ok_or_else(|| Status::invalid_argument("the report names too many endpoints"))?;
         // After the highest number, the node could never report again.
-        let last = self
-            .raft
-            .with_state(|state| state.observations.get(&caller).map_or(0, |known| known.seq));
+        let last = self.raft.with_state(|state| {
+            state
+                .observations()
+                .get(&caller)
+                .map_or(0, |known| known.seq)
+        });
         if report.seq > last.saturating_add(REPORT_STEP) {
             return Err(Status::invalid_argument(format!(
                 "report {} does not follow report {last}",

@@ -56,7 +56,7 @@ impl StateMachine {
             Ok(bytes) => {
                 let applied = AppliedState::decode(&bytes)
                     .map_err(|why| store::unreadable(&path, None, why))?;
-                applied.state.version.check()?;
+                applied.state.version().check()?;
                 applied
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => AppliedState::default(),
@@ -334,7 +334,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             // This node must stop before it applies entries by rules that it does not know.
             self.read()
                 .state
-                .version
+                .version()
                 .check()
                 .map_err(io::Error::other)?;
             if index.is_multiple_of(HASH_INTERVAL) {
@@ -363,7 +363,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 "the content of the snapshot does not match its metadata",
             ));
         }
-        applied.state.version.check().map_err(io::Error::other)?;
+        applied.state.version().check().map_err(io::Error::other)?;
         self.0.snapshots.write(snapshot).await?;
         if let (Some(recorder), Some(last)) = (self.0.recorder.get(), applied.last) {
             recorder.snapshot_installed(position(last));

@@ -126,7 +126,7 @@ impl Record {
     pub fn position(&self) -> Option<Position> {
         match self {
             Self::Header(_) => None,
-            Self::State { state, .. } => Some(state.position),
+            Self::State { state, .. } => Some(state.position()),
             Self::Entry { position, .. }
             | Self::Decided { position, .. }
             | Self::Term { position }

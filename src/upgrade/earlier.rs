@@ -84,18 +84,24 @@ impl EarlierState {
         match &self.0 {
             Format::A(state) => {
                 converted = format_2::state(&state.to_next())?;
-                for (service, earlier) in
-                    converted.services.values_mut().zip(state.services.values())
-                {
-                    format_2::inherit(service, &earlier.history, earlier.open.as_ref());
+                for (name, earlier) in &state.services {
+                    format_2::inherit(
+                        &mut converted,
+                        &name.to_string(),
+                        &earlier.history,
+                        earlier.open.as_ref(),
+                    );
                 }
             }
             Format::B(state) | Format::Either(_, state) => {
                 converted = format_2::state(state)?;
-                for (service, earlier) in
-                    converted.services.values_mut().zip(state.services.values())
-                {
-                    format_2::inherit(service, &earlier.history, earlier.open.as_ref());
+                for (name, earlier) in &state.services {
+                    format_2::inherit(
+                        &mut converted,
+                        &name.to_string(),
+                        &earlier.history,
+                        earlier.open.as_ref(),
+                    );
                 }
             }
         }
@@ -105,7 +111,7 @@ impl EarlierState {
     /// The same state for readers, while the log is still that of the earlier release.
     pub fn view(&self) -> Result<State, UpgradeError> {
         let mut view = self.convert()?;
-        view.is_provisional = true;
+        view.mark_provisional();
         Ok(view)
     }
 

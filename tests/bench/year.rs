@@ -121,9 +121,9 @@ async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
     }
     let switches = |state: &quorate::core::State| {
         state
-            .services
+            .services()
             .values()
-            .map(|service| service.epoch)
+            .map(|service| service.epoch())
             .collect::<Vec<_>>()
     };
     assert_eq!(
@@ -208,8 +208,13 @@ fn encode(command: &Command) -> Vec<u8> {
 
 fn describe(day: u64, raft: &Raft, data: &Path) {
     let entries = raft.applied().borrow().index;
-    let switches: u64 =
-        raft.with_state(|state| state.services.values().map(|service| service.epoch.0).sum());
+    let switches: u64 = raft.with_state(|state| {
+        state
+            .services()
+            .values()
+            .map(|service| service.epoch().0)
+            .sum()
+    });
     let history = bytes_in(&data.join("history"));
     let (log, history, state) = (
         (bytes_in(data) - history) / 1_000,

@@ -267,7 +267,7 @@ async fn changes_go_to_the_leader_that_a_node_names_if_it_belongs_to_the_cluster
         let mut changes = vec![];
         fake.with_state(&mut |state, _| {
             changes = state
-                .audit
+                .audit()
                 .entries
                 .iter()
                 .map(|entry| format!("{} {}", entry.by.name, entry.by.role))

@@ -99,8 +99,8 @@ impl Fake {
     pub fn holding(cluster: &'static str, state: State) -> Arc<Self> {
         let mut fake = Self::new();
         Arc::get_mut(&mut fake).unwrap().cluster = cluster;
-        fake.applied.send_replace(state.position);
-        *fake.now.lock().unwrap() = state.log_time.0;
+        fake.applied.send_replace(state.position());
+        *fake.now.lock().unwrap() = state.log_time().0;
         *fake.state.lock().unwrap() = state;
         fake
     }
@@ -108,8 +108,8 @@ impl Fake {
     pub fn apply(&self, action: Action) -> Response {
         let mut state = self.state.lock().unwrap();
         let position = Position {
-            term: state.position.term,
-            index: state.position.index + 1,
+            term: state.position().term,
+            index: state.position().index + 1,
         };
         let at = LogTime(*self.now.lock().unwrap());
         let response = state.apply(
@@ -200,7 +200,7 @@ impl Fake {
     /// Carries the open switch of a service through, or adopts `region` first.
     pub fn settle(&self, service: &str) {
         let service: ServiceName = service.parse().unwrap();
-        let epoch = self.state.lock().unwrap().services[&service].epoch;
+        let epoch = self.state.lock().unwrap().services()[&service].epoch();
         let receipts = BTreeMap::from([("app.example.com A".to_owned(), "serial 7".to_owned())]);
         assert_eq!(
             self.apply(Action::Written {
@@ -313,8 +313,8 @@ impl Cluster for Fake {
         let Position {
             index: applied_index,
             term,
-        } = state.position;
-        let log_time_ms = state.log_time.0;
+        } = state.position();
+        let log_time_ms = state.log_time().0;
         let age_ms = if self.is_alone.load(Ordering::Relaxed) {
             34_000
         } else {
@@ -367,7 +367,7 @@ impl Cluster for Fake {
                 .map(|i| check(run.outcome == Outcome::Pass, i))
                 .collect(),
         };
-        let nodes = state.observations.iter();
+        let nodes = state.observations().iter();
         nodes
             .map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect()))
             .collect()

@@ -233,6 +233,8 @@ fn policy(policy: &Policy) -> Table {
         .with_some("max_replication_lag", policy.max_replication_lag.map(span))
         .with("gate_unknown", gate_unknown)
         .with_some("max_gate_hold", policy.max_gate_hold.map(span))
+        .with_some("max_publication", policy.max_publication.map(span))
+        .with("ask_nameservers", !policy.skips_nameservers)
         .with("drift", drift)
         .with("reconcile", span(policy.reconcile))
         .with("windows", texts(&policy.windows))

@@ -42,6 +42,12 @@ fn in_model(rule: Sabotage) -> &'static [u8] {
         | Sabotage::OpenSwitchBlocks
         | Sabotage::OneByOne
         | Sabotage::NoHandover
+        | Sabotage::UndoByHistory
+        | Sabotage::RecordsWait
+        | Sabotage::ObservedByTimeout
+        | Sabotage::LeaseWaitsForDns
+        | Sabotage::NoLeaseWait
+        | Sabotage::ElectionsResolve
         // Other releases break no rule.
         | Sabotage::LastRelease
         | Sabotage::NextRelease => &[],

@@ -7,10 +7,10 @@ use std::time::Duration;
 use quorate::core::{Record, RecordType, RecordValue, RrSet};
 use quorate::dns::nameservers::{Answer, NameserverClient};
 use quorate::dns::wire::ServerAddress;
+use quorate::leader::Nameservers as _;
 use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
 use quorate::providers::{ConditionalWrite, FenceReading, Provider, Reading};
 use quorate::secret::Secret;
-use tokio::time::Instant;
 
 use crate::common::dns_server::{DnsServer, KEY_NAME, SECRET, free_port};
 use crate::common::fake_ovh::FakeOvh;
@@ -39,10 +39,6 @@ fn asking(servers: &[SocketAddr]) -> NameserverClient {
     NameserverClient::new(BTreeMap::from([("main".parse().unwrap(), servers)]), vec![])
 }
 
-fn soon() -> Instant {
-    Instant::now() + Duration::from_secs(15)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_nameserver_is_asked_and_all_must_agree() {
     let Some(bind) = DnsServer::bind(ZONE, &["www"]) else {
@@ -53,13 +49,9 @@ async fn every_nameserver_is_asked_and_all_must_agree() {
     };
     let authoritative = asking(&[bind.address(), knot.address()]);
     let old = rrset("192.0.2.10");
-    let settled = authoritative.wait_for_agreement(&www(), &old, soon()).await;
-    assert!(settled.agreed, "{settled:?}");
-    let shown: Vec<_> = settled
-        .answers
-        .iter()
-        .map(|answer| answer.server.clone())
-        .collect();
+    let answers = authoritative.ask(&www(), &old).await;
+    assert!(answers.iter().all(|line| line.agrees), "{answers:?}");
+    let shown: Vec<_> = answers.iter().map(|answer| answer.server.clone()).collect();
     assert_eq!(
         shown,
         [bind.address().to_string(), knot.address().to_string()]
@@ -84,42 +76,21 @@ async fn every_nameserver_is_asked_and_all_must_agree() {
         fence: "v=1 cluster=prod epoch=1".parse().unwrap(),
     };
     provider.write(&change).await.unwrap();
-    let deadline = Instant::now() + Duration::from_millis(600);
-    let settled = authoritative
-        .wait_for_agreement(&www(), &change.rrset, deadline)
-        .await;
-    assert!(!settled.agreed && Instant::now() < deadline + Duration::from_millis(400));
-    let agrees: Vec<_> = settled
-        .answers
-        .iter()
-        .map(|answer| answer.answer.agrees_with(&change.rrset))
-        .collect();
-    assert_eq!(agrees, [true, false], "{settled:?}");
+    let answers = authoritative.ask(&www(), &change.rrset).await;
+    let agrees: Vec<_> = answers.iter().map(|line| line.agrees).collect();
+    assert_eq!(agrees, [true, false], "{answers:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settling_waits_for_the_laggard() {
+async fn a_nameserver_agrees_only_once_the_zone_is_published() {
     let fake = FakeOvh::start(ZONE).await;
     let id = fake.seed(ZONE, "www", "A", "203.0.113.10", 60);
     let authoritative = asking(&[fake.dns]);
-    let (www, wanted) = (www(), rrset("198.51.100.20"));
-    let (settled, ()) = tokio::join!(
-        authoritative.wait_for_agreement(&www, &wanted, soon()),
-        async {
-            fake.restage(ZONE, id, "198.51.100.20");
-            tokio::time::sleep(Duration::from_millis(300)).await;
-            fake.publish(ZONE);
-        }
-    );
-    assert!(settled.agreed, "{settled:?}");
-    assert!(matches!(
-        settled.answers[0].answer,
-        Answer::Values {
-            ttl: 60,
-            authoritative: true,
-            ..
-        }
-    ));
+    let wanted = rrset("198.51.100.20");
+    fake.restage(ZONE, id, "198.51.100.20");
+    assert!(authoritative.ask(&www(), &wanted).await[0].contradicts());
+    fake.publish(ZONE);
+    assert!(authoritative.ask(&www(), &wanted).await[0].agrees);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -39,7 +39,7 @@ fn world(policy: &str) -> World {
 /// An operator switches to a region, unless it is already active.
 fn switch_manually(world: &mut World, to: &str) {
     let to: RegionName = to.parse().unwrap();
-    let service = &world.state.services["app"];
+    let service = &world.state.services()["app"];
     if service.target() == Some(&to) {
         return;
     }
@@ -48,7 +48,7 @@ fn switch_manually(world: &mut World, to: &str) {
         reason: "back".into(),
         overrides: [].into(),
     };
-    let (name, epoch) = (service.service.name.clone(), service.epoch.next());
+    let (name, epoch) = (service.config().name.clone(), service.epoch().next());
     world.apply(Action::Authorise(Intent {
         service: name.clone(),
         epoch,

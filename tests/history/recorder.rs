@@ -35,7 +35,7 @@ fn recorded(dir: &Path) -> (Vec<u64>, Vec<u64>) {
             match item.unwrap() {
                 Item::Record(record) => match *record {
                     Record::Entry { position, .. } => entries.push(position.index),
-                    Record::State { state, .. } => states.push(state.position.index),
+                    Record::State { state, .. } => states.push(state.position().index),
                     _ => {}
                 },
                 Item::Damage(damage) => panic!("{damage}"),
@@ -69,7 +69,7 @@ fn a_restart_leaves_no_gap_and_records_nothing_twice() {
     assert_eq!(recorded(dir.path()), ((1..=30).collect(), vec![0, 20]));
     // A snapshot replaces entries: the recording goes on with a state.
     recorder.snapshot_installed(Position { term: 1, index: 50 });
-    state.position = Position { term: 1, index: 50 };
+    state.enter_term(Position { term: 1, index: 50 });
     (51..=53).for_each(|index| apply(&recorder, &mut state, index, "x"));
     drop(recorder);
     assert_eq!(
@@ -179,7 +179,7 @@ fn a_disk_that_refuses_writes_stops_only_the_recording() {
     let mut state = State::default();
     (1..=1000).for_each(|index| apply(&recorder, &mut state, index, "x"));
     recorder.flush();
-    assert_eq!(state.position.index, 1000);
+    assert_eq!(state.position().index, 1000);
     fs::remove_file(&history).unwrap();
     assert!(
         Recorder::start(

@@ -8,12 +8,9 @@ use super::tables::service_of;
 pub fn violation(state: &State) -> Option<&'static str> {
     let service = service_of(state);
     let switches: Vec<&Switch> = service.switches().collect();
-    let epoch = service.epoch;
+    let epoch = service.epoch();
     if switches.iter().any(|switch| switch.epoch > epoch)
-        || service
-            .open
-            .as_ref()
-            .is_some_and(|open| open.epoch != epoch)
+        || service.open().is_some_and(|open| open.epoch != epoch)
     {
         return Some("1: a switch has an epoch that its service never had");
     }

@@ -6,8 +6,8 @@
 use std::{collections::HashMap, sync::Mutex};
 
 use quorate::core::{
-    Action, Cause, Command, Epoch, Evidence, Intent, LogTime, NodeId, Outcome, Position, Report,
-    Response, Run, State,
+    Action, Cause, Command, Epoch, Intent, LogTime, NodeId, Outcome, Position, Report, Response,
+    Run, State,
 };
 use stateright::{Model, Property};
 
@@ -90,15 +90,7 @@ impl Observations {
     }
 
     fn keep(&self, mut state: State) -> u16 {
-        for view in state.observations.values_mut() {
-            view.seq = 1;
-        }
-        for service in state.services.values_mut() {
-            service.history.clear();
-            if let Some(open) = &mut service.open {
-                open.evidence = Evidence::default();
-            }
-        }
+        state.forget_past();
         self.states.lock().unwrap().number(
             serde_json::to_string(&state).expect("a state is JSON"),
             state,
@@ -236,7 +228,7 @@ impl Model for Observations {
         // A failure counts only after the probe has passed. Both regions were up for long.
         let passes = (1..=3).map(|node| report(&state, node, None)).collect();
         world.apply(&mut state, Action::Reports(passes));
-        state.observations.clear();
+        state.forget_reports();
         world.now = STEP;
         world.apply(&mut state, Action::Tick);
         world.core = self.keep(state);
@@ -288,7 +280,7 @@ impl Model for Observations {
             Event::Elect => {
                 next.term += 1;
                 // Log time stands still between two terms.
-                next.now = state.log_time.0;
+                next.now = state.log_time().0;
                 state.enter_term(Position {
                     term: next.term.into(),
                     index: 1,
@@ -368,11 +360,11 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
     };
     let blind = (view == Some(SiteView::Blind)).then(|| "most controls fail".to_owned());
     let runs = (0..)
-        .zip(&service_of(state).endpoints)
+        .zip(service_of(state).endpoints())
         .map(run)
         .filter(|_| blind.is_none())
         .collect();
-    let seq = state.observations.get(&node).map_or(0, |view| view.seq) + 1;
+    let seq = state.observations().get(&node).map_or(0, |view| view.seq) + 1;
     Report {
         node,
         seq,

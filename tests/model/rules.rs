@@ -45,7 +45,7 @@ pub fn properties(limits: Limits) -> Vec<Property<Writes>> {
                 };
                 let tables = model.tables();
                 let state = tables.states.get(world.clusters[0].log);
-                service_of(&state).epoch.0 == epochs && service_of(&state).open.is_none()
+                service_of(&state).epoch().0 == epochs && service_of(&state).open().is_none()
             },
         ),
         Property::sometimes(

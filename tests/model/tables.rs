@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::core::{
-    Action, Cause, ClusterId, Command, EndpointId, Epoch, Evidence, Fence, Intent, LogTime,
-    Outcome, Position, RecentSwitches, Record, Report, Response, RolloutChange, RolloutPlan, RrSet,
-    Rule, Run, ServiceName, ServiceState, Share, State,
+    Action, Cause, ClusterId, Command, EndpointId, Epoch, Fence, Intent, LogTime, Outcome,
+    Position, Record, Report, Response, RolloutChange, RolloutPlan, RrSet, Rule, Run, ServiceName,
+    ServiceState, Share, State,
 };
 use quorate::leader::plan::{DesiredRecord, WriteDecision, decide_write};
 use quorate::leader::reconcile::{SyncStatus, compare};
@@ -115,23 +115,20 @@ impl Facts {
     fn of(state: &State) -> Self {
         let service = service_of(state);
         let small = |epoch: Epoch| u8::try_from(epoch.0).unwrap();
-        let task = match &service.open {
+        let task = match service.open() {
             Some(open) if open.written.is_some() => None,
             open => service.target().map(|to| Task {
-                epoch: small(service.epoch),
+                epoch: small(service.epoch()),
                 to: traffic(to.as_str(), service.share().is_some()),
                 reconcile: open.is_none(),
             }),
         };
         let written = service.switches().find(|switch| switch.written.is_some());
         Self {
-            epoch: small(service.epoch),
+            epoch: small(service.epoch()),
             task,
-            observes: service
-                .open
-                .as_ref()
-                .is_some_and(|open| open.written.is_some()),
-            authorised: service.open.as_ref().map(|open| open.authorised.term),
+            observes: service.open().is_some_and(|open| open.written.is_some()),
+            authorised: service.open().map(|open| open.authorised.term),
             aborts: service.abort_target().is_ok(),
             target: service
                 .target()
@@ -166,7 +163,7 @@ pub struct Tables {
 }
 
 pub fn service_of(state: &State) -> &ServiceState {
-    state.services.values().next().expect("one service")
+    state.services().values().next().expect("one service")
 }
 
 pub fn region_number(name: &str) -> u8 {
@@ -284,7 +281,7 @@ impl Tables {
                 action: passes,
             },
         );
-        forget_observations(&mut state);
+        state.forget_observations();
         let first = self.state(state);
         self.first.push(first);
         first
@@ -292,7 +289,7 @@ impl Tables {
 
     /// Numbers a state without its irrelevant parts, so that fewer states differ.
     fn state(&mut self, mut state: State) -> u16 {
-        state.services.values_mut().for_each(drop_irrelevant);
+        state.forget_details();
         let facts = Facts::of(&state);
         let number = self.states.number(
             serde_json::to_string(&state).expect("a state is JSON"),
@@ -363,9 +360,9 @@ impl Tables {
             index: 1,
         };
         let action = self.action(&state, entry);
-        state.apply(position, &Command::stamped(state.log_time, 0, action));
+        state.apply(position, &Command::stamped(state.log_time(), 0, action));
         if forget {
-            forget_observations(&mut state);
+            state.forget_observations();
         }
         let number = self.state(state);
         let (before, after) = (self.facts(log).epoch, self.facts(number).epoch);
@@ -397,12 +394,12 @@ impl Tables {
 
     fn action(&self, state: &State, entry: Entry) -> Action {
         let current = service_of(state);
-        let service: ServiceName = current.service.name.clone();
+        let service: ServiceName = current.config().name.clone();
         let intent = |to: &str, cause| {
             let to = to.parse().unwrap();
             Action::Authorise(Intent {
                 service: service.clone(),
-                epoch: current.epoch.next(),
+                epoch: current.epoch().next(),
                 to,
                 cause,
             })
@@ -410,10 +407,10 @@ impl Tables {
         match entry {
             // All three sites see `west` down and `east` up. During a rollout both are up, until `east` dies under its share.
             Entry::Report => {
-                let dead = match &current.rollout {
+                let dead = match current.rollout() {
                     None => Some(0),
                     Some(_) => current
-                        .share
+                        .share()
                         .is_some()
                         .then_some(1)
                         .filter(|_| self.east_dies),
@@ -439,11 +436,9 @@ impl Tables {
                 )
             }
             Entry::Abort => {
-                let back = current
-                    .abort_target()
-                    .map_or(REGIONS[0], |region| region.as_str());
+                let back = current.abort_target();
                 intent(
-                    back,
+                    back.as_ref().map_or(REGIONS[0], |region| region.as_str()),
                     Cause::Abort {
                         by: "ada".into(),
                         reason: "regrets it".into(),
@@ -457,7 +452,7 @@ impl Tables {
             },
             Entry::Observed => Action::Observed {
                 service,
-                epoch: current.epoch,
+                epoch: current.epoch(),
                 answers: vec![],
             },
         }
@@ -511,42 +506,6 @@ impl Tables {
     }
 }
 
-/// The sites report again before the next decision.
-fn forget_observations(state: &mut State) {
-    state.observations.clear();
-    state.position = Position { term: 1, index: 1 };
-    for service in state.services.values_mut() {
-        service.verdicts.clear();
-    }
-}
-
-/// Drops everything that no rule uses: evidence, and old switches.
-fn drop_irrelevant(service: &mut ServiceState) {
-    service.recent = RecentSwitches::default();
-    if let Some(open) = &mut service.open {
-        open.evidence = Evidence::default();
-    }
-    let last = service.history.back().map(|last| last.epoch);
-    service
-        .history
-        .retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
-    for switch in &mut service.history {
-        switch.evidence = Evidence::default();
-        switch.from = None;
-        switch.authorised.term = 0;
-        for at in [
-            &mut switch.written,
-            &mut switch.observed,
-            &mut switch.superseded,
-        ]
-        .into_iter()
-        .flatten()
-        {
-            at.term = 0;
-        }
-    }
-}
-
 /// The record while a region is active.
 pub fn answers(state: &State, to: u8) -> (Record, RrSet) {
     let share = (to == BOTH).then(|| Share {
@@ -574,15 +533,15 @@ fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
     };
     let report = |node: &u64| Report {
         node: *node,
-        seq: state.observations.get(node).map_or(0, |view| view.seq) + 1,
+        seq: state.observations().get(node).map_or(0, |view| view.seq) + 1,
         base: None,
         blind: None,
-        runs: service.endpoints.iter().enumerate().map(run).collect(),
+        runs: service.endpoints().iter().enumerate().map(run).collect(),
         lost: vec![],
         unchanged: 0,
         self_check: None,
         waited: 0,
         store: None,
     };
-    state.voters.keys().map(report).collect()
+    state.voters().keys().map(report).collect()
 }

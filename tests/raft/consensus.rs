@@ -26,7 +26,7 @@ async fn elects_replicates_and_survives_restarts() {
         last = position.index;
     }
     cluster.wait_until_equal(last).await;
-    let sites = cluster.nodes[&1].raft.with_state(|s| s.voters.clone());
+    let sites = cluster.nodes[&1].raft.with_state(|s| s.voters().clone());
     assert_eq!(
         sites
             .into_values()
@@ -64,7 +64,7 @@ async fn elects_replicates_and_survives_restarts() {
     }
     cluster.leader(&ALL).await;
     cluster.wait_until_equal(last).await;
-    assert_eq!(cluster.nodes[&2].raft.with_state(|s| s.log_time.0), 103);
+    assert_eq!(cluster.nodes[&2].raft.with_state(|s| s.log_time().0), 103);
 }
 
 /// openraft searches a long log for the end of each peer's, and asserts that no answer goes beyond what it asked.
@@ -201,7 +201,7 @@ async fn a_leader_that_is_cut_off_cannot_prove_its_leadership_or_write() {
         "{refused:?}"
     );
     assert_eq!(
-        old_leader.with_state(|s| s.log_time.0),
+        old_leader.with_state(|s| s.log_time().0),
         1,
         "no command of the old term was applied"
     );
@@ -276,7 +276,7 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
         "it got a snapshot"
     );
     assert_eq!(
-        raft.with_state(|s| s.voters.len()),
+        raft.with_state(|s| s.voters().len()),
         3,
         "a learner has no vote"
     );
@@ -289,7 +289,7 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
     );
 
     raft.promote(4).await.unwrap();
-    assert_eq!(raft.with_state(|s| s.voters.len()), 4);
+    assert_eq!(raft.with_state(|s| s.voters().len()), 4);
     let gone = ALL.into_iter().find(|id| *id != leader).unwrap();
     raft.remove(gone).await.unwrap();
     cluster.stop(gone).await;
@@ -297,7 +297,7 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
         raft.add_learner(gone, cluster.member(gone)).await,
         Err(MemberError::Refused(_))
     ));
-    assert!(!raft.with_state(|s| s.voters.contains_key(&gone)));
+    assert!(!raft.with_state(|s| s.voters().contains_key(&gone)));
     let second = ALL
         .into_iter()
         .find(|id| *id != leader && *id != gone)
@@ -307,7 +307,7 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
         .await
         .unwrap();
     cluster.stop(second).await;
-    let voters: Vec<u64> = raft.with_state(|s| s.voters.keys().copied().collect());
+    let voters: Vec<u64> = raft.with_state(|s| s.voters().keys().copied().collect());
     assert_eq!(voters.len(), 3);
     assert!(voters.contains(&4) && voters.contains(&5));
 

@@ -396,7 +396,6 @@ async fn run(
         guard_programs: PathBuf::new(),
         wall: WallClock::shifted(shift),
         snapshot_every,
-        nameserver_timeout: Duration::from_secs(3),
         reload: Arc::default(),
         reloads: watch::channel(None).1,
         tables: Some(Arc::new(table)),

@@ -65,11 +65,11 @@ impl Run<'_> {
         run.cluster.table.set_delay(delay);
         run.cluster.order(1, Order::Init);
         run.advance_until("the cluster has formed", |run| {
-            run.replica.state().observations.len() == 3
+            run.replica.state().observations().len() == 3
         });
         run.cluster.order(1, Order::ApplyText(service_file(policy)));
         run.advance_until("both regions are up, and the lag is known", |run| {
-            let Some(service) = run.replica.state().services.values().next() else {
+            let Some(service) = run.replica.state().services().values().next() else {
                 return false;
             };
             let is_up = |region: &&str| service.up_since(&region.parse().unwrap()).is_some();
@@ -87,7 +87,7 @@ impl Run<'_> {
     fn service(&self) -> &ServiceState {
         self.replica
             .state()
-            .services
+            .services()
             .values()
             .next()
             .expect("it is applied")
@@ -114,7 +114,7 @@ impl Run<'_> {
     }
 
     fn note_failover(&mut self) {
-        let Some(service) = self.replica.state().services.values().next() else {
+        let Some(service) = self.replica.state().services().values().next() else {
             return;
         };
         let Some(switch) = service
@@ -207,7 +207,7 @@ impl Run<'_> {
         let explained = self
             .replica
             .state()
-            .explain(&self.service().service.name, None)
+            .explain(&self.service().config().name, None)
             .expect("the service");
         let holding = explained
             .rules
@@ -228,7 +228,7 @@ impl Run<'_> {
     fn explanation(&self) -> String {
         self.replica
             .state()
-            .explain(&self.service().service.name, None)
+            .explain(&self.service().config().name, None)
             .expect("the service")
             .conclusion
     }

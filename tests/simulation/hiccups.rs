@@ -108,12 +108,12 @@ impl Run<'_> {
 
     /// How many services of each policy are in this region.
     fn active_in(&self, region: usize) -> [usize; 2] {
-        let services = &self.replica.state().services;
+        let services = self.replica.state().services();
         by_policy(|name| {
             let service = services
                 .values()
-                .find(|service| service.service.name.as_str() == name);
-            let active = service.and_then(|service| service.active.as_ref());
+                .find(|service| service.config().name.as_str() == name);
+            let active = service.and_then(|service| service.serving());
             usize::from(active.is_some_and(|active| active.as_str() == REGIONS[region]))
         })
     }
@@ -176,7 +176,7 @@ fn count_switches(seed: u64, spans: &[(u64, u64)], loss: f64) -> ([usize; 2], [u
     run.advance(10_000);
     (0..SERVICES.len()).for_each(|i| run.cluster.order(1, Order::ApplyText(text_for(i))));
     run.advance(60_000);
-    assert_eq!(run.replica.state().services.len(), SERVICES.len());
+    assert_eq!(run.replica.state().services().len(), SERVICES.len());
     run.take_switches();
 
     for (node, region) in

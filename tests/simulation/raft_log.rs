@@ -336,7 +336,7 @@ impl Replica {
     /// The voters and their sites.
     #[must_use]
     pub fn voters(&self) -> &BTreeMap<NodeId, Site> {
-        &self.applied.state.voters
+        self.applied.state.voters()
     }
 }
 

@@ -248,7 +248,7 @@ impl Run<'_> {
 
     /// A client reads a service from any node, about every second. It must get everything that was decided before.
     fn read(&mut self) {
-        let services = &self.replica.state().services;
+        let services = self.replica.state().services();
         if self.now < self.next_read || services.is_empty() {
             return;
         }
@@ -265,7 +265,7 @@ impl Run<'_> {
             node,
             Order::Read {
                 service: name.to_string(),
-                at_least: service.epoch,
+                at_least: service.epoch(),
             },
         );
     }
@@ -328,33 +328,37 @@ impl Run<'_> {
     fn service(&self, name: &str) -> Option<&ServiceState> {
         self.replica
             .state()
-            .services
+            .services()
             .values()
-            .find(|service| service.service.name.as_str() == name)
+            .find(|service| service.config().name.as_str() == name)
     }
 
     /// The state of all services, for the description of a violation.
     fn services(&self) -> String {
-        let services = self.replica.state().services.iter().map(|(name, service)| {
-            let active = service
-                .active
-                .as_ref()
-                .map_or("no region", |region| region.as_str());
-            let trouble = service
-                .stalled
-                .as_ref()
-                .map(|text| format!(", stalled: {text:?}"))
-                .unwrap_or_default();
-            let drift = service
-                .drift
-                .as_ref()
-                .map(|text| format!(", drift: {text:?}"))
-                .unwrap_or_default();
-            format!(
-                "{name}: epoch {}, {active} is active{trouble}{drift}",
-                service.epoch
-            )
-        });
+        let services = self
+            .replica
+            .state()
+            .services()
+            .iter()
+            .map(|(name, service)| {
+                let active = service
+                    .serving()
+                    .map_or("no region", |region| region.as_str());
+                let trouble = service
+                    .error()
+                    .as_ref()
+                    .map(|text| format!(", stalled: {text:?}"))
+                    .unwrap_or_default();
+                let drift = service
+                    .drift()
+                    .as_ref()
+                    .map(|text| format!(", drift: {text:?}"))
+                    .unwrap_or_default();
+                format!(
+                    "{name}: epoch {}, {active} is active{trouble}{drift}",
+                    service.epoch()
+                )
+            });
         services.collect::<Vec<_>>().join("; ")
     }
 
@@ -391,27 +395,27 @@ impl Run<'_> {
     fn is_at_rest(&self) -> bool {
         let state = self.replica.state();
         let is_forgotten = self.truth.has_fault(|fault| *fault == Fault::Forgotten);
-        let mut services = state.services.values();
-        state.services.len() == SERVICES.len()
+        let mut services = state.services().values();
+        state.services().len() == SERVICES.len()
             && services.all(|service| {
-                if is_forgotten && service.service.name.as_str() == FORGOTTEN {
+                if is_forgotten && service.config().name.as_str() == FORGOTTEN {
                     return true;
                 }
-                service.active.is_some()
-                    && service.open.is_none()
+                service.serving().is_some()
+                    && service.open().is_none()
                     && service.running_rollout().is_none()
-                    && service.drift.is_none()
+                    && service.drift().is_none()
                     && service
-                        .verdicts
+                        .verdicts()
                         .values()
                         .all(|current| current.verdict == Verdict::Up)
-                    && service.verdicts.len() == REGIONS.len()
+                    && service.verdicts().len() == REGIONS.len()
                     && REGIONS.iter().all(|region| {
-                        let (now, steady) = (state.log_time, service.service.policy.steady);
+                        let (now, steady) = (state.log_time(), service.config().policy.steady);
                         let up_since = service.up_since(&region.parse().unwrap()).unwrap_or(now);
-                        service.recent.failover_at(now, steady, up_since, now) <= now
+                        service.recent().failover_at(now, steady, up_since, now) <= now
                     })
-                    && service.frozen.is_none()
+                    && service.frozen().is_none()
             })
     }
 
@@ -598,13 +602,12 @@ impl Run<'_> {
                     continue;
                 };
                 let mut orders = vec![];
-                if service.frozen.is_some() {
+                if service.frozen().is_some() {
                     orders.push(Order::Unfreeze(name.to_owned()));
                 }
                 // The record has a mistyped address, which no region has any more.
                 if let Some(active) = service
-                    .active
-                    .as_ref()
+                    .serving()
                     .filter(|_| self.cluster.world.has_foreign_values(service))
                 {
                     let (service, to, overrides) = (
@@ -619,7 +622,7 @@ impl Run<'_> {
                         expected: None,
                     });
                 }
-                if service.source != service_file(name, ServiceFile::Correct) {
+                if service.source() != service_file(name, ServiceFile::Correct) {
                     orders.push(Order::Apply(name, ServiceFile::Correct));
                 }
                 for order in orders {
@@ -656,8 +659,8 @@ impl Run<'_> {
             .expect("nobody removes it")
             .clone();
         let (from, epoch) = (
-            service.active.clone().expect("the cluster is at rest"),
-            service.epoch,
+            service.serving().clone().expect("the cluster is at rest"),
+            service.epoch(),
         );
         let to = REGIONS
             .iter()
@@ -675,7 +678,7 @@ impl Run<'_> {
         (1..=3).for_each(|node| self.cluster.order(node, order.clone()));
         let has_moved = |run: &Self| {
             run.service(WRITTEN_LATE)
-                .is_some_and(|it| it.open.is_none() && it.epoch > epoch)
+                .is_some_and(|it| it.open().is_none() && it.epoch() > epoch)
         };
         self.run_until(FORMING, "a person moves a service", has_moved)?;
         self.cluster.world.write_late(&record, before.clone());
@@ -688,7 +691,7 @@ impl Run<'_> {
     fn lose_active_region(&mut self) -> Result<Duration, Violation> {
         let active = |run: &Self| {
             run.service("strict")
-                .and_then(|service| service.active.clone())
+                .and_then(|service| service.serving().cloned())
         };
         let from = active(self).expect("the cluster is at rest");
         let region = REGIONS
@@ -709,9 +712,10 @@ impl Run<'_> {
         self.trace(&format!("region {from} goes down for every site"));
         let down_since = self.now;
         let has_switched = |run: &Self| {
-            let mut services = run.replica.state().services.values();
+            let mut services = run.replica.state().services().values();
             services.all(|service| {
-                service.service.name.as_str() == FORGOTTEN || service.active != Some(from.clone())
+                service.config().name.as_str() == FORGOTTEN
+                    || service.serving().is_some_and(|region| *region != from)
             })
         };
         let mut due_since = BTreeMap::new();

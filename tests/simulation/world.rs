@@ -154,12 +154,12 @@ impl World {
                 world
                     .records
                     .extend(service.answers(&REGIONS[region].parse().expect("a name")));
-                world.reset.extend(service.service.records.iter().cloned());
+                world.reset.extend(service.config().records.iter().cloned());
             }
             OutsideChange::DeleteFence => {
                 world.fences.retain(|name, _| {
                     service
-                        .service
+                        .config()
                         .records
                         .iter()
                         .all(|record| record.fence_name().to_string() != *name)
@@ -222,11 +222,11 @@ impl World {
         };
         // During a switch, the leader reports them as the reason why it is stalled, not as drift.
         let advises_override = service
-            .stalled
+            .error()
             .as_ref()
             .is_some_and(|why| why.to_string().contains("--override drift"));
-        service.has_foreign_values
-            || advises_override && service.service.records.iter().any(is_foreign)
+        service.has_foreign_values()
+            || advises_override && service.config().records.iter().any(is_foreign)
     }
 }
 
@@ -432,19 +432,8 @@ pub struct SimulatedNameservers(pub World);
 
 #[async_trait]
 impl Nameservers for SimulatedNameservers {
-    async fn wait_for_answer(
-        &self,
-        record: &Record,
-        wanted: &RrSet,
-        within: Duration,
-    ) -> Vec<NameserverLine> {
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
         let agrees = || self.0.read(record).rrset.as_ref() == Some(wanted);
-        let settled = async {
-            while !agrees() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        let _ = timeout(within, settled).await;
         let (agrees, answer) = (agrees(), format!("{:?}", self.0.read(record).rrset));
         vec![NameserverLine {
             record: record.to_string(),

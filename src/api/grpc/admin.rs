@@ -68,7 +68,7 @@ impl Admin {
     async fn frozen(&self, service: &ServiceName) -> Option<String> {
         let look = |state: &State| {
             state
-                .why_frozen(state.services.get(service)?)
+                .why_frozen(state.services().get(service)?)
                 .map(|why| why.to_string())
         };
         self.cluster
@@ -120,9 +120,9 @@ impl AdminService for Admin {
         let (service, warnings) = parse(&request.toml)?;
         let look = |state: &State| {
             let known = state
-                .services
+                .services()
                 .get(&service.name)
-                .map(|known| known.service.policy.practice.clone());
+                .map(|known| known.config().policy.practice.clone());
             (
                 known,
                 Plan::new(state, service.clone(), request.toml.clone()),
@@ -182,11 +182,11 @@ impl AdminService for Admin {
     ) -> Reply<v1::ListServicesResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
         let look = |state: &State| {
-            let applied = state.services.iter();
+            let applied = state.services().iter();
             applied
                 .map(|(name, service)| v1::AppliedService {
                     name: name.to_string(),
-                    toml: service.source.clone(),
+                    toml: service.source().to_owned(),
                 })
                 .collect()
         };
@@ -217,7 +217,12 @@ impl AdminService for Admin {
             .map(|rule| convert::name("overrides", rule))
             .collect::<Result<_, _>>()?;
         let reason = bounded(reason)?;
-        let look = |state: &State| state.services.get(&service).map(|service| service.epoch);
+        let look = |state: &State| {
+            state
+                .services()
+                .get(&service)
+                .map(|service| service.epoch())
+        };
         let (current, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, look)
@@ -271,14 +276,14 @@ impl AdminService for Admin {
         let service: ServiceName = convert::name("service", &service)?;
         let reason = bounded(reason)?;
         let look = |state: &State| {
-            let current = state.services.get(&service);
+            let current = state.services().get(&service);
             let back = current
-                .and_then(|current| current.abort_target().ok().or(current.target()).cloned());
+                .and_then(|current| current.abort_target().ok().or(current.target().cloned()));
             let is_ordinary_switch = current.is_some_and(|current| {
-                current.running_rollout().is_none() && current.abort_target().is_ok()
+                current.running_rollout().is_none() && current.open().is_some()
             });
             (
-                current.map(|current| current.epoch),
+                current.map(|current| current.epoch()),
                 back,
                 is_ordinary_switch,
             )
@@ -346,9 +351,9 @@ impl AdminService for Admin {
             })
             .await?;
         let records = state
-            .services
+            .services()
             .get(&service)
-            .map(|service| service.service.records.clone());
+            .map(|service| service.config().records.clone());
         let whole = records
             .into_iter()
             .flatten()
@@ -367,14 +372,14 @@ impl AdminService for Admin {
             self.propose(by, action.clone()).await?;
         }
         // Compute the answer on the copy of the state, so that a dry run and a real start answer alike.
-        if let Applied::Refused(refusal) =
-            state.apply(state.position, &Command::stamped(state.log_time, 0, action))
-        {
+        if let Applied::Refused(refusal) = state.apply(
+            state.position(),
+            &Command::stamped(state.log_time(), 0, action),
+        ) {
             return Err(refused(refusal));
         }
-        let service = state.services.get(&service);
-        let rollout =
-            service.and_then(|it| Some(convert::rollout(&state, it, it.rollout.as_ref()?)));
+        let service = state.services().get(&service);
+        let rollout = service.and_then(|it| Some(convert::rollout(&state, it, it.rollout()?)));
         Ok(Response::new(v1::StartRolloutResponse { rollout }))
     }
 
@@ -638,7 +643,13 @@ impl AdminService for Admin {
         request: Request<v1::ListRevocationsRequest>,
     ) -> Reply<v1::ListRevocationsResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
-        let look = |state: &State| state.revocations.iter().map(convert::revocation).collect();
+        let look = |state: &State| {
+            state
+                .revocations()
+                .iter()
+                .map(convert::revocation)
+                .collect()
+        };
         let (revocations, read) = self.cluster.read(consistency, look).await?;
         Ok(Response::new(v1::ListRevocationsResponse {
             revocations,

@@ -149,7 +149,7 @@ pub(super) fn page(
             && entry.at.wall >= *since_wall_ms
             && (service.is_none() || entry.action.service() == service.as_ref())
     };
-    let mut wanted = state.audit.entries.iter().rev().filter(wanted);
+    let mut wanted = state.audit().entries.iter().rev().filter(wanted);
     let entries: Vec<_> = wanted.by_ref().take(limit).map(entry).collect();
     let next_before_index = wanted
         .next()
@@ -158,7 +158,7 @@ pub(super) fn page(
     Ok(v1::ListAuditLogResponse {
         entries,
         next_before_index,
-        forgotten: state.audit.forgotten,
+        forgotten: state.audit().forgotten,
         read: None,
     })
 }

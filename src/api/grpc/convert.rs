@@ -4,7 +4,7 @@ use tonic::Status;
 
 use super::errors::invalid_field;
 use crate::core::{
-    Epoch, Explanation, Holder, LogTime, NodeId, Opinion, Outcome, Region, RegionEvidence,
+    Epoch, Explanation, Holder, LogTime, NodeId, Opinion, Outcome, Phase, Region, RegionEvidence,
     RegionName, Revocation, Rollout, RolloutStatus, RuleForecast, RuleOutcome, RuleResult,
     RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site, State, Switch, SwitchStatus,
     Verdict, Vote, is_host_and_port, millis as ms,
@@ -57,14 +57,14 @@ fn verdict(verdict: Verdict) -> v1::Verdict {
 fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1::RegionVerdict {
     let tally = state.tally(service, &region.name);
     let since = service
-        .verdicts
+        .verdicts()
         .get(&region.name)
         .map(|standing| standing.since);
     let votes = state.site_votes(service, &region.name).into_iter();
     v1::RegionVerdict {
         region: region.name.to_string(),
         verdict: verdict(service.verdict(&region.name)).into(),
-        since_ms: since.map_or(0, |since| ms(state.log_time.since(since))),
+        since_ms: since.map_or(0, |since| ms(state.log_time().since(since))),
         sites_up: tally.up,
         sites_down: tally.down,
         sites_total: tally.sites,
@@ -86,36 +86,32 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
 
 /// A service as the cluster sees it.
 pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerdict {
-    let phase = match (&service.open, &service.active) {
-        _ if service.is_only_observed() => v1::Phase::Observing,
-        (Some(open), _) if open.written.is_some() => v1::Phase::Written,
-        (Some(_), _) => v1::Phase::Authorised,
-        (None, Some(_)) => v1::Phase::Serving,
-        (None, None) => v1::Phase::Adopting,
+    let status = state.status(service);
+    let phase = match status.phase {
+        Phase::Adopting => v1::Phase::Adopting,
+        Phase::Authorised => v1::Phase::Authorised,
+        Phase::Written => v1::Phase::Written,
+        Phase::Serving => v1::Phase::Serving,
+        Phase::Observing => v1::Phase::Observing,
     };
     v1::ServiceVerdict {
-        service: service.service.name.to_string(),
+        service: service.config().name.to_string(),
         phase: phase.into(),
-        active_region: service.target().map(RegionName::to_string),
-        epoch: service.epoch.0,
+        active_region: status.active.map(|region| region.to_string()),
+        epoch: service.epoch().0,
         regions: service
-            .service
+            .config()
             .regions
             .iter()
             .map(|region| region_verdict(state, service, region))
             .collect(),
-        frozen: state.why_frozen(service).map(|why| why.to_string()),
-        drift: service.drift.clone(),
-        stalled: service.stalled.as_ref().map(ToString::to_string),
-        blocked_by: state
-            .failover_blocked_by(service)
-            .map(|rule| rule.to_string()),
-        not_protected: state.not_protected(service),
-        recent_automatic_switches: service.recent.in_last_hour(state.log_time),
-        rollout: service
-            .rollout
-            .as_ref()
-            .map(|it| rollout(state, service, it)),
+        frozen: status.frozen.map(|why| why.to_string()),
+        drift: status.drift,
+        stalled: status.stalled.map(|why| why.to_string()),
+        blocked_by: status.failover.blocked_by().map(|rule| rule.to_string()),
+        not_protected: status.not_protected,
+        recent_automatic_switches: service.recent().in_last_hour(state.log_time()),
+        rollout: service.rollout().map(|it| rollout(state, service, it)),
     }
 }
 
@@ -129,7 +125,10 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
         guards,
         ..
     } = rollout;
-    let waits = || state.next_step(service).err().unwrap_or_default();
+    let waits = || match state.next_step(service) {
+        Ok(_) => String::new(),
+        Err(wait) => wait.to_string(),
+    };
     let (status, detail) = match status {
         RolloutStatus::Running => (v1::RolloutStatus::Running, waits()),
         RolloutStatus::Paused => (v1::RolloutStatus::Paused, waits()),
@@ -150,7 +149,7 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
             (
                 status,
                 ended
-                    .map(|switch| switch.describe(&service.service.name))
+                    .map(|switch| switch.describe(&service.config().name))
                     .unwrap_or_default(),
             )
         }
@@ -160,7 +159,7 @@ pub fn rollout(state: &State, service: &ServiceState, rollout: &Rollout) -> v1::
         v1::RolloutStatus::Ended => 0,
         _ => rollout.percent(),
     };
-    let guards = service.service.guards.iter().map(|guard| {
+    let guards = service.config().guards.iter().map(|guard| {
         let found = guards.get(&guard.name).map(|(result, _)| result);
         v1::GuardResult {
             guard: guard.name.to_string(),
@@ -224,7 +223,7 @@ pub fn explanation(
     service: &ServiceState,
     explanation: Explanation,
 ) -> v1::ExplainResponse {
-    let now = state.log_time;
+    let now = state.log_time();
     v1::ExplainResponse {
         verdict: Some(service_verdict(state, service)),
         candidate: explanation.intent.map(|intent| intent.to.to_string()),

@@ -67,7 +67,7 @@ pub async fn drill(
         }
         answers.sort_by_key(|answer| (Some(answer.node) != leader, answer.node));
         let from = state
-            .services
+            .services()
             .get(&service)
             .and_then(|service| service.target().map(ToString::to_string));
         let checks = Rehearsal {
@@ -102,10 +102,10 @@ pub async fn drill(
 /// The failover to rehearse.
 fn intent(state: &State, service: &ServiceName, to: Option<&RegionName>) -> Result<Intent, Status> {
     let current = state
-        .services
+        .services()
         .get(service)
         .ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
-    if let Some(region) = to.filter(|to| current.service.region(to).is_none()) {
+    if let Some(region) = to.filter(|to| current.config().region(to).is_none()) {
         return Err(refused(Refusal::NoRegion {
             service: service.clone(),
             region: region.clone(),

@@ -125,7 +125,9 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::Adopted => forbidden("ADOPTED"),
         Refusal::TooManyEndpoints(_) => forbidden("TOO_MANY_ENDPOINTS"),
         Refusal::NothingToAbort(_) => forbidden("NOTHING_TO_ABORT"),
-        Refusal::NothingToGoBackTo(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
+        Refusal::NothingToGoBackTo(_)
+        | Refusal::WayBackDown { .. }
+        | Refusal::WayBackRemoved(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
         Refusal::RecordConflict { .. } => forbidden("RECORD_CONFLICT"),
         Refusal::Unconfirmed(_) => forbidden(UNCONFIRMED),
         Refusal::ImpossibleTime(_) => forbidden("IMPOSSIBLE_TIME"),

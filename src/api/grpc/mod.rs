@@ -159,7 +159,7 @@ pub fn verdicts_json(cluster: &dyn Cluster) -> serde_json::Value {
     let mut answer = v1::ListVerdictsResponse::default();
     cluster.with_state(&mut |state, read| {
         answer.verdicts = state
-            .services
+            .services()
             .values()
             .map(|service| convert::service_verdict(state, service))
             .collect();

@@ -23,7 +23,7 @@ use crate::core::{
     SlowHeartbeat, State, failback_wait, hash, human_duration, millis,
 };
 use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
-use crate::leader::reconcile::{answered_region, describe_answers};
+use crate::leader::adopt::{answered_region, describe_answers};
 use crate::proto::v1::{self, ServiceChange};
 use crate::runtime::unix_time;
 
@@ -39,7 +39,7 @@ pub async fn preview(
     let (service, warnings) = parse(&toml)?;
     let make_plan = |state: &State| {
         let plan = Plan::new(state, service, toml)?;
-        let region = plan.service.service.regions.first();
+        let region = plan.service.config().regions.first();
         let blindness =
             region.and_then(|region| state.too_few_sites_warning(&plan.service, &region.name));
         Ok::<_, Refusal>((plan, blindness))
@@ -63,7 +63,7 @@ pub async fn preview(
     let mut changes = plan.effect_changes();
     changes.extend(findings);
     Ok(v1::PreviewServiceResponse {
-        service: plan.service.service.name.to_string(),
+        service: plan.service.config().name.to_string(),
         result: plan.result.into(),
         warnings: warnings
             .iter()
@@ -83,9 +83,9 @@ pub async fn preview_removal(
 ) -> Result<v1::PreviewServiceResponse, Status> {
     let find = |state: &State| {
         state
-            .services
+            .services()
             .get(&name)
-            .map(|service| service.service.clone())
+            .map(|service| service.config().clone())
     };
     let (service, _) = cluster.read(v1::Consistency::Linearizable, find).await?;
     let Some(Service {
@@ -172,9 +172,9 @@ impl Plan {
     /// Applies the file to an excerpt of the state.
     pub fn new(state: &State, service: Service, source: String) -> Result<Self, Refusal> {
         let effect = state.effect(&service);
-        let before = state.services.get(&service.name);
+        let before = state.services().get(&service.name);
         let has_probe = |region: &RegionName, probe: &Probe| {
-            let region = before.and_then(|before| before.service.region(region));
+            let region = before.and_then(|before| before.config().region(region));
             region.is_some_and(|region| region.probes.contains(probe))
         };
         let probes = service
@@ -185,8 +185,9 @@ impl Plan {
         let probes = probes
             .map(|(region, probe)| (region.clone(), probe.clone()))
             .collect();
-        let is_known =
-            |region: &&Region| before.is_some_and(|before| before.service.regions.contains(region));
+        let is_known = |region: &&Region| {
+            before.is_some_and(|before| before.config().regions.contains(region))
+        };
         let new_regions = service
             .regions
             .iter()
@@ -196,9 +197,14 @@ impl Plan {
         let has_record = |record: &&Record| {
             // Quorate has not written the records of a service that it only observed.
             let before =
-                before.filter(|before| service.observe_only || !before.service.observe_only);
-            before
-                .is_some_and(|before| before.service.records.iter().any(|old| old.is_same(record)))
+                before.filter(|before| service.observe_only || !before.config().observe_only);
+            before.is_some_and(|before| {
+                before
+                    .config()
+                    .records
+                    .iter()
+                    .any(|old| old.is_same(record))
+            })
         };
         let records = service
             .records
@@ -207,7 +213,7 @@ impl Plan {
             .cloned()
             .collect();
 
-        if before.is_none_or(|before| before.service != service) {
+        if before.is_none_or(|before| *before.config() != service) {
             state.check_beside_others(&service)?;
         }
         let (name, mut after) = (service.name.clone(), state.excerpt(&service.name));
@@ -219,12 +225,12 @@ impl Plan {
             confirmed,
         };
         let next = Position {
-            index: state.position.index + 1,
-            ..state.position
+            index: state.position().index + 1,
+            ..state.position()
         };
         // The state has no wall time before its first window.
-        let wall = if state.wall > 0 {
-            state.wall
+        let wall = if state.wall() > 0 {
+            state.wall()
         } else {
             millis(unix_time())
         };
@@ -243,11 +249,12 @@ impl Plan {
         let earlier_switch = after.planned_switch(&name).filter(|(to, wait)| {
             planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait)
         });
-        let old_service = before.map(|before| before.service.clone());
-        let old_revision = before.map(|before| before.revision);
+        let old_service = before.map(|before| before.config().clone());
+        let old_revision = before.map(|before| before.revision());
         let service = after
-            .services
-            .remove(&name)
+            .services()
+            .get(&name)
+            .cloned()
             .ok_or(Refusal::NoService(name))?;
         let slow_heartbeat = state.slow_heartbeat(&service);
         Ok(Self {
@@ -267,7 +274,7 @@ impl Plan {
     /// Identifies all that the findings depend on, besides what the nodes see.
     pub fn fingerprint(&self) -> Hash {
         let switches_to = self.earlier_switch.as_ref().map(|(to, _)| to);
-        hash(&(self.old_revision, &self.service.source, switches_to))
+        hash(&(self.old_revision, self.service.source(), switches_to))
     }
 
     fn old_region(&self, name: &RegionName) -> Option<&Region> {
@@ -279,7 +286,7 @@ impl Plan {
         if self.records.is_empty() && self.probes.is_empty() && self.slow_heartbeat.is_none() {
             return vec![];
         }
-        let service = &self.service.service;
+        let service = self.service.config();
         let inspection = InspectionRequest {
             service: Some(service.name.clone()),
             new_records: self.records.clone(),
@@ -344,7 +351,7 @@ impl Plan {
             service,
             ..
         } = self;
-        let name = &service.service.name;
+        let name = &service.config().name;
         let mut changes = vec![];
         changes.extend(match begins_to_write {
             Some(true) => {
@@ -367,7 +374,7 @@ impl Plan {
                     true,
                 ))
             }
-            None if service.service.observe_only && self.result == v1::ApplyResult::Created => {
+            None if service.config().observe_only && self.result == v1::ApplyResult::Created => {
                 Some(change(
                     "mode",
                     None,
@@ -395,7 +402,7 @@ impl Plan {
             });
         }
         if let Some(region) = failback {
-            let wait = human_duration(failback_wait(service.service.policy.steady));
+            let wait = human_duration(failback_wait(service.config().policy.steady));
             let detail = format!(
                 "traffic returns to {region} by itself, once {region} has been up for {wait}"
             );
@@ -411,7 +418,7 @@ impl Plan {
         if self.effect.failback.as_ref() == Some(to) && !wait.is_zero() {
             return None;
         }
-        let name = &self.service.service.name;
+        let name = &self.service.config().name;
         let when = if wait.is_zero() {
             "at once".to_owned()
         } else {
@@ -426,7 +433,7 @@ impl Plan {
         let slow = self.slow_heartbeat?;
         let is_strong =
             |table| inspections(answers).any(|(_, found)| found.strong_tables.contains(table));
-        let new = &self.service.service;
+        let new = self.service.config();
         if new.tables().all(is_strong) {
             return None;
         }
@@ -487,7 +494,7 @@ impl Plan {
                 }) => {
                     found.push((record, answer.as_ref()));
                     if let (Some(place), Some(epoch)) =
-                        (fence, epoch.filter(|epoch| *epoch > self.service.epoch))
+                        (fence, epoch.filter(|epoch| *epoch > self.service.epoch()))
                     {
                         let detail = format!(
                             "{place} says that a cluster of this name wrote {record} under epoch {epoch}, and it was not this one"
@@ -516,7 +523,7 @@ impl Plan {
             changes.push(self.not_one_region(&found));
             return changes;
         };
-        if self.service.service.observe_only {
+        if self.service.config().observe_only {
             changes.push(change(
                 "record",
                 None,
@@ -546,7 +553,7 @@ impl Plan {
         let answers = describe_answers(found);
         let Service {
             name, observe_only, ..
-        } = &self.service.service;
+        } = self.service.config();
         let hint = if !observe_only {
             &format!(
                 "let DNS answer one region first; or apply the file, then see `quoratectl explain {name}`"
@@ -587,7 +594,7 @@ impl Plan {
                 passing += 1;
                 continue;
             }
-            let Some(new) = self.service.service.region(region) else {
+            let Some(new) = self.service.config().region(region) else {
                 continue;
             };
             let number = new

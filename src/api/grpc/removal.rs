@@ -75,7 +75,12 @@ async fn current_preview(
     service: &ServiceName,
 ) -> Result<Preview, Status> {
     cluster.redirect_to_leader()?;
-    let look = |state: &State| state.services.get(service).map(|service| service.revision);
+    let look = |state: &State| {
+        state
+            .services()
+            .get(service)
+            .map(|service| service.revision())
+    };
     let (revision, _) = cluster.read(v1::Consistency::Linearizable, look).await?;
     let revision = revision.ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     Ok(Preview {

@@ -8,7 +8,7 @@ use crate::proto::v1;
 pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replication> {
     let active = service.target();
     let others = service
-        .service
+        .config()
         .regions
         .iter()
         .filter(|region| Some(&region.name) != active);
@@ -24,11 +24,11 @@ fn one(state: &State, service: &ServiceState, region: &Region) -> Option<v1::Rep
     let mut gate = || {
         gates
             .next()
-            .map(|reading| convert::rule(state.log_time, reading))
+            .map(|reading| convert::rule(state.log_time(), reading))
     };
     let read = state.current_sample(service, &region.name).ok();
     Some(v1::Replication {
-        service: service.service.name.to_string(),
+        service: service.config().name.to_string(),
         region: region.name.to_string(),
         table: table.table.clone(),
         aws_region: table.region.clone(),
@@ -37,7 +37,7 @@ fn one(state: &State, service: &ServiceState, region: &Region) -> Option<v1::Rep
         lag: gate(),
         lag_ms: behind.bound.map(millis),
         lag_detail: Some(behind.text.to_string()),
-        max_lag_ms: service.service.policy.max_replication_lag.map(millis),
-        sample_age_ms: read.map(|gauged| millis(state.log_time.since(gauged.stamp.at))),
+        max_lag_ms: service.config().policy.max_replication_lag.map(millis),
+        sample_age_ms: read.map(|gauged| millis(state.log_time().since(gauged.stamp.at))),
     })
 }

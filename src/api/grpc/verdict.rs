@@ -67,7 +67,7 @@ impl Verdicts {
         look: impl FnOnce(&State, &ServiceState) -> Result<T, Box<Status>> + Send,
     ) -> Result<(T, v1::ReadInfo), Status> {
         let name: ServiceName = convert::name("service", name)?;
-        let look = |state: &State| match state.services.get(&name) {
+        let look = |state: &State| match state.services().get(&name) {
             Some(service) => look(state, service),
             None => Err(Box::new(refused(Refusal::NoService(name.clone())))),
         };
@@ -92,7 +92,7 @@ impl Verdicts {
         }
         let look = |state: &State| {
             state
-                .services
+                .services()
                 .values()
                 .flat_map(|service| look(state, service))
                 .collect()
@@ -182,10 +182,10 @@ impl VerdictService for Verdicts {
         } = request.into_inner();
         let to: Option<RegionName> = convert::optional_name("to", &to)?;
         let look = |state: &State, service: &ServiceState| {
-            let name = &service.service.name;
+            let name = &service.config().name;
             if let Some(region) = to
                 .as_ref()
-                .filter(|to| service.service.region(to).is_none())
+                .filter(|to| service.config().region(to).is_none())
             {
                 let refusal = Refusal::NoRegion {
                     service: name.clone(),
@@ -240,7 +240,7 @@ impl VerdictService for Verdicts {
         let switches_of = |_: &State, service: &ServiceState| -> Vec<v1::Switch> {
             service
                 .switches()
-                .map(|switch| convert::switch(&service.service.name, switch))
+                .map(|switch| convert::switch(&service.config().name, switch))
                 .collect()
         };
         let (mut switches, read) = self.list(consistency, &service, switches_of).await?;
@@ -262,7 +262,7 @@ impl VerdictService for Verdicts {
             consistency,
         } = request.into_inner();
         let look = |_: &State, service: &ServiceState| {
-            let name = &service.service.name;
+            let name = &service.config().name;
             let switch = convert::find_switch(service, Epoch(epoch)).ok_or_else(|| {
                 let which = if epoch == 0 {
                     "no switch yet".into()
@@ -273,7 +273,7 @@ impl VerdictService for Verdicts {
                 Box::new(status(Code::NotFound, "NO_SWITCH", message, []))
             })?;
             let over = service
-                .history
+                .history()
                 .iter()
                 .position(|finished| finished.epoch == switch.epoch);
             let sealed = over.and_then(|i| service.chain().nth(i));
@@ -313,7 +313,7 @@ impl VerdictService for Verdicts {
         let epoch = Some(Epoch(epoch)).filter(|epoch| *epoch != Epoch(0));
         if let Some(name) = &wanted {
             let exists = |_: &State, service: &ServiceState| match epoch {
-                Some(epoch) if !service.history.iter().any(|switch| switch.epoch == epoch) => {
+                Some(epoch) if !service.history().iter().any(|switch| switch.epoch == epoch) => {
                     let message = format!(
                         "service `{name}` has no finished switch of epoch {epoch}; the oldest are deleted"
                     );
@@ -327,19 +327,7 @@ impl VerdictService for Verdicts {
         let permit = self.exports.begin()?;
         let cluster = self.cluster.membership().cluster;
         // Hashing takes a while, so the state is copied and its lock released.
-        let copy = |state: &State| {
-            let mut copy = State::default();
-            copy.position = state.position;
-            copy.is_provisional = state.is_provisional;
-            let selected = state
-                .services
-                .iter()
-                .filter(|(name, _)| wanted.as_ref().is_none_or(|one| one == *name));
-            copy.services = selected
-                .map(|(name, service)| (name.clone(), service.clone()))
-                .collect();
-            copy
-        };
+        let copy = |state: &State| state.switches_of(wanted.as_ref());
         let (state, read) = self
             .cluster
             .read(convert::consistency(consistency), copy)
@@ -347,8 +335,8 @@ impl VerdictService for Verdicts {
         let exported = ExportInfo {
             cluster,
             node: read.answered_by,
-            applied_index: state.position.index,
-            term: state.position.term,
+            applied_index: state.position().index,
+            term: state.position().term,
             wall_ms: millis(unix_time()),
             program: env!("CARGO_PKG_VERSION").to_owned(),
         };
@@ -465,7 +453,7 @@ impl Watch {
         let mut seen: Option<(Vec<v1::ServiceVerdict>, v1::ReadInfo)> = None;
         let wanted = |name: &ServiceName| self.services.is_empty() || self.services.contains(name);
         self.cluster.with_state(&mut |state, read| {
-            let services = state.services.iter().filter(|(name, _)| wanted(name));
+            let services = state.services().iter().filter(|(name, _)| wanted(name));
             seen = Some((
                 services
                     .map(|(_, service)| convert::service_verdict(state, service))

@@ -114,7 +114,7 @@ pub(super) fn events(
             "timeline".to_owned(),
             json(&timeline::events(state, &changes)),
         );
-        for (name, service) in &state.services {
+        for (name, service) in state.services() {
             parts.insert(
                 format!("service/{name}"),
                 json(&service_part(state, service, members.leader.is_some())),
@@ -133,11 +133,11 @@ fn json(value: &impl Serialize) -> String {
 }
 
 fn now(state: &State, read: ReadInfo) -> Now {
-    let reported = state.voters.iter().filter_map(|(node, site)| {
+    let reported = state.voters().iter().filter_map(|(node, site)| {
         let observations = state
-            .observations
+            .observations()
             .get(node)
-            .filter(|it| it.term == state.position.term)?;
+            .filter(|it| it.term == state.position().term)?;
         Some((site.clone(), observations.received_at.0))
     });
     Now {
@@ -155,7 +155,7 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
         .filter_map(|check| Some((check.site, check.blind?)));
     let blind: BTreeMap<_, _> = blind.collect();
     let mut problems = leader_problem(members);
-    if let Some(freeze) = &state.freeze {
+    if let Some(freeze) = state.freeze() {
         let text = format!(
             "Automatic switches of all services are frozen by {}: {}.",
             freeze.by, freeze.reason
@@ -189,7 +189,7 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
             });
         }
     }
-    let freeze = match &state.freeze {
+    let freeze = match state.freeze() {
         None => command(
             "Stop all automatic switches",
             "quoratectl freeze --reason 'WHY'",
@@ -204,7 +204,7 @@ fn cluster_part(state: &State, members: &ListMembersResponse) -> ClusterPart {
         problems,
         members: members.members.iter().map(without_progress).collect(),
         blind,
-        services: state.services.keys().cloned().collect(),
+        services: state.services().keys().cloned().collect(),
         commands: vec![freeze],
     }
 }
@@ -255,7 +255,7 @@ fn leader_problem(members: &ListMembersResponse) -> Vec<Problem> {
 }
 
 fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> ServicePart {
-    let explanation = state.explain(&service.service.name, None);
+    let explanation = state.explain(&service.config().name, None);
     let explanation =
         explanation.map(|explanation| convert::explanation(state, service, explanation));
     let mut explanation = explanation.unwrap_or_default();
@@ -292,7 +292,7 @@ fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> Serv
     let is_protected = protection.is_ok();
     let (Ok(protection) | Err(protection)) = protection;
     let since = service
-        .verdicts
+        .verdicts()
         .iter()
         .map(|(region, current)| (region.clone(), current.since.0))
         .collect();
@@ -326,9 +326,9 @@ fn recent_checks<'s>(
     checks: &BTreeMap<(NodeId, u32), &[Check]>,
 ) -> Checks<'s> {
     let mut by_region = Checks::new();
-    for (region, endpoints) in service.service.regions.iter().zip(&service.endpoints) {
+    for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
         let by_site = by_region.entry(&region.name).or_default();
-        for (node, site) in &state.voters {
+        for (node, site) in state.voters() {
             for endpoint in endpoints {
                 let recent = checks
                     .get(&(*node, endpoint.0))
@@ -353,11 +353,7 @@ fn headline(service: &ServiceState, phase: Phase) -> (Status, String) {
             "Quorate has not read the record yet, so no region is active.".to_owned(),
         );
     };
-    if let Some(open) = service
-        .open
-        .as_ref()
-        .filter(|_| !service.is_only_observed())
-    {
+    if let Some(open) = service.open().filter(|_| !service.is_only_observed()) {
         let route = match &open.from {
             Some(from) if from != target => format!("Traffic moves from {from} to {target}"),
             _ => format!("The record of {target} is being written"),
@@ -394,7 +390,7 @@ fn protection(
     if let Some(why) = &verdict.not_protected {
         return Err(format!("Not protected: {why}."));
     }
-    let Some(failover) = state.drill_intent(&service.service.name, None) else {
+    let Some(failover) = state.drill_intent(&service.config().name, None) else {
         return Err("Not protected: there is no second region.".to_owned());
     };
     let rules = state.drill_rules(&failover);
@@ -429,7 +425,11 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
         );
     }
     // A freeze of the whole cluster is reported once.
-    if let Some(why) = verdict.frozen.as_ref().filter(|_| service.frozen.is_some()) {
+    if let Some(why) = verdict
+        .frozen
+        .as_ref()
+        .filter(|_| service.frozen().is_some())
+    {
         add(false, format!("Automatic switches are off: {why}."));
     }
     if verdict.recent_automatic_switches >= FLAPPING {
@@ -463,7 +463,7 @@ fn command(purpose: &str, command: impl Into<String>) -> Command {
 
 /// What an operator may want to type for this service now.
 fn commands(state: &State, service: &ServiceState) -> Vec<Command> {
-    let name = &service.service.name;
+    let name = &service.config().name;
     let mut commands = vec![];
     if let Ok(back) = service.abort_target() {
         let abort = format!("quoratectl switch abort {name} --reason 'WHY' --wait");
@@ -473,7 +473,7 @@ fn commands(state: &State, service: &ServiceState) -> Vec<Command> {
         ));
     }
     for region in service
-        .service
+        .config()
         .regions
         .iter()
         .filter(|region| Some(&region.name) != service.target())
@@ -485,7 +485,7 @@ fn commands(state: &State, service: &ServiceState) -> Vec<Command> {
             ));
         }
     }
-    commands.push(match &service.frozen {
+    commands.push(match service.frozen() {
         None => command(
             "Stop automatic switches",
             format!("quoratectl freeze {name} --reason 'WHY'"),

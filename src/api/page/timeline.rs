@@ -43,7 +43,7 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
             )
         })
         .collect();
-    for (name, service) in &state.services {
+    for (name, service) in state.services() {
         for switch in service.switches().take(TIMELINE) {
             events.push(Event {
                 at: switch.authorised.into(),
@@ -54,7 +54,7 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
             });
         }
         // A node that has just started knows no earlier changes than these.
-        for region in service.service.regions.iter().map(|region| &region.name) {
+        for region in service.config().regions.iter().map(|region| &region.name) {
             let (up, down) = (service.up_since(region), service.down_since(region));
             if let Some(at) = down.or(up) {
                 changes
@@ -85,7 +85,7 @@ pub(super) fn events(state: &State, changes: &[VerdictChange]) -> Vec<Event> {
         entry.outcome == AuditOutcome::Done && !["switch", "abort"].contains(&entry.action.word())
     };
     for entry in state
-        .audit
+        .audit()
         .entries
         .iter()
         .rev()

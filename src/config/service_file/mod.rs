@@ -245,6 +245,8 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
         max_replication_lag: table.duration("max_replication_lag"),
         gate_unknown: table.text("gate_unknown"),
         max_gate_hold: table.duration("max_gate_hold"),
+        max_publication: table.duration("max_publication"),
+        ask_nameservers: table.boolean("ask_nameservers"),
         drift: table.text("drift"),
         reconcile: table.duration("reconcile"),
         windows: table.texts("windows"),

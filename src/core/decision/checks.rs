@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use crate::state::{ServiceState, State};
-use crate::state::command::Freeze;
-use crate::model::names::LogTime;
+use crate::decision::cause::Cause;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
-use crate::sabotage::Sabotage;
 use crate::decision::sentence::Sentence;
-use crate::model::service::{Failback, GateUnknown, Region};
-use crate::decision::switch::{Cause, Intent};
-use crate::health::verdict::Verdict;
+use crate::decision::switch::Intent;
+use crate::model::names::LogTime;
+use crate::model::service::{Failback, Region};
 use crate::model::window;
+use crate::sabotage::Sabotage;
+use crate::state::command::Freeze;
+use crate::state::{ServiceState, State};
 
 impl State {
     /// The answer of every rule that applies to a switch, in the order in which `explain` shows them.
@@ -24,100 +24,73 @@ impl State {
             .running_rollout()
             .filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
         let to = step.map_or(&intent.to, |rollout| &rollout.plan.to);
-        let Some(to) = service.service.region(to) else {
+        let Some(to) = service.config.region(to) else {
             return vec![];
         };
-        let mut results = match intent.cause {
-            Cause::Adopt | Cause::Revise { .. } | Cause::Outside | Cause::Withdraw => return vec![],
-            // While the old region has traffic, it has the data too.
-            Cause::TakeBack { .. } if service.target() == Some(&to.name) => return vec![],
-            Cause::TakeBack { .. } => vec![],
-            Cause::Rollout { .. } => vec![
-                self.candidate_up(service, to),
-                self.frozen(service),
-                drift(service),
-            ],
-            Cause::Failover => vec![self.active_down(service)],
-            Cause::Failback => vec![failback(service)],
-            Cause::Practice { .. } => {
-                vec![
-                    self.candidate_up(service, to),
-                    self.frozen(service),
-                    self.window(service),
-                    drift(service),
-                ]
-            }
-            Cause::Manual { .. } => vec![self.candidate_up(service, to), drift(service)],
-            Cause::Abort { .. } => vec![self.candidate_up(service, to)],
-            Cause::Restore { .. } => vec![
-                self.candidate_up(service, to),
-                self.frozen(service),
-                self.window(service),
-            ],
-        };
-        if intent.cause.is_automatic() {
-            results.extend([
-                self.candidate_up(service, to),
-                self.steady(service, to, &intent.cause),
-                self.frozen(service),
-                self.window(service),
-            ]);
+
+        let cause = &intent.cause;
+        let powers = cause.powers();
+        let mut results: Vec<_> = powers
+            .rules
+            .iter()
+            .map(|rule| self.check_rule(*rule, service, to, cause))
+            .collect();
+        for result in &mut results {
+            result.overridden = result.is_accepted_unknown(&service.config.policy);
         }
-        if service.service.policy.gate_unknown == GateUnknown::Pass {
-            for result in results
-                .iter_mut()
-                .filter(|result| result.outcome == RuleOutcome::Unknown)
-            {
+
+        // The primary has the data, so its own gates say nothing.
+        if powers.has_gates && service.target() != Some(&to.name) {
+            results.extend(self.gates_for(service, to, cause));
+        }
+        for result in &mut results {
+            if result.outcome != RuleOutcome::Pass && cause.overrides(result.rule) {
                 result.overridden = true;
             }
         }
-        results.extend(self.gates_for(service, to, &intent.cause));
-        for result in results
-            .iter_mut()
-            .filter(|result| result.outcome != RuleOutcome::Pass)
-        {
-            result.overridden |= intent.cause.overrides(result.rule);
-        }
         results
+    }
+
+    /// The first rule that does not permit a switch.
+    pub(crate) fn blocking_rule(&self, intent: &Intent) -> Option<RuleResult> {
+        self.check_rules(intent)
+            .into_iter()
+            .find(|result| !result.permits())
+    }
+
+    fn check_rule(
+        &self,
+        rule: Rule,
+        service: &ServiceState,
+        to: &Region,
+        cause: &Cause,
+    ) -> RuleResult {
+        match rule {
+            Rule::ActiveDown => self.active_down(service),
+            Rule::CandidateUp => {
+                let latest = self.latest_results(service, &to.name);
+                RuleResult::candidate_up(&to.name, self.tally(service, &to.name), latest)
+            }
+            Rule::Frozen => self.frozen(service),
+            Rule::Steady => self.steady(service, to, cause),
+            Rule::Drift => drift(service),
+            Rule::Failback => failback(service),
+            Rule::Window => self.window(service),
+            Rule::GateReplica => self.replica_gate(service, to),
+            Rule::GateLag => self.lag_gate(service, to),
+        }
     }
 
     fn active_down(&self, service: &ServiceState) -> RuleResult {
         let Some(active) = service.target() else {
             return RuleResult::new(Rule::ActiveDown, false, Sentence::NotAdopted);
         };
-        let tally = self.tally(service, active);
         let latest = self.latest_results(service, active);
-        if tally.verdict() == Verdict::Down && latest.verdict() == Verdict::Up {
-            return RuleResult::new(
-                Rule::ActiveDown,
-                false,
-                Sentence::ComesBack(active.clone(), latest),
-            );
-        }
-        RuleResult::new(
-            Rule::ActiveDown,
-            tally.verdict() == Verdict::Down,
-            Sentence::SitesDown(active.clone(), tally),
-        )
+        RuleResult::active_down(active, self.tally(service, active), latest)
     }
 
-    fn candidate_up(&self, service: &ServiceState, to: &Region) -> RuleResult {
-        let (tally, latest) = (
-            self.tally(service, &to.name),
-            self.latest_results(service, &to.name),
-        );
-        if tally.verdict() == Verdict::Up && latest.verdict() == Verdict::Down {
-            return RuleResult::new(
-                Rule::CandidateUp,
-                false,
-                Sentence::BeginsToFail(to.name.clone(), latest),
-            );
-        }
-        RuleResult::new(
-            Rule::CandidateUp,
-            tally.verdict() == Verdict::Up,
-            Sentence::SitesUp(to.name.clone(), tally),
-        )
+    pub(crate) fn is_frozen(&self, service: &ServiceState) -> bool {
+        service.frozen.is_some() || self.freeze.is_some()
     }
 
     fn frozen(&self, service: &ServiceState) -> RuleResult {
@@ -146,7 +119,7 @@ impl State {
             // The rule `candidate-up` already blocks a region that is not up.
             return RuleResult::new(Rule::Steady, true, Sentence::NotUp(to.name.clone()));
         };
-        let (recent, steady) = (&service.recent, service.service.policy.steady);
+        let (recent, steady) = (&service.recent, service.config.policy.steady);
         let at = if *cause == Cause::Failback {
             recent.failback_at(self.log_time, steady, up_since)
         } else {
@@ -163,10 +136,7 @@ impl State {
         // Log time 0 marks a region that was never down.
         let was_never_down = up_since == LogTime::default() && *cause == Cause::Failover;
         // A rollout gave it a part of the traffic: it can have the rest too.
-        let has_traffic = service
-            .share
-            .as_ref()
-            .is_some_and(|share| share.region == to.name);
+        let has_traffic = service.share().is_some_and(|share| share.region == to.name);
         if was_never_down || has_traffic || self.log_time >= at || Sabotage::NotSteady.active() {
             return RuleResult::new(Rule::Steady, true, Sentence::Steady(to.name.clone()));
         }
@@ -184,7 +154,7 @@ impl State {
 
     /// Compares the windows with the wall time of the last command.
     fn window(&self, service: &ServiceState) -> RuleResult {
-        let windows = &service.service.policy.windows;
+        let windows = &service.config.policy.windows;
         if windows.is_empty() {
             return RuleResult::new(Rule::Window, true, Sentence::NoWindows);
         }
@@ -217,20 +187,15 @@ impl State {
 }
 
 fn failback(service: &ServiceState) -> RuleResult {
-    match service.service.policy.failback {
+    match service.config.policy.failback {
         Failback::Automatic => RuleResult::new(Rule::Failback, true, Sentence::AutomaticFailback),
         Failback::Manual => RuleResult::new(Rule::Failback, false, Sentence::ManualFailback),
     }
 }
 
 fn drift(service: &ServiceState) -> RuleResult {
-    let drift = service
-        .drift
-        .as_deref()
-        .filter(|_| service.has_foreign_values);
-    RuleResult::new(
-        Rule::Drift,
-        drift.is_none(),
-        drift.map_or(Sentence::NoForeignValues, Sentence::from),
-    )
+    match service.delivery.changes().find(|change| change.is_foreign) {
+        Some(change) => RuleResult::new(Rule::Drift, false, change.what.as_str().into()),
+        None => RuleResult::new(Rule::Drift, true, Sentence::NoForeignValues),
+    }
 }

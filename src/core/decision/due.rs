@@ -1,12 +1,13 @@
 //! What a leader should propose now. A proposal authorises nothing: `apply` checks it again.
 
-use crate::state::{ServiceState, State};
-use crate::model::names::{RegionName, ServiceName};
+use crate::decision::cause::Cause;
 use crate::decision::rules::{Rule, RuleResult};
-use crate::sabotage::Sabotage;
-use crate::model::service::Failback;
-use crate::decision::switch::{Cause, Intent, Switch};
+use crate::decision::switch::Intent;
 use crate::health::verdict::Verdict;
+use crate::model::names::{RegionName, ServiceName};
+use crate::model::service::Failback;
+use crate::sabotage::Sabotage;
+use crate::state::{ServiceState, State};
 
 impl State {
     /// The switches that are due, at most one per service, in the order of the services' names.
@@ -27,48 +28,26 @@ impl State {
     }
 
     fn due_for(&self, service: &ServiceState) -> Option<Intent> {
-        // If both regions are up, the leader decides: it knows whether a write was sent.
-        let leads_to_dead_region = |open: &Switch| {
-            let is_up = |from: &RegionName| service.verdict(from) == Verdict::Up;
-            service.verdict(&open.to) == Verdict::Down && open.from.as_ref().is_some_and(is_up)
-        };
-        if service.open.as_ref().is_some_and(leads_to_dead_region)
+        // Any other withdrawal is the leader's choice: it knows whether a write was sent.
+        if service.is_at_dead_end()
             && let Some(withdrawal) = self.withdrawal(service)
         {
             return Some(withdrawal);
         }
-        let intent = self
-            .wanted_switch(service)
-            .filter(|intent| !service.was_simulated(intent));
-        let is_permitted =
-            |intent: &Intent| self.check_rules(intent).iter().all(RuleResult::permits);
-        intent
-            .filter(is_permitted)
-            .or_else(|| self.rollout_intent(service))
+
+        // If the new region of a rollout dies, its traffic belongs in the old one, whatever the order of preference is.
+        let planned = self.rollout_intent(service);
+        if let Some(intent) = &planned
+            && matches!(intent.cause, Cause::TakeBack { .. })
+            && service.verdict(&intent.to) == Verdict::Up
+        {
+            return planned;
+        }
+
+        self.wanted_switch(service)
+            .filter(|intent| !service.was_simulated(intent) && self.blocking_rule(intent).is_none())
+            .or(planned)
             .or_else(|| self.practice_intent(service))
-    }
-
-    /// Whether the reason of an open switch still holds. Only an automatic switch can lose it, and only before it is written.
-    pub fn has_reason(&self, service: &ServiceState, open: &Switch) -> bool {
-        let from = open.from.as_ref();
-        let is_needed = match open.cause {
-            Cause::Failover => from.is_none_or(|from| service.verdict(from) != Verdict::Up),
-            Cause::Failback => service.verdict(&open.to) != Verdict::Down,
-            _ => return true,
-        };
-        Sabotage::OldDecisions.active()
-            || open.written.is_some()
-            || is_needed && service.frozen.is_none() && self.freeze.is_none()
-    }
-
-    /// The intent that takes back the open switch, if its reason is gone and it left a region.
-    pub fn withdrawal(&self, service: &ServiceState) -> Option<Intent> {
-        let has_reason = service
-            .open
-            .as_ref()
-            .is_none_or(|open| self.has_reason(service, open));
-        let back = service.abort_target().ok().filter(|_| !has_reason)?;
-        Some(service.next_intent(back, Cause::Withdraw))
     }
 
     /// The automatic switch that the verdicts ask for, whatever the rules say.
@@ -77,11 +56,11 @@ impl State {
         if service.verdict(target) == Verdict::Down {
             return Some(service.next_intent(self.failover_candidate(service)?, Cause::Failover));
         }
-        if service.open.is_some() || service.running_rollout().is_some() {
+        if service.running_rollout().is_some() {
             return None;
         }
         let mut preferred = service
-            .service
+            .config
             .regions
             .iter()
             .map(|region| &region.name)
@@ -97,13 +76,9 @@ impl State {
             .others()
             .filter(|region| service.verdict(region) == Verdict::Up)
             .collect();
-        // During a rollout, the new region has traffic already.
-        up.sort_by_key(|region| {
-            service
-                .share
-                .as_ref()
-                .is_none_or(|share| share.region != **region)
-        });
+        // The regions of a rollout come first: they have traffic, or had it a moment ago.
+        let rollout = service.running_rollout();
+        up.sort_by_key(|region| !rollout.is_some_and(|rollout| rollout.has_used(region)));
         let is_permitted = |region: &&&RegionName| {
             let results = self.check_rules(&service.next_intent(region, Cause::Failover));
             results
@@ -138,11 +113,11 @@ impl State {
     ) -> Option<Intent> {
         let Some(to) = to else {
             // A failback that waits for a person is not what somebody asks about.
-            let waits_for_person = service.service.policy.failback == Failback::Manual;
+            let waits_for_person = service.config.policy.failback == Failback::Manual;
             let wanted = self.wanted_switch(service);
             let wanted =
                 wanted.filter(|intent| intent.cause != Cause::Failback || !waits_for_person);
-            return wanted.or_else(|| self.drill_intent(&service.service.name, None));
+            return wanted.or_else(|| self.drill_intent(&service.config.name, None));
         };
         let is_active_down = service
             .target()
@@ -160,9 +135,10 @@ impl ServiceState {
     /// Whether this switch was already simulated, for a service that Quorate only observes. An outage gets one simulated switch,
     /// unless the target of that switch goes down too.
     fn was_simulated(&self, intent: &Intent) -> bool {
-        let reason_since = match intent.cause {
-            Cause::Failover => self.target().and_then(|active| self.down_since(active)),
-            _ => self.up_since(&intent.to),
+        let reason_since = if intent.cause == Cause::Failover {
+            self.target().and_then(|active| self.down_since(active))
+        } else {
+            self.up_since(&intent.to)
         };
         self.history.back().is_some_and(|last| {
             last.simulated

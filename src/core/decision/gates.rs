@@ -5,13 +5,15 @@
 
 use std::time::Duration;
 
-use crate::state::{ServiceState, State};
-use crate::model::names::{LogTime, RegionName};
-use crate::health::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::decision::cause::Cause;
+use crate::decision::evidence::LagBound;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
-use crate::model::service::{GateUnknown, Region, Table};
-use crate::decision::switch::{Cause, Intent, LagBound, Stamp};
+use crate::decision::switch::{Intent, Stamp};
+use crate::health::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
+use crate::model::names::{LogTime, RegionName};
+use crate::model::service::Region;
+use crate::state::{ServiceState, State};
 
 /// A sample without news is logged again after this long.
 const REFRESH: Duration = Duration::from_secs(5);
@@ -35,10 +37,10 @@ impl State {
                 continue;
             };
             let has_table = state
-                .service
+                .config
                 .region(&sample.region)
                 .is_some_and(|region| region.dynamodb.is_some());
-            if has_table && state.service.region(&sample.through).is_some() {
+            if has_table && state.config.region(&sample.through).is_some() {
                 let last_known = match sample.lag {
                     Lag::Unknown(_) => state
                         .last_sample(&sample.region)
@@ -69,7 +71,7 @@ impl State {
         if last.misses_outage(sample) {
             return true;
         }
-        let limit = service.service.policy.max_replication_lag;
+        let limit = service.config.policy.max_replication_lag;
         let has_news = last.is_outdated_by(sample, limit, now)
             || service
                 .down_since(&sample.through)
@@ -111,7 +113,7 @@ impl State {
     pub fn lag_bound(&self, service: &ServiceState, region: &RegionName) -> LagBound {
         let unknown = |text| LagBound { bound: None, text };
         let Some(table) = service
-            .service
+            .config
             .region(region)
             .and_then(|region| region.dynamodb.as_ref())
         else {
@@ -181,28 +183,18 @@ impl State {
 
     /// What a switch away from the active region may lose.
     pub(crate) fn lost_writes(&self, service: &ServiceState, intent: &Intent) -> Option<LagBound> {
-        let has_table = service.service.region(&intent.to)?.dynamodb.is_some();
-        let changes_region = matches!(
-            intent.cause,
-            Cause::Failover
-                | Cause::Failback
-                | Cause::Manual { .. }
-                | Cause::Abort { .. }
-                | Cause::Practice { .. }
-                | Cause::TakeBack { .. }
-        );
+        let has_table = service.config.region(&intent.to)?.dynamodb.is_some();
+        let changes_region =
+            intent.cause.powers().has_gates && service.target() != Some(&intent.to);
         (has_table && changes_region).then(|| self.lag_bound(service, &intent.to))
     }
 
     /// The gates of a region; none if it has no table.
     pub fn gates(&self, service: &ServiceState, to: &Region) -> Vec<RuleResult> {
-        let Some(table) = &to.dynamodb else {
+        if to.dynamodb.is_none() {
             return vec![];
-        };
-        vec![
-            self.replica_gate(service, to, table),
-            self.lag_gate(service, to),
-        ]
+        }
+        vec![self.replica_gate(service, to), self.lag_gate(service, to)]
     }
 
     /// The gates for a switch, after the policy has had its say on those that do not pass.
@@ -222,7 +214,7 @@ impl State {
             return gates;
         }
 
-        let policy = &service.service.policy;
+        let policy = &service.config.policy;
         let down_since = service
             .target()
             .and_then(|active| service.down_since(active));
@@ -230,18 +222,19 @@ impl State {
             .iter_mut()
             .filter(|gate| gate.outcome != RuleOutcome::Pass)
         {
-            if gate.outcome == RuleOutcome::Unknown && policy.gate_unknown == GateUnknown::Pass {
+            if gate.is_accepted_unknown(policy) {
                 gate.overridden = true;
-            } else if let (Cause::Failover, Some(limit), Some(down)) =
-                (cause, policy.max_gate_hold, down_since)
-            {
+            } else if let (Some(limit), Some(down)) = (cause.gate_limit(policy), down_since) {
                 limit_hold(gate, limit, down.after(limit), self.log_time);
             }
         }
         gates
     }
 
-    fn replica_gate(&self, service: &ServiceState, to: &Region, table: &Table) -> RuleResult {
+    pub(crate) fn replica_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
+        let Some(table) = &to.dynamodb else {
+            return RuleResult::new(Rule::GateReplica, true, Sentence::NoTable(to.name.clone()));
+        };
         let (table, region) = (table.table.clone(), table.region.clone());
         let why = match self
             .current_sample(service, &to.name)
@@ -269,9 +262,9 @@ impl State {
         )
     }
 
-    fn lag_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
+    pub(crate) fn lag_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
         let LagBound { bound, text } = self.lag_bound(service, &to.name);
-        let limit = service.service.policy.max_replication_lag;
+        let limit = service.config.policy.max_replication_lag;
         let detail = Sentence::Lag {
             bound,
             limit,
@@ -308,7 +301,7 @@ fn limit_hold(result: &mut RuleResult, limit: Duration, end: LogTime, now: LogTi
 
 /// How long before the verdict on a region its table may have failed, in the same outage.
 fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
-    let policy = &service.service.policy;
+    let policy = &service.config.policy;
     let confirmation = |probe| {
         policy
             .confirm_interval(probe)
@@ -335,7 +328,7 @@ impl ServiceState {
 
     /// The longest time from the first failure of a region to its verdict.
     pub fn detection_time(&self, region: &RegionName) -> Duration {
-        let fall = self.service.policy.fall;
+        let fall = self.config.policy.fall;
         let slowest = self
             .probes(region)
             .map(|(probe, _)| {

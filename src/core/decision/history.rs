@@ -1,8 +1,8 @@
 //! The switches of a service that have ended, and the chain of hashes over them.
 
-use crate::state::{HISTORY, ServiceState};
 use crate::decision::seal::{Hash, Sealed};
 use crate::decision::switch::{Stamp, Switch};
+use crate::state::{HISTORY, ServiceState};
 
 impl ServiceState {
     /// Ends the open switch, because a later epoch replaces it.
@@ -13,28 +13,12 @@ impl ServiceState {
         }
     }
 
-    /// Ends the open switch of a service that Quorate only observes, before the leader could write anything.
-    ///
-    /// The active region follows the record, which another system moves. So a switch of Quorate's own is only noted.
-    pub(crate) fn end_unwritten(&mut self, stamp: Stamp) {
-        let Some(mut open) = self.open.take() else {
-            return;
-        };
-        if open.cause.is_automatic() {
-            open.simulated = true;
-        } else {
-            open.observed = Some(stamp);
-            self.active = Some(open.to.clone());
-        }
-        self.archive(open);
-    }
-
     /// Adds an ended switch to the history.
     pub(crate) fn archive(&mut self, switch: Switch) {
         if self.history.len() == HISTORY
             && let Some(oldest) = self.history.pop_front()
         {
-            self.anchor = Some(oldest.seal(&self.service.name, self.anchor.as_ref()).hash);
+            self.anchor = Some(oldest.seal(&self.config.name, self.anchor.as_ref()).hash);
         }
         self.history.push_back(switch);
     }
@@ -55,7 +39,7 @@ impl ServiceState {
         self.history
             .iter()
             .scan(self.anchor.clone(), |previous, switch| {
-                let sealed = switch.seal(&self.service.name, previous.as_ref());
+                let sealed = switch.seal(&self.config.name, previous.as_ref());
                 *previous = Some(sealed.hash.clone());
                 Some(sealed)
             })

@@ -1,57 +1,112 @@
 //! What to do about a record that was changed outside Quorate, by a person or by a program such as Terraform.
 
-use crate::state::{ServiceState, State};
-use crate::model::names::RegionName;
-use crate::sabotage::Sabotage;
-use crate::decision::switch::{Cause, Intent};
+use crate::decision::cause::Cause;
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Intent;
 use crate::health::verdict::Verdict;
+use crate::model::names::{RegionName, ServiceName};
+use crate::sabotage::Sabotage;
+use crate::state::{ServiceState, State};
+
+/// Why Quorate neither follows nor corrects a change, so that a person must decide.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LeftToPerson {
+    #[error(
+        "{dead} is down, and the record was changed to it again after Quorate had corrected that: find out what changes it, then \
+         run `quoratectl switch start {service} --to {active}`"
+    )]
+    ResetAgain {
+        service: ServiceName,
+        dead: RegionName,
+        active: RegionName,
+    },
+    #[error("rule `{rule}` blocks it: {detail}{}", .command.as_ref().map(|it| format!("; `{it}` writes the record again")).unwrap_or_default())]
+    Blocked {
+        rule: Rule,
+        detail: Sentence,
+        command: Option<String>,
+    },
+    #[error("only a part of the service's records was changed")]
+    Partial,
+    #[error("it is not known whether {0} is up")]
+    Undecided(RegionName),
+}
 
 impl State {
-    /// The switch that answers an outside change. `answered` has the region that each changed record answers.
+    /// The decision that answers what others made of the records. `None` if no record was changed to another region.
     ///
     /// A change to a live region is a person's decision: that region becomes the active one. A record that was reset to a region that
-    /// is down is written again, once an outage: a program may reset it each time.
-    ///
-    /// # Errors
-    /// Why a person must decide, in words.
+    /// is down is written again, once an outage: a program may reset it each time. A leader asks right after it has read a record,
+    /// because an older reading may be outdated.
     pub fn answer_outside_change(
         &self,
         service: &ServiceState,
-        answered: &[&RegionName],
-    ) -> Result<Intent, String> {
-        let Some(first) = answered.first().copied() else {
-            return Err("nothing was changed".to_owned());
+    ) -> Option<Result<Intent, LeftToPerson>> {
+        let active = service.target()?;
+        let answered = service.regions_set_by_others();
+        let first = *answered.first()?;
+
+        let is_dead = |region: &&&RegionName| {
+            service.verdict(region) == Verdict::Down || service.config.region(region).is_none()
         };
-        if let Some(dead) = answered
-            .iter()
-            .find(|region| service.verdict(region) == Verdict::Down)
-        {
-            let active = service.target().ok_or("no region is active")?;
-            if service.was_restored(dead) || Sabotage::KeepResets.active() {
-                return Err(format!(
-                    "{dead} is down, and the record was changed to it again after Quorate had corrected that: find out what \
-                     changes it, then run `quoratectl switch start {} --to {active}`",
-                    service.service.name
-                ));
-            }
-            return Ok(service.next_intent(
-                active,
-                Cause::Restore {
-                    changed_to: (*dead).clone(),
-                },
-            ));
+        if let Some(dead) = answered.iter().find(is_dead) {
+            return Some(self.restoration(service, dead, active));
         }
-        let is_whole = answered.len() == service.service.records.len()
+
+        let is_whole = answered.len() == service.config.records.len()
             && answered.iter().all(|region| *region == first);
-        match service.verdict(first) {
+        Some(match service.verdict(first) {
             Verdict::Up if is_whole => Ok(service.next_intent(first, Cause::Outside)),
-            Verdict::Up => Err("only a part of the service's records was changed".to_owned()),
-            _ => Err(format!("it is not known whether {first} is up")),
+            Verdict::Up => Err(LeftToPerson::Partial),
+            Verdict::Down | Verdict::Undecided => Err(LeftToPerson::Undecided(first.clone())),
+        })
+    }
+
+    fn restoration(
+        &self,
+        service: &ServiceState,
+        dead: &RegionName,
+        active: &RegionName,
+    ) -> Result<Intent, LeftToPerson> {
+        if service.was_restored(dead) || Sabotage::KeepResets.active() {
+            return Err(LeftToPerson::ResetAgain {
+                service: service.config.name.clone(),
+                dead: dead.clone(),
+                active: active.clone(),
+            });
+        }
+        let changed_to = dead.clone();
+        let intent = service.next_intent(active, Cause::Restore { changed_to });
+        match self.blocking_rule(&intent) {
+            None => Ok(intent),
+            Some(result) => Err(LeftToPerson::Blocked {
+                rule: result.rule,
+                detail: result.detail,
+                command: self.switch_command(service, active),
+            }),
         }
     }
 }
 
 impl ServiceState {
+    /// The region of each record that held the decision in effect, and that somebody has changed to another placement.
+    fn regions_set_by_others(&self) -> Vec<&RegionName> {
+        // Who gives all traffic back to the active region ends the rollout.
+        let is_other_placement = |region: &&RegionName| {
+            self.target() != Some(*region)
+                || self.share().is_some() && self.verdict(region) == Verdict::Up
+        };
+        let held = self
+            .delivery
+            .records()
+            .iter()
+            .filter(|record| record.is_held());
+        held.filter_map(|record| record.change()?.region.as_ref())
+            .filter(is_other_placement)
+            .collect()
+    }
+
     /// Whether Quorate has corrected a change to this region already since the region is down.
     pub(crate) fn was_restored(&self, region: &RegionName) -> bool {
         let down_since = self.down_since(region).unwrap_or_default();

@@ -7,9 +7,11 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{LogTime, stored_as_text};
-use crate::decision::sentence::{Sentence};
-use crate::model::text::{clip};
+use crate::decision::sentence::Sentence;
+use crate::health::verdict::{Tally, Verdict};
+use crate::model::names::{LogTime, RegionName, stored_as_text};
+use crate::model::service::{GateUnknown, Policy};
+use crate::model::text::clip;
 
 macro_rules! rules {
     ($($(#[$doc:meta])* $rule:ident = $word:literal,)*) => {
@@ -136,6 +138,53 @@ impl RuleResult {
             outcome: RuleOutcome::Unknown,
             ..Self::new(rule, false, detail)
         }
+    }
+
+    /// The rule `active-down`. `latest` counts each site's last probe, which shows a change before the opinions do.
+    pub fn active_down(active: &RegionName, tally: Tally, latest: Tally) -> Self {
+        let is_down = tally.verdict() == Verdict::Down;
+        if is_down && latest.verdict() == Verdict::Up {
+            return Self::new(
+                Rule::ActiveDown,
+                false,
+                Sentence::ComesBack(active.clone(), latest),
+            );
+        }
+        Self::new(
+            Rule::ActiveDown,
+            is_down,
+            Sentence::SitesDown(active.clone(), tally),
+        )
+    }
+
+    /// The rule `candidate-up`, with `latest` as in [`Self::active_down`].
+    pub fn candidate_up(candidate: &RegionName, tally: Tally, latest: Tally) -> Self {
+        let is_up = tally.verdict() == Verdict::Up;
+        if is_up && latest.verdict() == Verdict::Down {
+            return Self::new(
+                Rule::CandidateUp,
+                false,
+                Sentence::BeginsToFail(candidate.clone(), latest),
+            );
+        }
+        Self::new(
+            Rule::CandidateUp,
+            is_up,
+            Sentence::SitesUp(candidate.clone(), tally),
+        )
+    }
+
+    /// The count of the last probes, if that decided the rule.
+    pub fn latest_results(&self) -> Option<Tally> {
+        match &self.detail {
+            Sentence::ComesBack(_, latest) | Sentence::BeginsToFail(_, latest) => Some(*latest),
+            _ => None,
+        }
+    }
+
+    /// Whether too little is known, and the policy accepts that.
+    pub(crate) fn is_accepted_unknown(&self, policy: &Policy) -> bool {
+        self.outcome == RuleOutcome::Unknown && policy.gate_unknown == GateUnknown::Pass
     }
 
     /// Whether it lets the switch through.

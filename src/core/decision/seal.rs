@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::model::names::{ServiceName};
+use crate::model::names::ServiceName;
 
 /// SHA-256 in lower-case hex.
 pub type Hash = String;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::verdict::Tally;
 use crate::model::names::{GuardName, RegionName, Site};
-use crate::sabotage::{Sabotage};
-use crate::model::text::{human_duration};
-use crate::health::verdict::{Tally};
+use crate::model::text::human_duration;
 use crate::model::window::{Window, instant};
+use crate::sabotage::Sabotage;
 
 /// A sentence, or a part of one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{LogTime};
+use crate::model::names::LogTime;
 
 /// A service flaps if it has at least this many automatic switches in an hour.
 pub const FLAPPING: u32 = 3;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::state::{EndpointState, ServiceState, State};
-use crate::model::names::{EndpointId, NodeId, RegionName, Site};
-use crate::health::opinion::{LoggedRun, Opinion};
-use crate::health::report::Outcome;
+use crate::decision::evidence::{Evidence, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote};
 use crate::decision::rules::RuleResult;
 use crate::decision::seal::digest;
 use crate::decision::sentence::Sentence;
+use crate::health::opinion::{LoggedRun, Opinion};
+use crate::health::report::Outcome;
+use crate::model::names::{EndpointId, NodeId, RegionName, Site};
 use crate::model::service::Probe;
-use crate::decision::switch::{Evidence, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote};
+use crate::state::{EndpointState, ServiceState, State};
 
 /// A site's opinion on a region.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl State {
     /// The evidence for a switch of this service now.
     pub(crate) fn evidence(&self, service: &ServiceState, rules: Vec<RuleResult>) -> Evidence {
         let mut regions = BTreeMap::new();
-        for region in &service.service.regions {
+        for region in &service.config.regions {
             let votes = self
                 .voters
                 .iter()
@@ -188,7 +188,7 @@ impl State {
             return Sentence::Blind(blind.clone());
         }
         let silent = self.log_time.since(observations.received_at);
-        let policy = &service.service.policy;
+        let policy = &service.config.policy;
         let mut passing = 0;
         // A mistyped probe must not hide the failure that counts.
         let mut runs = self.probe_runs(node, service, region);

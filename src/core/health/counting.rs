@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::state::{ServiceState, State};
-use crate::model::names::{EndpointId, NodeId, RegionName, Site};
 use crate::health::opinion::{LoggedRun, NodeObservations, Opinion};
 use crate::health::report::Outcome;
-use crate::sabotage::Sabotage;
-use crate::model::service::{Probe, Quorum};
 use crate::health::verdict::{CurrentVerdict, Tally};
+use crate::model::names::{EndpointId, NodeId, RegionName, Site};
+use crate::model::service::{Probe, Quorum};
+use crate::sabotage::Sabotage;
+use crate::state::{ServiceState, State};
 
 impl State {
     /// Counts the sites' opinions on a region.
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
         Tally::count(
             &self.site_opinions(service, region),
-            service.service.policy.quorum,
+            service.config.policy.quorum,
         )
     }
 
@@ -156,7 +156,7 @@ impl State {
     pub(crate) fn refresh_verdicts(&mut self) {
         let mut changes = vec![];
         for (name, service) in &self.services {
-            for region in &service.service.regions {
+            for region in &service.config.regions {
                 let verdict = self.tally(service, &region.name).verdict();
                 if service
                     .verdicts
@@ -181,7 +181,7 @@ impl State {
         let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
         for service in self.services.values() {
             for probe in service
-                .service
+                .config
                 .regions
                 .iter()
                 .flat_map(|region| &region.probes)

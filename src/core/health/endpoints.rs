@@ -6,12 +6,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::state::{EndpointState, ServiceState, State};
-use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
 use crate::health::opinion::{Opinion, Thresholds};
 use crate::health::report::{Catalogue, Endpoint, Outcome, Run};
-use crate::sabotage::Sabotage;
+use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
 use crate::model::service::{Probe, Service};
+use crate::sabotage::Sabotage;
+use crate::state::{EndpointState, ServiceState, State};
 
 /// A node that has not reported for this long counts as silent.
 const SILENT: Duration = Duration::from_secs(10);
@@ -64,12 +64,12 @@ impl State {
             let Some(service) = self.services.get(&endpoint.service) else {
                 continue;
             };
-            let policy = &service.service.policy;
+            let policy = &service.config.policy;
             endpoints.push(Endpoint {
                 id: *id,
                 service: endpoint.service.clone(),
                 region: endpoint.region.clone(),
-                other_regions: service.service.regions_beside(&endpoint.region),
+                other_regions: service.config.regions_beside(&endpoint.region),
                 confirm_interval: policy.confirm_interval(&endpoint.probe),
                 probe: endpoint.probe.clone(),
                 report_threshold: policy.fall.max(policy.rise),
@@ -83,7 +83,7 @@ impl State {
         let quick = self
             .services
             .values()
-            .filter(|service| service.service.policy.confirm.is_some());
+            .filter(|service| service.config.policy.confirm.is_some());
         let endpoints = quick.flat_map(|service| {
             service
                 .endpoints
@@ -102,7 +102,7 @@ impl State {
                 .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
             runs.any(|run| {
                 let is_young =
-                    run.count < service.service.policy.fall && self.log_time.since(run.at) < recent;
+                    run.count < service.config.policy.fall && self.log_time.since(run.at) < recent;
                 run.outcome == Outcome::Fail && is_young
             })
         };
@@ -121,14 +121,14 @@ impl State {
         let mut used = BTreeSet::new();
         for (name, state) in &self.services {
             let probes = state
-                .service
+                .config
                 .regions
                 .iter()
                 .map(|region| region.probes.len());
-            if state.service.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
+            if state.config.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
                 return Err(format!("service `{name}` does not fit its own endpoints"));
             }
-            for region in &state.service.regions {
+            for region in &state.config.regions {
                 for (probe, id) in state.probes(&region.name) {
                     let fits = |found: &&EndpointState| {
                         (&found.service, &found.region, &found.probe) == (name, &region.name, probe)
@@ -177,7 +177,7 @@ impl State {
             }
             // What the old probes say of an old address does not hold for the new one. Its failures count at once.
             let has_moved = before
-                .and_then(|before| before.service.region(&region.name))
+                .and_then(|before| before.config.region(&region.name))
                 .is_some_and(|old| old.values != region.values);
             // The rest was edited or added. An added probe follows one that the region had.
             let mut edited = old.into_iter().map(|(_, id)| id);
@@ -361,7 +361,7 @@ impl State {
                 .target()
                 .and_then(|active| self.too_few_sites_warning(service, active)),
         );
-        for region in &service.service.regions {
+        for region in &service.config.regions {
             for (i, (_, id)) in service.probes(&region.name).enumerate() {
                 let Some(endpoint) = self
                     .endpoints
@@ -400,7 +400,7 @@ impl State {
 
 /// How many equal observations in a row form an opinion on the service's regions.
 pub(crate) fn thresholds(service: &ServiceState) -> Thresholds {
-    let policy = &service.service.policy;
+    let policy = &service.config.policy;
     Thresholds {
         fall: policy.fall,
         rise: policy.rise,

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{EndpointId, LogTime};
 use crate::health::report::{Outcome, Report, Run, SelfCheck};
-use crate::sabotage::{Sabotage};
+use crate::model::names::{EndpointId, LogTime};
+use crate::sabotage::Sabotage;
 
 /// A site's opinion on a region, or a node's opinion on an endpoint.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decision::switch::Stamp;
 use crate::model::names::{LogTime, NodeId, RegionName, ServiceName};
-use crate::decision::switch::{Stamp};
-use crate::model::text::{file_duration};
+use crate::model::text::file_duration;
 
 /// For how long (in log time) a sample counts.
 pub const SAMPLE_TTL: Duration = Duration::from_secs(15);

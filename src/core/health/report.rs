@@ -31,8 +31,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
-use crate::model::service::{Probe};
-use crate::model::text::{clip};
+use crate::model::service::Probe;
+use crate::model::text::clip;
 
 /// How many endpoints a cluster probes at most, all services together.
 pub const ENDPOINTS_LIMIT: usize = 10_000;

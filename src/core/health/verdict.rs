@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::opinion::Opinion;
 use crate::model::names::{LogTime, Site};
-use crate::health::opinion::{Opinion};
-use crate::model::service::{Quorum};
+use crate::model::service::Quorum;
 
 /// What a quorum of sites reports about a region.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

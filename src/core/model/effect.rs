@@ -4,10 +4,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{RegionName};
-use crate::model::record::{Record, RrSet};
 use crate::decision::seal;
-use crate::decision::seal::{Hash};
+use crate::decision::seal::Hash;
+use crate::model::names::RegionName;
+use crate::model::record::{Record, RrSet};
 
 /// What a new file changes for the users of a service. Empty for a service that is new or not adopted yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{GuardName};
+use crate::model::names::GuardName;
 
 /// A check of the new region during a rollout, besides its probes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use std::{borrow::Borrow, fmt, str::FromStr, time::Duration};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::model::text::{clip};
+use crate::model::text::clip;
 
 /// Lets serde store a type as its text.
 #[doc(hidden)]

@@ -9,7 +9,7 @@ use serde::de::{IntoDeserializer, value};
 use serde::{Deserialize, Serialize};
 
 use crate::model::names::{ClusterId, Epoch, ProviderName, stored_as_text};
-use crate::model::text::{clip};
+use crate::model::text::clip;
 
 /// The first label of a fence's name: `_quorate.<record name>`.
 pub const FENCE_LABEL: &str = "_quorate";

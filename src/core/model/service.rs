@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::guard::{Guard};
+use crate::model::guard::Guard;
 use crate::model::names::{RegionName, ServiceName};
 use crate::model::record::{DomainName, Record, RecordType, RecordValue, RrSet};
-use crate::model::window::{Window};
+use crate::model::window::Window;
 
 /// The longest time that a service file may name.
 pub const LONGEST_TIME: Duration = Duration::from_hours(366 * 24);
@@ -294,6 +294,12 @@ pub struct Policy {
     pub max_gate_hold: Option<Duration>,
     /// What to do about a record that was changed outside Quorate.
     pub drift: DriftPolicy,
+    /// How long after a decision its nameservers may answer something else before that is an alarm; `None`: a minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_publication: Option<Duration>,
+    /// Whether a switch is over once the providers hold it, because no nameserver that the nodes reach shows the records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_nameservers: bool,
     /// How often the leader compares provider and state.
     pub reconcile: Duration,
     /// Maintenance windows, in which no automatic switch happens.
@@ -314,6 +320,11 @@ pub struct Practice {
 }
 
 impl Policy {
+    /// How long after a decision its nameservers may answer something else before that is an alarm.
+    pub fn publication_limit(&self) -> Duration {
+        self.max_publication.unwrap_or(Duration::from_mins(1))
+    }
+
     /// The time between two probes while no site knows yet whether a failure lasts.
     pub fn confirm_interval(&self, probe: &Probe) -> Duration {
         let steps = self.fall.saturating_sub(1).max(1);

@@ -10,9 +10,9 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{stored_as_text};
+use crate::model::names::stored_as_text;
 
-use crate::model::text::{clip};
+use crate::model::text::clip;
 
 const MINUTE_MS: u64 = 60_000;
 /// Minutes of a day.

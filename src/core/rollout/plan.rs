@@ -7,17 +7,9 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decision::rules::RuleOutcome;
 use crate::model::names::{Epoch, GuardName, LogTime, RegionName, Site, stored_as_text};
-use crate::decision::rules::{RuleOutcome};
-use crate::model::text::{clip};
-
-/// The part of the traffic that a region gets beside the active one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
-    pub region: RegionName,
-    /// From 1 to 99.
-    pub percent: u8,
-}
+use crate::model::text::clip;
 
 /// The percentages of a rollout: `5,25,50,100`. They rise, and the last one is 100.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,7 +138,7 @@ pub struct Rollout {
     pub from: RegionName,
     /// How many steps were authorised.
     pub done: usize,
-    /// When the last step was observed.
+    /// When the last step was written, and then when it was observed.
     pub since: LogTime,
     /// How far it is.
     pub status: RolloutStatus,
@@ -154,7 +146,35 @@ pub struct Rollout {
     pub guards: BTreeMap<GuardName, (GuardResult, LogTime)>,
 }
 
+/// A practice: traffic leaves its home for a minute.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Excursion {
+    pub home: RegionName,
+    pub away: RegionName,
+    /// Who enabled it.
+    pub by: String,
+    /// When it was decided.
+    pub left: LogTime,
+    /// When its delivery last came further.
+    pub arrived: LogTime,
+}
+
 impl Rollout {
+    /// Whether it has not ended. It may be paused.
+    pub fn is_running(&self) -> bool {
+        matches!(self.status, RolloutStatus::Running | RolloutStatus::Paused)
+    }
+
+    /// Whether it has given traffic to a region, or took traffic from there.
+    pub(crate) fn has_used(&self, region: &RegionName) -> bool {
+        *region == self.from || *region == self.plan.to && self.done > 0
+    }
+
+    /// Goes back to the step at which the new region has `percent`.
+    pub(crate) fn rewind(&mut self, percent: u8) {
+        self.done = self.plan.steps.0.partition_point(|step| *step <= percent);
+    }
+
     /// How much traffic the new region has, or gets by the step that is under way.
     pub fn percent(&self) -> u8 {
         self.done

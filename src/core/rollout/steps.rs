@@ -1,18 +1,23 @@
 //! Rollouts: what the next step waits for, and when traffic returns.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use crate::state::{ServiceState, State};
-use crate::state::command::{Refusal, Response};
-use crate::model::guard::Guard;
-use crate::model::names::{LogTime, ServiceName};
-use crate::rollout::plan::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Share};
+use crate::decision::cause::Cause;
+use crate::decision::placement::{Placement, Share};
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
-use crate::model::service::Failback;
-use crate::decision::switch::{Cause, Intent};
-use crate::model::text::human_duration;
+use crate::decision::switch::{Intent, Switch};
+use crate::decision::way_back::Retreat;
 use crate::health::verdict::Verdict;
+use crate::model::guard::Guard;
+use crate::model::names::{Epoch, GuardName, LogTime, RegionName, ServiceName};
+use crate::model::service::Failback;
+use crate::model::text::human_duration;
+use crate::rollout::plan::{GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus};
+use crate::state::command::{Refusal, Response};
+use crate::state::{ServiceState, State};
+use crate::status::service::Stalled;
 
 /// For how many of its intervals the result of a guard counts.
 const GUARD_TTL: u32 = 3;
@@ -20,32 +25,95 @@ const GUARD_TTL: u32 = 3;
 impl ServiceState {
     /// The rollout that has not ended.
     pub fn running_rollout(&self) -> Option<&Rollout> {
-        let is_running =
-            |it: &&Rollout| matches!(it.status, RolloutStatus::Running | RolloutStatus::Paused);
-        self.rollout.as_ref().filter(is_running)
+        self.rollout.as_ref().filter(|rollout| rollout.is_running())
     }
 
-    /// Marks a running rollout as ended by the last switch.
-    pub(crate) fn end_rollout(&mut self) {
-        let is_running = self.running_rollout().is_some();
-        if let Some(rollout) = self.rollout.as_mut().filter(|_| is_running) {
-            rollout.status = RolloutStatus::Ended(self.epoch);
+    /// Marks a running rollout as ended by the switch of `epoch`.
+    pub(crate) fn end_rollout(&mut self, epoch: Epoch) {
+        if let Some(rollout) = &mut self.rollout
+            && rollout.is_running()
+        {
+            rollout.status = RolloutStatus::Ended(epoch);
         }
     }
 
-    /// What the new region of a rollout gets by the next step; `None` if it gets everything.
-    pub(crate) fn next_share(&self) -> Option<Share> {
-        let rollout = self.running_rollout()?;
-        let percent = rollout
-            .plan
-            .steps
-            .get(rollout.done)
-            .filter(|percent| *percent < 100)?;
-        Some(Share {
-            region: rollout.plan.to.clone(),
-            percent,
-        })
+    /// Lets the rollout follow a decision that is about to take effect.
+    pub(crate) fn continue_rollout(&mut self, switch: &Switch) {
+        let leaves_traffic_unmoved = switch.cause == Cause::Withdraw && !self.is_at_dead_end();
+        let Some(rollout) = &mut self.rollout else {
+            return;
+        };
+
+        if matches!(switch.cause, Cause::Rollout { .. }) {
+            rollout.done += 1;
+        } else if leaves_traffic_unmoved && rollout.has_used(&switch.to) {
+            // The withdrawn decision ended the rollout, which still has its traffic. A person says whether it goes on.
+            if rollout.status == RolloutStatus::Ended(self.epoch) {
+                rollout.status = RolloutStatus::Paused;
+            }
+            if rollout.is_running() {
+                rollout.rewind(switch.placement().percent_of(&rollout.plan.to));
+            }
+        } else {
+            self.end_rollout(switch.epoch);
+        }
     }
+
+    /// Lets the time of a step count from `now`, if the open switch is one.
+    pub(crate) fn restart_step(&mut self, now: LogTime) {
+        if let (Some(rollout), Some(open)) = (&mut self.rollout, &self.open)
+            && matches!(open.cause, Cause::Rollout { .. })
+        {
+            rollout.since = now;
+        }
+    }
+
+    /// The placement of the step, or of the way back, that the rollout asks for.
+    pub(crate) fn planned_placement(&self, intent: &Intent) -> Placement {
+        let mut placement = Placement::whole(&intent.to);
+        if let (Cause::Rollout { .. }, Some(rollout)) = (&intent.cause, self.running_rollout())
+            && let Some(percent @ ..100) = rollout.plan.steps.get(rollout.done)
+        {
+            let region = rollout.plan.to.clone();
+            placement.share = Some(Share { region, percent });
+        }
+        placement
+    }
+}
+
+/// What a rollout waits for before its next step.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RolloutWait {
+    #[error("no rollout is running")]
+    NotRunning,
+    #[error("paused: `quoratectl rollout resume {0}`")]
+    Paused(ServiceName),
+    #[error("the switch of epoch {epoch} is under way{}", .stalled.as_ref().map(|why| format!(": {why}")).unwrap_or_default())]
+    Delivery {
+        epoch: Epoch,
+        stalled: Option<Stalled>,
+    },
+    #[error("the record was changed outside Quorate: {0}")]
+    Drift(String),
+    #[error("{from} is down, so a failover gives everything to {to}")]
+    Failover { from: RegionName, to: RegionName },
+    /// The last step has not gone well for long enough.
+    #[error("{} left", human_duration(*.0))]
+    Soaking(Duration),
+    #[error("guard {guard}: {found}")]
+    Guard { guard: GuardName, found: String },
+    #[error("rule {}: {}", .0.rule, .0.detail)]
+    Rule(Box<RuleResult>),
+    #[error("the last step went well")]
+    Finished,
+    /// The new region is worse, and the way back is due.
+    #[error("{0}")]
+    Returning(Box<Sentence>),
+    #[error("{why}, but traffic cannot return: {obstacle}")]
+    CannotReturn {
+        why: Box<Sentence>,
+        obstacle: String,
+    },
 }
 
 impl State {
@@ -55,10 +123,7 @@ impl State {
         change: &RolloutChange,
     ) -> Result<Response, Refusal> {
         let now = self.log_time;
-        let service = self
-            .services
-            .get(name)
-            .ok_or_else(|| Refusal::NoService(name.clone()))?;
+        let service = self.known_service(name)?;
         let no_rollout = || Refusal::NoRollout(name.clone());
         let mut rollout = match change {
             RolloutChange::Start(plan) => self.new_rollout(service, plan)?,
@@ -81,7 +146,7 @@ impl State {
                     .insert(result.guard.clone(), (result.clone(), now));
                 rollout.guards.retain(|name, _| {
                     service
-                        .service
+                        .config
                         .guards
                         .iter()
                         .any(|guard| guard.name == *name)
@@ -98,11 +163,11 @@ impl State {
     }
 
     fn new_rollout(&self, service: &ServiceState, plan: &RolloutPlan) -> Result<Rollout, Refusal> {
-        let (name, to) = (&service.service.name, &plan.to);
+        let (name, to) = (&service.config.name, &plan.to);
         if let Some(running) = service.running_rollout() {
             return Err(Refusal::RolloutUnderWay(running.plan.to.clone()));
         }
-        if service.service.region(to).is_none() {
+        if service.config.region(to).is_none() {
             return Err(Refusal::NoRegion {
                 service: name.clone(),
                 region: to.clone(),
@@ -111,28 +176,27 @@ impl State {
         if service.is_only_observed() {
             return Err(Refusal::ObserveOnly(name.clone()));
         }
-        if let Some(open) = &service.open {
-            return Err(Refusal::SwitchOpen(open.epoch));
+        if service.is_moving(self.log_time) {
+            return Err(Refusal::SwitchOpen(service.epoch));
         }
         let not_adopted = || Refusal::Rule {
             rule: Rule::Drift,
             detail: Sentence::NotAdopted,
         };
-        let from = service.active.clone().ok_or_else(not_adopted)?;
+        let from = service.target().cloned().ok_or_else(not_adopted)?;
         if from == *to {
             return Err(Refusal::AlreadyActive(from));
         }
-        if service.service.policy.failback == Failback::Automatic && !service.prefers(to) {
+        if service.config.policy.failback == Failback::Automatic && !service.prefers(to) {
             return Err(Refusal::WouldFailBack(from));
         }
-        let (guards, status) = (BTreeMap::new(), RolloutStatus::Running);
         Ok(Rollout {
             plan: plan.clone(),
             from,
             done: 0,
             since: self.log_time,
-            status,
-            guards,
+            status: RolloutStatus::Running,
+            guards: BTreeMap::new(),
         })
     }
 
@@ -150,24 +214,26 @@ impl State {
         service: &ServiceState,
         rollout: &Rollout,
         why: Sentence,
-    ) -> Result<Intent, String> {
-        if service.verdict(&rollout.from) == Verdict::Down {
-            return Err(format!("{} is down", rollout.from));
-        }
+    ) -> Result<Intent, RolloutWait> {
+        let cannot_return = |obstacle: String| RolloutWait::CannotReturn {
+            why: Box::new(why.clone()),
+            obstacle,
+        };
+        let Some(home) = service.way_back(Retreat::Home(&rollout.from)) else {
+            return Err(cannot_return(format!("{} is down", rollout.from)));
+        };
         if let Some(frozen) = self.why_frozen(service) {
-            return Err(frozen.to_string());
+            return Err(cannot_return(frozen.to_string()));
         }
-        self.permitted(service.next_intent(&rollout.from, Cause::TakeBack { why }))
+        let cause = Cause::TakeBack { why: why.clone() };
+        self.permitted(service.next_intent(&home.primary, cause))
+            .map_err(|rule| cannot_return(rule.to_string()))
     }
 
     /// The intent, or the rule that blocks it.
-    fn permitted(&self, intent: Intent) -> Result<Intent, String> {
-        match self
-            .check_rules(&intent)
-            .iter()
-            .find(|result| !result.permits())
-        {
-            Some(RuleResult { rule, detail, .. }) => Err(format!("rule {rule}: {detail}")),
+    fn permitted(&self, intent: Intent) -> Result<Intent, RolloutWait> {
+        match self.blocking_rule(&intent) {
+            Some(result) => Err(RolloutWait::Rule(Box::new(result))),
             None => Ok(intent),
         }
     }
@@ -189,7 +255,7 @@ impl State {
             }
             RuleOutcome::Pass => false,
         };
-        let guard = service.service.guards.iter().find(fails)?;
+        let guard = service.config.guards.iter().find(fails)?;
         let (GuardResult { site, detail, .. }, _) = rollout.guards.get(&guard.name)?.clone();
         Some(Sentence::Guard {
             guard: guard.name.clone(),
@@ -212,65 +278,53 @@ impl State {
     /// The next step of a rollout.
     ///
     /// # Errors
-    /// What it waits for, in words.
-    pub fn next_step(&self, service: &ServiceState) -> Result<Intent, String> {
-        let rollout = service.running_rollout().ok_or("no rollout is running")?;
+    /// What it waits for.
+    pub fn next_step(&self, service: &ServiceState) -> Result<Intent, RolloutWait> {
+        let rollout = service.running_rollout().ok_or(RolloutWait::NotRunning)?;
         if let Some(why) = self.reason_to_return(service, rollout) {
-            let kept = self.take_back(service, rollout, why.clone()).err();
-            let kept = kept
-                .map(|kept| format!(", but traffic cannot return: {kept}"))
-                .unwrap_or_default();
-            return Err(format!("{why}{kept}"));
+            self.take_back(service, rollout, why.clone())?;
+            return Err(RolloutWait::Returning(Box::new(why)));
         }
         self.wait_for_step(service, rollout)?;
-        let percent = rollout
-            .plan
-            .steps
-            .get(rollout.done)
-            .ok_or("the last step went well")?;
-        let to = if percent == 100 {
-            &rollout.plan.to
-        } else {
-            &rollout.from
+
+        // The old region stays the primary until the new one gets everything.
+        let to = match rollout.plan.steps.get(rollout.done) {
+            None => return Err(RolloutWait::Finished),
+            Some(100) => &rollout.plan.to,
+            Some(_) => &rollout.from,
         };
         let RolloutPlan { by, reason, .. } = rollout.plan.clone();
         self.permitted(service.next_intent(to, Cause::Rollout { by, reason }))
     }
 
-    fn wait_for_step(&self, service: &ServiceState, rollout: &Rollout) -> Result<(), String> {
+    fn wait_for_step(&self, service: &ServiceState, rollout: &Rollout) -> Result<(), RolloutWait> {
         if rollout.status == RolloutStatus::Paused {
-            return Err(format!(
-                "paused: `quoratectl rollout resume {}`",
-                service.service.name
-            ));
+            return Err(RolloutWait::Paused(service.config.name.clone()));
         }
-        if let Some(open) = &service.open {
-            let stalled = service
-                .stalled
-                .as_ref()
-                .map(|why| format!(": {why}"))
-                .unwrap_or_default();
-            return Err(format!(
-                "the switch of epoch {} is under way{stalled}",
-                open.epoch
-            ));
+        if service.is_moving(self.log_time) {
+            return Err(RolloutWait::Delivery {
+                epoch: service.epoch,
+                stalled: self.stalled(service),
+            });
         }
-        if let Some(drift) = &service.drift {
-            return Err(format!("the record was changed outside Quorate: {drift}"));
+        if let Some(drift) = service.drift() {
+            return Err(RolloutWait::Drift(drift));
         }
+
         // After the last step the old region has no traffic, so it may be down.
         if rollout.done < rollout.plan.steps.count()
             && service.verdict(&rollout.from) == Verdict::Down
         {
-            return Err(format!(
-                "{} is down, so a failover gives everything to {}",
-                rollout.from, rollout.plan.to
-            ));
+            return Err(RolloutWait::Failover {
+                from: rollout.from.clone(),
+                to: rollout.plan.to.clone(),
+            });
         }
         let left = rollout.since.after(rollout.plan.every).since(self.log_time);
         if rollout.done > 0 && !left.is_zero() {
-            return Err(format!("{} left", human_duration(left)));
+            return Err(RolloutWait::Soaking(left));
         }
+
         // Only the results of guards since the last step count.
         let found = |guard: &Guard| {
             rollout
@@ -281,11 +335,14 @@ impl State {
         let blocks = |guard: &&Guard| {
             found(guard).is_none() || self.guard_outcome(rollout, guard) != RuleOutcome::Pass
         };
-        let Some(guard) = service.service.guards.iter().find(blocks) else {
+        let Some(guard) = service.config.guards.iter().find(blocks) else {
             return Ok(());
         };
         let found = found(guard).map_or("no result yet", |(result, _)| &result.detail);
-        Err(format!("guard {}: {found}", guard.name))
+        Err(RolloutWait::Guard {
+            guard: guard.name.clone(),
+            found: found.to_owned(),
+        })
     }
 
     /// Why a rollout takes no step although it is time for one, unless a person paused it.
@@ -299,11 +356,7 @@ impl State {
     }
 
     fn is_rollout_over(&self, service: &ServiceState) -> bool {
-        service.running_rollout().is_some_and(|rollout| {
-            rollout.done == rollout.plan.steps.count()
-                && self.reason_to_return(service, rollout).is_none()
-                && self.wait_for_step(service, rollout).is_ok()
-        })
+        self.next_step(service) == Err(RolloutWait::Finished)
     }
 
     /// The services whose rollout has finished but is not marked as complete yet.

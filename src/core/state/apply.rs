@@ -1,22 +1,19 @@
 //! How the state changes: one committed command after the other.
 //!
-//! `apply` depends on the state and the entry alone, so equal logs give equal states (invariant 8). Every node checks a leader's
-//! proposal again here: the log itself refuses a leader that is wrong or late.
+//! `apply` depends on the state and the entry alone, so equal logs give equal states (invariant 8).
 
 use std::collections::BTreeMap;
 
-use crate::state::{ServiceState, State};
-use crate::health::endpoints::{thresholds};
-use crate::state::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::model::names::{Epoch, NodeId, ServiceName, Site};
-use crate::health::report::Report;
-use crate::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-use crate::decision::rules::Rule;
-use crate::sabotage::Sabotage;
 use crate::decision::sentence::Sentence;
+use crate::decision::switch::Stamp;
+use crate::delivery::record::OutsideChange;
+use crate::health::endpoints::thresholds;
+use crate::health::report::Report;
+use crate::model::names::{NodeId, ServiceName, Site};
 use crate::model::service::Policy;
-use crate::decision::switch::{Cause, Evidence, Intent, NameserverLine, Stamp, Switch};
-use crate::health::verdict::Verdict;
+use crate::state::command::{Action, Command, Position, Refusal, Response};
+use crate::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
+use crate::state::{ServiceState, State};
 
 impl State {
     /// Applies one committed command.
@@ -71,27 +68,47 @@ impl State {
                 confirmed,
             } => self.apply_service(stamp, service, source, by, confirmed),
             Action::RemoveService { service } => self.remove_service(stamp, service),
-            Action::Authorise(intent) => self.authorise(stamp, intent),
+            Action::Authorise(intent) => self.authorise(stamp, intent).map(Response::Authorised),
+            Action::Delivery {
+                service,
+                epoch,
+                reports,
+            } => self
+                .service_mut(service)
+                .and_then(|state| state.take_reports(stamp, *epoch, reports)),
+            Action::BeginLeaseWait { service, epoch } => {
+                self.update(service, |state| state.begin_lease_wait(*epoch, stamp.at))
+            }
             Action::Written {
                 service,
                 epoch,
                 receipts,
-            } => self.written(stamp, service, *epoch, receipts),
+            } => self
+                .service_mut(service)
+                .and_then(|state| state.write_all(stamp, *epoch, receipts)),
             Action::Observed {
                 service,
                 epoch,
                 answers,
-            } => self.observed(stamp, service, *epoch, answers),
+            } => self
+                .service_mut(service)
+                .and_then(|state| state.observe_all(stamp, *epoch, answers)),
             Action::Stalled { service, text } => self.update(service, |state| {
-                state.stalled = text.as_deref().map(Sentence::from)
+                state
+                    .delivery
+                    .set_error(text.as_deref().map(Sentence::from));
             }),
             Action::Drift {
                 service,
                 text,
                 is_foreign,
             } => self.update(service, |state| {
-                state.drift.clone_from(text);
-                state.has_foreign_values = *is_foreign;
+                let change = text.clone().map(|what| OutsideChange {
+                    what,
+                    region: None,
+                    is_foreign: *is_foreign,
+                });
+                state.delivery.set_change(change);
             }),
             Action::Freeze {
                 service: Some(service),
@@ -169,12 +186,18 @@ impl State {
         if !self
             .services
             .values()
-            .any(|state| needs_wall(&state.service.policy))
+            .any(|state| needs_wall(&state.config.policy))
         {
             self.wall = 0;
         } else if wall > 0 {
             self.wall = wall;
         }
+    }
+
+    pub(crate) fn known_service(&self, name: &ServiceName) -> Result<&ServiceState, Refusal> {
+        self.services
+            .get(name)
+            .ok_or_else(|| Refusal::NoService(name.clone()))
     }
 
     pub(crate) fn service_mut(&mut self, name: &ServiceName) -> Result<&mut ServiceState, Refusal> {
@@ -234,158 +257,6 @@ impl State {
         });
         Ok(Response::Done)
     }
-
-    fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Response, Refusal> {
-        let state = self
-            .services
-            .get(&intent.service)
-            .ok_or_else(|| Refusal::NoService(intent.service.clone()))?;
-        check_intent(state, intent)?;
-        if intent.cause == Cause::Withdraw
-            && state
-                .open
-                .as_ref()
-                .is_some_and(|open| self.has_reason(state, open))
-        {
-            return Err(Refusal::SwitchOpen(state.epoch));
-        }
-        // A switch of a rollout is accepted only if it is the one that is due now.
-        let due = self.rollout_intent(state);
-        let intent = match &intent.cause {
-            Cause::Rollout { .. } | Cause::TakeBack { .. } => {
-                let is_due =
-                    |due: &&Intent| due.to == intent.to && due.cause.word() == intent.cause.word();
-                due.as_ref()
-                    .filter(is_due)
-                    .ok_or_else(|| Refusal::NoRollout(intent.service.clone()))?
-            }
-            _ => intent,
-        };
-        let is_step = matches!(intent.cause, Cause::Rollout { .. });
-        let rules = self.check_rules(intent);
-        if let Some(result) = rules.iter().find(|result| !result.permits()) {
-            return Err(Refusal::Rule {
-                rule: result.rule,
-                detail: result.detail.clone(),
-            });
-        }
-        let switch = Switch {
-            epoch: intent.epoch,
-            from: state.target().cloned(),
-            to: intent.to.clone(),
-            share: state.next_share().filter(|_| is_step),
-            cause: intent.cause.clone(),
-            authorised: stamp,
-            written: None,
-            observed: None,
-            superseded: None,
-            simulated: false,
-            inherited: None,
-            evidence: Evidence {
-                lost_writes: self.lost_writes(state, intent),
-                ..self.evidence(state, rules)
-            },
-        };
-        let freeze = freeze_with(state, intent);
-        let is_manual = matches!(intent.cause, Cause::Manual { .. } | Cause::Abort { .. });
-        let (is_practice, wall) = (
-            matches!(
-                intent.cause,
-                Cause::Practice {
-                    is_return: false,
-                    ..
-                }
-            ),
-            self.wall,
-        );
-        let has_test_rule = cfg!(feature = "testing") && self.version.number > 0;
-        let state = self.service_mut(&intent.service)?;
-        // The freeze of an earlier switch to a dead region ends when traffic leaves that region.
-        let left = switch.from.clone().map(Sentence::SwitchedToDown);
-        state
-            .frozen
-            .take_if(|freeze| is_manual && Some(&freeze.reason) == left.as_ref());
-        state.frozen = freeze.or(state.frozen.take());
-        state.supersede(stamp);
-        state.keep_file(&switch.evidence.file);
-        state
-            .recent
-            .record(stamp.at, intent.cause.is_automatic() && !has_test_rule);
-        state.epoch = intent.epoch;
-        match &mut state.rollout {
-            Some(rollout) if is_step => rollout.done += 1,
-            _ => state.end_rollout(),
-        }
-        if is_practice {
-            state.end_practice(wall);
-        }
-        state.stalled = None;
-        state.open = Some(switch);
-        // After a restore, a manual switch also confirms that the cluster may write this service's records.
-        state.unconfirmed &= !is_manual;
-        if state.is_only_observed() {
-            state.end_unwritten(stamp);
-        }
-        Ok(Response::Authorised(intent.epoch))
-    }
-
-    fn written(
-        &mut self,
-        stamp: Stamp,
-        name: &ServiceName,
-        epoch: Epoch,
-        receipts: &BTreeMap<String, String>,
-    ) -> Result<Response, Refusal> {
-        let state = self.service_mut(name)?;
-        let open = state
-            .open
-            .as_mut()
-            .filter(|open| open.epoch == epoch)
-            .ok_or(Refusal::NotOpen(epoch))?;
-        if open.written.is_some() {
-            return Ok(Response::Unchanged);
-        }
-        open.written = Some(stamp);
-        open.evidence.receipts.clone_from(receipts);
-        state.stalled = None;
-        Ok(Response::Done)
-    }
-
-    fn observed(
-        &mut self,
-        stamp: Stamp,
-        name: &ServiceName,
-        epoch: Epoch,
-        answers: &[NameserverLine],
-    ) -> Result<Response, Refusal> {
-        let state = self.service_mut(name)?;
-        let is_written = |open: &mut Switch| open.epoch == epoch && open.written.is_some();
-        let mut open = state
-            .open
-            .take_if(is_written)
-            .ok_or(Refusal::NotOpen(epoch))?;
-        open.observed = Some(stamp);
-        open.evidence.answers = answers.to_vec();
-        state.written = state.divided_answers(&open.to, open.share.as_ref());
-        (state.active, state.share) = (Some(open.to.clone()), open.share.clone());
-        if let Some(rollout) = state
-            .rollout
-            .as_mut()
-            .filter(|_| matches!(open.cause, Cause::Rollout { .. }))
-        {
-            rollout.since = stamp.at;
-        }
-        let outdated: Vec<_> = answers
-            .iter()
-            .filter(|line| !line.agrees)
-            .map(|line| line.server.clone())
-            .collect();
-        state.stalled = (!outdated.is_empty()).then_some(Sentence::OutdatedNameservers(outdated));
-        state.drift = None;
-        state.has_foreign_values = false;
-        state.archive(open);
-        Ok(Response::Done)
-    }
 }
 
 fn done_if(changed: bool) -> Response {
@@ -404,80 +275,4 @@ fn changes_no_opinion(action: &Action) -> bool {
         Action::Audited { action, .. } => changes_no_opinion(action),
         _ => true,
     }
-}
-
-/// What every switch needs, before any rule.
-fn check_intent(state: &ServiceState, intent: &Intent) -> Result<(), Refusal> {
-    let follows_record = matches!(intent.cause, Cause::Adopt | Cause::Outside);
-    if state.service.observe_only && !follows_record && !intent.cause.is_automatic() {
-        return Err(Refusal::ObserveOnly(intent.service.clone()));
-    }
-    if Sabotage::OpenSwitchBlocks.active() && state.open.is_some() && !intent.cause.by().is_empty()
-    {
-        return Err(Refusal::SwitchOpen(state.epoch));
-    }
-    let next = state.epoch.next();
-    let epoch_follows = match intent.cause {
-        // An adoption continues from the epoch in this cluster's own fence. A forged one must not lead to a later incarnation.
-        Cause::Adopt => {
-            intent.epoch >= next
-                && Epoch(intent.epoch.0 - 1).incarnation() == state.epoch.incarnation()
-        }
-        _ => intent.epoch == next,
-    };
-    if !epoch_follows {
-        return Err(Refusal::Epoch {
-            expected: Epoch(intent.epoch.0.saturating_sub(1)),
-            current: state.epoch,
-        });
-    }
-    if matches!(intent.cause, Cause::Abort { .. } | Cause::Withdraw) {
-        let back = state.abort_target()?;
-        return if *back == intent.to {
-            Ok(())
-        } else {
-            Err(Refusal::NothingToGoBackTo(state.epoch))
-        };
-    }
-    if state.service.region(&intent.to).is_none() {
-        return Err(Refusal::NoRegion {
-            service: intent.service.clone(),
-            region: intent.to.clone(),
-        });
-    }
-    match &intent.cause {
-        // An operator may have the record written again. The steps of a rollout are checked later.
-        Cause::Manual { .. } | Cause::Rollout { .. } | Cause::TakeBack { .. } => Ok(()),
-        Cause::Outside | Cause::Restore { .. } if state.open.is_some() => {
-            Err(Refusal::SwitchOpen(state.epoch))
-        }
-        Cause::Restore { changed_to } if state.was_restored(changed_to) => {
-            Err(Refusal::Restored(changed_to.clone()))
-        }
-        Cause::Restore { .. } if state.active.as_ref() == Some(&intent.to) => Ok(()),
-        Cause::Restore { .. } => Err(Refusal::NothingToGoBackTo(state.epoch)),
-        Cause::Outside if state.share.is_some() => Ok(()),
-        _ if state.target() == Some(&intent.to) => Err(state.refuse_target(&intent.to)),
-        Cause::Adopt if state.target().is_some() => Err(Refusal::Adopted),
-        Cause::Failback if state.open.is_some() => Err(Refusal::SwitchOpen(state.epoch)),
-        Cause::Failback if !state.prefers(&intent.to) => Err(Refusal::Rule {
-            rule: Rule::Failback,
-            detail: Sentence::NotPreferred(intent.to.clone()),
-        }),
-        // Only a new service file makes a revision.
-        Cause::Revise { .. } => Err(Refusal::NotOpen(intent.epoch)),
-        _ => Ok(()),
-    }
-}
-
-/// An operator who moves traffic to a region that is down has a reason. Automatic switches must not undo it at once.
-fn freeze_with(state: &ServiceState, intent: &Intent) -> Option<Freeze> {
-    let (Cause::Manual { by, .. } | Cause::Abort { by, .. }) = &intent.cause else {
-        return None;
-    };
-    let is_down = state.verdict(&intent.to) == Verdict::Down;
-    is_down.then(|| Freeze {
-        by: by.clone(),
-        reason: Sentence::SwitchedToDown(intent.to.clone()),
-    })
 }

@@ -12,11 +12,11 @@ use std::{collections::VecDeque, fmt};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decision::switch::Stamp;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName, Site};
-use crate::state::refusal::{Refusal};
-use crate::state::revocation::{Holder};
 use crate::rollout::plan::{RolloutChange, RolloutPlan};
-use crate::decision::switch::{Stamp};
+use crate::state::refusal::Refusal;
+use crate::state::revocation::Holder;
 
 /// How many entries are kept; the oldest go first.
 pub const AUDIT_LIMIT: usize = 1000;

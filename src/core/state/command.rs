@@ -4,21 +4,25 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
+use crate::decision::cause::{Author, Cause};
+use crate::decision::evidence::NameserverLine;
+use crate::decision::seal::Hash;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Intent;
+use crate::delivery::record::RecordReport;
+use crate::health::replication::ReplicationSample;
+use crate::health::report::Report;
 use crate::model::names::{Epoch, LogTime, NodeId, ServiceName};
-use crate::status::notice::{Topic};
-pub use crate::state::refusal::{Refusal};
-use crate::health::replication::{ReplicationSample};
-use crate::health::report::{Report};
-use crate::state::revocation::{Holder};
-use crate::rollout::plan::{RolloutChange};
-use crate::sabotage::{Sabotage};
-use crate::decision::seal::{Hash};
-use crate::decision::sentence::{Sentence};
-use crate::model::service::{Service};
-use crate::decision::switch::{Cause, Intent, NameserverLine};
-use crate::model::text::{changed_lines};
-use crate::state::version::{ClusterVersion};
+use crate::model::record::Record;
+use crate::model::service::Service;
+use crate::model::text::changed_lines;
+use crate::rollout::plan::RolloutChange;
+use crate::sabotage::Sabotage;
+use crate::state::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
+pub use crate::state::refusal::Refusal;
+use crate::state::revocation::Holder;
+use crate::state::version::ClusterVersion;
+use crate::status::notice::Topic;
 
 /// The place of an entry in the log.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,27 +81,27 @@ pub enum Action {
     RemoveService { service: ServiceName },
     /// Authorises a switch.
     Authorise(Intent),
-    /// The provider has accepted every record of the open switch.
+    /// Every provider holds the open switch. A leader reports each record instead; replays and converted logs have this.
     Written {
         service: ServiceName,
         epoch: Epoch,
         /// What the provider answered, by record.
         receipts: BTreeMap<String, String>,
     },
-    /// The leader has asked the nameservers. This ends the switch.
+    /// Ends the open switch. Like [`Action::Written`], it is for replays and converted logs.
     Observed {
         service: ServiceName,
         epoch: Epoch,
         /// What they answered.
         answers: Vec<NameserverLine>,
     },
-    /// A switch or an adoption does not finish.
+    /// The records cannot be adopted or observed.
     Stalled {
         service: ServiceName,
         /// Why; `None` when it goes on.
         text: Option<String>,
     },
-    /// The record was changed outside Quorate.
+    /// The records that are adopted or observed do not answer one region.
     Drift {
         service: ServiceName,
         /// What the provider answers; `None` when the record is in sync again.
@@ -163,6 +167,14 @@ pub enum Action {
         channel: String,
         up_to: u64,
     },
+    /// What the leader found out about some records, on their way to the decision of `epoch`.
+    Delivery {
+        service: ServiceName,
+        epoch: Epoch,
+        reports: Vec<(Record, RecordReport)>,
+    },
+    /// The leader has applied the decision of `epoch`. So the wait of its primary for the lease may count from this entry.
+    BeginLeaseWait { service: ServiceName, epoch: Epoch },
 }
 
 impl Action {
@@ -209,27 +221,28 @@ impl Action {
                 to,
                 cause,
             }) => {
-                let (service, to, epoch) = (service.clone(), to.clone(), *epoch);
-                match cause {
-                    Cause::Manual {
-                        reason, overrides, ..
-                    } => {
-                        let overrides = overrides.iter().map(ToString::to_string).collect();
-                        AuditAction::Switch {
-                            service,
-                            to,
-                            epoch,
-                            overrides,
-                            reason: reason.clone(),
-                        }
-                    }
-                    Cause::Abort { reason, .. } => AuditAction::Abort {
+                if cause.powers().author != Author::Person {
+                    return None;
+                }
+                let service = service.clone();
+                let to = to.clone();
+                let reason = cause.reason().to_owned();
+                if let Cause::Manual { overrides, .. } = cause {
+                    let overrides = overrides.iter().map(ToString::to_string).collect();
+                    AuditAction::Switch {
                         service,
                         to,
-                        epoch,
-                        reason: reason.clone(),
-                    },
-                    _ => return None,
+                        epoch: *epoch,
+                        overrides,
+                        reason,
+                    }
+                } else {
+                    AuditAction::Abort {
+                        service,
+                        to,
+                        epoch: *epoch,
+                        reason,
+                    }
                 }
             }
             Self::Freeze { service, freeze } => AuditAction::Freeze {

@@ -1,9 +1,9 @@
 //! Finds what a new service file changes in DNS.
 
-use crate::state::{State};
 use crate::model::effect::{AnswerChange, Effect};
 use crate::model::names::RegionName;
 use crate::model::service::{Failback, Service};
+use crate::state::State;
 
 impl State {
     /// What applying `service` would change now.
@@ -11,8 +11,8 @@ impl State {
         let Some(before) = self.services.get(&service.name) else {
             return Effect::default();
         };
-        if before.service.observe_only || service.observe_only {
-            let has_new_mode = before.service.observe_only != service.observe_only;
+        if before.config.observe_only || service.observe_only {
+            let has_new_mode = before.config.observe_only != service.observe_only;
             let target = before
                 .target()
                 .filter(|_| has_new_mode && !service.observe_only);
@@ -47,7 +47,7 @@ impl State {
             }
         }
         let failback =
-            failback(service, target).filter(|to| failback(&before.service, target) != Some(to));
+            failback(service, target).filter(|to| failback(&before.config, target) != Some(to));
         Effect {
             answers,
             dropped,
@@ -68,10 +68,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::state::command::{Action, Refusal, Response};
+    use crate::decision::seal::Hash;
     use crate::fixtures::{Cluster, service};
     use crate::model::record::{RecordType, RecordValue};
-    use crate::decision::seal::Hash;
+    use crate::state::command::{Action, Refusal, Response};
 
     fn apply(service: &Service, confirmed: Hash) -> Action {
         let (service, source, by) = (Box::new(service.clone()), String::new(), "bob".to_owned());

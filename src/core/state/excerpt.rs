@@ -4,13 +4,28 @@
 
 use std::collections::BTreeMap;
 
-use crate::state::{State};
-use crate::state::audit::Audit;
-use crate::model::names::ServiceName;
-use crate::status::notice::Notices;
 use crate::health::opinion::NodeObservations;
+use crate::model::names::ServiceName;
+use crate::state::audit::Audit;
+use crate::state::{ServiceState, State};
+use crate::status::notice::Notices;
 
 impl State {
+    /// Only what an export of evidence needs: one service with its switches, or all.
+    #[must_use]
+    pub fn switches_of(&self, name: Option<&ServiceName>) -> Self {
+        let services = match name {
+            Some(name) => select(&self.services, [name]),
+            None => self.services.clone(),
+        };
+        Self {
+            position: self.position,
+            is_provisional: self.is_provisional,
+            services,
+            ..Self::default()
+        }
+    }
+
     /// The state without the other services, audit entries, revocations and notices.
     ///
     /// Services do not affect each other, except in [`Self::check_beside_others`].
@@ -47,6 +62,17 @@ impl State {
             revocations: Vec::new(),
             notices: Notices::default(),
             ..*self
+        }
+    }
+}
+
+impl ServiceState {
+    /// A copy without the switches that have ended.
+    #[must_use]
+    pub fn without_history(&self) -> Self {
+        Self {
+            history: [].into(),
+            ..self.clone()
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::state::{State};
-use crate::state::audit::{Actor, AuditEntry};
 use crate::model::names::NodeId;
 use crate::sabotage::Sabotage;
+use crate::state::State;
+use crate::state::audit::{Actor, AuditEntry};
 
 /// The least time between two handovers. Nodes that each lack something else would otherwise pass leadership around.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);

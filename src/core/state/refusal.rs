@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::effect::{Effect};
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::health::report::ENDPOINTS_LIMIT;
+use crate::model::effect::Effect;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
-use crate::model::record::{Record};
-use crate::health::report::{ENDPOINTS_LIMIT};
-use crate::state::revocation::{REVOCATIONS_LIMIT};
-use crate::decision::rules::{Rule};
-use crate::decision::sentence::{Sentence};
-use crate::model::text::{human_duration};
+use crate::model::record::Record;
+use crate::model::text::human_duration;
+use crate::state::revocation::REVOCATIONS_LIMIT;
 
 /// Why the state refuses a command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -102,4 +102,16 @@ pub enum Refusal {
         "this change takes {length} bytes in the log, and the limit is {limit}: make it smaller"
     )]
     TooLong { length: usize, limit: usize },
+    #[error(
+        "`{region}` is down, and traffic may have left it already: if you know that it works, run `quoratectl switch start \
+         {service} --to {region} --override candidate-up`"
+    )]
+    WayBackDown {
+        service: ServiceName,
+        region: RegionName,
+    },
+    #[error(
+        "`{0}` was removed from the service, so nothing is there to go back to: start a switch"
+    )]
+    WayBackRemoved(RegionName),
 }

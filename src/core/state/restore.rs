@@ -1,11 +1,11 @@
 //! Restarts a cluster from a backup or from a surviving node's state, after most of its nodes were lost.
 
-use crate::state::{State};
-use crate::state::audit::{Actor, AuditAction, AuditOutcome};
-use crate::state::command::Freeze;
-use crate::model::names::{Epoch, Incarnation};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Stamp;
+use crate::model::names::{Epoch, Incarnation};
+use crate::state::State;
+use crate::state::audit::{Actor, AuditAction, AuditOutcome};
+use crate::state::command::Freeze;
 
 impl State {
     /// The incarnation of a cluster that is restored now. `wall` is in ms since 1970; the number rises even if the clock is wrong.
@@ -30,7 +30,7 @@ impl State {
             service.epoch = service.epoch.max(Epoch(incarnation.start()));
             service.unconfirmed = true;
             service.adopt_again();
-            (service.stalled, service.drift, service.has_foreign_values) = (None, None, false);
+            service.lease = None;
         }
         let reason = match self.freeze.take() {
             None => Sentence::Restored,

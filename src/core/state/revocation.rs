@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::{NodeId};
+use crate::model::names::NodeId;
 
 /// How many can be in force at a time.
 pub const REVOCATIONS_LIMIT: usize = 1_000;

@@ -1,16 +1,15 @@
 //! Service files: what applying, changing and removing one does to the state.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::state::{RemovedService, ServiceState, State};
-use crate::state::command::{Refusal, Response};
-use crate::model::names::{Epoch, RegionName, ServiceName};
+use crate::decision::cause::Cause;
+use crate::decision::switch::{Stamp, Switch};
 use crate::health::report::ENDPOINTS_LIMIT;
-use crate::sabotage::Sabotage;
+use crate::model::names::{Epoch, RegionName, ServiceName};
 use crate::model::service::{Failback, LONGEST_TIME, Policy, Service};
-use crate::decision::steady::RecentSwitches;
-use crate::decision::switch::{Cause, Evidence, Stamp, Switch};
+use crate::sabotage::Sabotage;
+use crate::state::command::{Refusal, Response};
+use crate::state::{RemovedService, ServiceState, State};
 
 impl State {
     pub(crate) fn apply_service(
@@ -22,44 +21,57 @@ impl State {
         confirmed: &str,
     ) -> Result<Response, Refusal> {
         let before = self.services.get(&service.name);
-        if before.is_some_and(|before| before.service == *service) {
+        if before.is_some_and(|before| before.config == *service) {
             return Ok(Response::Unchanged);
         }
         check_times(service)?;
         self.check_beside_others(service)?;
         let before = before.cloned();
-        let mut state = match &before {
-            None => self.new_service(stamp, service, source),
-            Some(before) => revise(before, service, source, stamp, by)?,
+        let (mut state, has_new_answers) = match &before {
+            None => (self.new_service(stamp, service, source), false),
+            Some(before) => revise(before, service, source, stamp)?,
         };
         let effect = self.effect(service);
         if effect.digest() != confirmed && !Sabotage::Unconfirmed.active() {
             return Err(Refusal::Unconfirmed(effect));
         }
         // Applying a file during a practice window must not start a practice.
-        state.end_practice(stamp.wall);
+        state.close_practice_window(stamp.wall);
         state.endpoints = self.number_endpoints(before.as_ref(), service);
         self.services.insert(service.name.clone(), state);
         self.forget_endpoints(&service.name);
         self.refresh_opinions(&service.name);
-        // The new file may have changed what the active region answers.
-        let opened = |state: &&ServiceState| {
-            state
-                .open
-                .as_ref()
-                .is_some_and(|open| open.authorised == stamp)
-        };
-        if let Some(state) = self.services.get(&service.name).filter(opened) {
-            let evidence = self.evidence(state, vec![]);
-            let state = self.service_mut(&service.name)?;
-            state.keep_file(&evidence.file);
-            if let Some(open) = &mut state.open {
-                open.evidence = evidence;
-            }
+        if has_new_answers {
+            self.decide_revision(stamp, &service.name, by)?;
         }
         self.keep_wall(stamp.wall);
         self.catalogue_at = stamp.index;
         Ok(Response::Done)
+    }
+
+    /// Makes the decision that brings the records to the values of a new file. The primary stays.
+    fn decide_revision(
+        &mut self,
+        stamp: Stamp,
+        name: &ServiceName,
+        by: &str,
+    ) -> Result<(), Refusal> {
+        let evidence = self.evidence(self.known_service(name)?, vec![]);
+        let state = self.service_mut(name)?;
+        let Some(placement) = state.placement.clone() else {
+            return Ok(());
+        };
+        let from = Some(placement.primary.clone());
+        let cause = Cause::Revise { by: by.to_owned() };
+        state.decide(Switch::new(
+            state.epoch.next(),
+            from,
+            placement,
+            cause,
+            stamp,
+            evidence,
+        ));
+        Ok(())
     }
 
     /// Refuses a service that has a record of another service, or more probes than the others leave room for.
@@ -67,7 +79,7 @@ impl State {
         for other in self
             .services
             .values()
-            .map(|state| &state.service)
+            .map(|state| &state.config)
             .filter(|other| other.name != service.name)
         {
             if let Some(conflict) = service.conflicts(other).next() {
@@ -82,7 +94,7 @@ impl State {
         let replaced = self
             .services
             .get(&service.name)
-            .map_or(0, |before| probe_count(&before.service));
+            .map_or(0, |before| probe_count(&before.config));
         let total = self.endpoints.len() + probe_count(service) - replaced;
         if total > ENDPOINTS_LIMIT {
             Err(Refusal::TooManyEndpoints(total))
@@ -93,33 +105,10 @@ impl State {
 
     fn new_service(&self, stamp: Stamp, service: &Service, source: &str) -> ServiceState {
         let removed = self.removed.get(&service.name);
-        ServiceState {
-            service: service.clone(),
-            source: source.to_owned(),
-            revision: stamp.index,
-            endpoints: vec![],
-            epoch: removed
-                .map(|removed| removed.epoch)
-                .unwrap_or_default()
-                .max(Epoch(self.incarnation.start())),
-            active: None,
-            share: None,
-            open: None,
-            rollout: None,
-            practised: 0,
-            unconfirmed: false,
-            frozen: None,
-            recent: RecentSwitches::default(),
-            verdicts: BTreeMap::new(),
-            written: vec![],
-            stalled: None,
-            drift: None,
-            has_foreign_values: false,
-            history: VecDeque::new(),
-            anchor: removed.and_then(|removed| removed.head.clone()),
-            files: BTreeMap::new(),
-            replication_samples: BTreeMap::new(),
-        }
+        let epoch = removed.map(|removed| removed.epoch).unwrap_or_default();
+        let epoch = epoch.max(Epoch(self.incarnation.start()));
+        let anchor = removed.and_then(|removed| removed.head.clone());
+        ServiceState::new(service, source, stamp.index, epoch, anchor)
     }
 
     pub(crate) fn remove_service(
@@ -152,6 +141,7 @@ fn check_times(service: &Service) -> Result<(), Refusal> {
         opinion_ttl,
         max_replication_lag,
         max_gate_hold,
+        max_publication,
         reconcile,
         ..
     } = &service.policy;
@@ -166,6 +156,7 @@ fn check_times(service: &Service) -> Result<(), Refusal> {
         *opinion_ttl,
         *max_replication_lag,
         *max_gate_hold,
+        *max_publication,
     ]
     .into_iter()
     .flatten();
@@ -187,16 +178,19 @@ fn probe_count(service: &Service) -> usize {
         .sum()
 }
 
-/// The state of a service whose file changed. An open switch continues under a new epoch if the file changes what it writes.
+/// The state of a service whose file changed, and whether its records need a new decision for that.
 fn revise(
     before: &ServiceState,
     service: &Service,
     source: &str,
     stamp: Stamp,
-    by: &str,
-) -> Result<ServiceState, Refusal> {
+) -> Result<(ServiceState, bool), Refusal> {
     let mut state = before.clone();
-    state.service = service.clone();
+    state.keep_former_values(service);
+    for record in state.delivery.records_mut() {
+        record.keep_regions(|region| service.region(region).is_some());
+    }
+    state.config = service.clone();
     source.clone_into(&mut state.source);
     state.revision = stamp.index;
     state
@@ -209,7 +203,7 @@ fn revise(
                 .region(name)
                 .and_then(|region| region.dynamodb.clone())
         };
-        table(service) == table(&before.service)
+        table(service) == table(&before.config)
     };
     state
         .replication_samples
@@ -227,7 +221,7 @@ fn revise(
     };
     if let Some(rollout) = before
         .running_rollout()
-        .filter(|_| in_dns(service) != in_dns(&before.service))
+        .filter(|_| in_dns(service) != in_dns(&before.config))
     {
         // Before its first step a rollout has changed nothing, so the file may change. The rollout may even need this change.
         if rollout.done > 0 {
@@ -244,46 +238,46 @@ fn revise(
     {
         return Err(Refusal::WouldFailBack(rollout.from.clone()));
     }
-    let has_new_mode = service.observe_only != before.service.observe_only;
-    if has_new_mode && let Some(open) = &before.open {
-        return Err(Refusal::SwitchOpen(open.epoch));
+    let has_new_mode = service.observe_only != before.config.observe_only;
+    if has_new_mode && before.is_moving(stamp.at) {
+        return Err(Refusal::SwitchOpen(before.epoch));
     }
     let Some(target) = before.target() else {
-        return Ok(state);
+        return Ok((state, false));
     };
-    if has_new_mode || service.observe_only && state.answers(target) != before.answers(target) {
+    let has_new_answers = state.answers(target) != before.answers(target);
+    if has_new_mode || service.observe_only && has_new_answers {
         // The leader reads the records to see which region they answer, as it does for a new service.
+        state.supersede(stamp);
         state.adopt_again();
-        return Ok(state);
+        return Ok((state, false));
     }
     if service.region(target).is_none() {
         return Err(Refusal::ActiveRegionRemoved(target.clone()));
     }
-    if state.answers(target) == before.answers(target) {
-        return Ok(state);
+
+    // Records that are behind may hold, or still get, values that only the old file has.
+    let behind = before.delivery.earlier_regions().chain([target]);
+    for region in behind
+        .filter(|region| state.answers(region) != before.answers(region))
+        .collect::<Vec<_>>()
+    {
+        state.values.note_sent(before.answers(region));
     }
+    if !has_new_answers {
+        return Ok((state, false));
+    }
+
     // The person confirmed what DNS will answer. So a restored cluster may write these records again.
     state.unconfirmed = false;
-    // The open switch may have written the old values already.
-    state.written.extend(before.answers(target));
-    state.supersede(stamp);
-    // An adoption begins again: the record shows which region it answers.
-    if before.active.is_some() {
-        state.epoch = before.epoch.next();
-        state.open = Some(Switch {
-            epoch: state.epoch,
-            from: Some(target.clone()),
-            to: target.clone(),
-            share: None,
-            cause: Cause::Revise { by: by.to_owned() },
-            authorised: stamp,
-            written: None,
-            observed: None,
-            superseded: None,
-            simulated: false,
-            inherited: None,
-            evidence: Evidence::default(),
-        });
+    // An adoption that has written nothing begins again: the records show which region they answer.
+    let is_adopting = before
+        .open
+        .as_ref()
+        .is_some_and(|open| open.cause == Cause::Adopt && open.written.is_none());
+    if is_adopting {
+        state.supersede(stamp);
+        state.adopt_again();
     }
-    Ok(state)
+    Ok((state, !is_adopting))
 }

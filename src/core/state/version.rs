@@ -12,7 +12,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::sabotage::{Sabotage};
+use crate::sabotage::Sabotage;
 
 /// The newest version that this release can apply. Tests have one more.
 const KNOWN: u32 = if cfg!(feature = "testing") { 1 } else { 0 };

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::status::forecast::{all_pass_at, blocked_by};
-use crate::state::{ServiceState, State};
-use crate::model::names::{LogTime, RegionName, ServiceName};
+use crate::decision::cause::{Cause, Destination};
 use crate::decision::rules::{Rule, RuleForecast, RuleResult};
 use crate::decision::sentence::Sentence;
-use crate::decision::switch::{Cause, Intent, Switch};
-use crate::model::text::{earliest, human_duration};
+use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
+use crate::model::names::{LogTime, RegionName, ServiceName};
+use crate::model::text::{earliest, human_duration};
+use crate::rollout::plan::Excursion;
+use crate::state::{ServiceState, State};
+use crate::status::forecast::{all_pass_at, blocked_by};
 
 /// The answer to "why does it not switch?".
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -43,11 +45,7 @@ impl State {
             })
         };
         let Some(active) = service.target() else {
-            let reason = service
-                .stalled
-                .as_ref()
-                .map(ToString::to_string)
-                .or(service.drift.clone());
+            let reason = service.error().or_else(|| service.drift());
             let reason = reason.unwrap_or_else(|| "its provider has not been read yet".to_owned());
             let advice = self.overwrite_advice(service).unwrap_or_default();
             return without_switch(format!("The record is not adopted yet: {reason}.{advice}"));
@@ -80,20 +78,20 @@ impl State {
         }
         if let Some(rollout) = service.running_rollout() {
             let (percent, to) = (rollout.percent(), &rollout.plan.to);
-            let next = self
-                .next_step(service)
-                .err()
-                .unwrap_or_else(|| "due now".to_owned());
+            let next = match self.next_step(service) {
+                Ok(_) => "due now".to_owned(),
+                Err(wait) => wait.to_string(),
+            };
             explanation.conclusion.push_str(&format!(
                 " A rollout gives {percent}% to {to}; next step: {next}."
             ));
         }
-        if let Some((home, ..)) = service.practice_away() {
+        if let Some(Excursion { home, .. }) = service.practice_away() {
             explanation.conclusion.push_str(&format!(
                 " This is practice: traffic returns to {home} after a minute."
             ));
         }
-        if let Some(drift) = &service.drift {
+        if let Some(drift) = self.drift(service) {
             // This comes first: the active region's health says nothing while DNS answers something else.
             let advice = self.overwrite_advice(service).unwrap_or_default();
             explanation.conclusion.insert_str(
@@ -101,10 +99,15 @@ impl State {
                 &format!("The record was changed outside Quorate: {drift}.{advice} "),
             );
         }
-        if let (None, Some(Sentence::Text(why))) = (&service.open, &service.stalled) {
+        if let (None, Some(why)) = (&service.open, self.stalled(service)) {
+            let warning = if service.error().is_some() {
+                "A switch may fail"
+            } else {
+                "Some users may get another region"
+            };
             explanation
                 .conclusion
-                .push_str(&format!(" A switch may fail: {why}."));
+                .push_str(&format!(" {warning}: {why}."));
         }
         if let Some(why) = self.not_protected(service) {
             explanation
@@ -116,7 +119,7 @@ impl State {
 
     /// How a person replaces values of no region, if a record has such values and some region is up.
     fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
-        if !service.has_foreign_values || service.service.observe_only {
+        if !service.has_foreign_values() || service.config.observe_only {
             return None;
         }
         let to = service
@@ -147,17 +150,6 @@ impl State {
         Some((intent?.to, wait))
     }
 
-    /// The rule that blocks a failover although the active region is down.
-    pub fn failover_blocked_by(&self, service: &ServiceState) -> Option<Rule> {
-        let is_down = service
-            .target()
-            .is_some_and(|active| service.verdict(active) == Verdict::Down);
-        if !is_down || service.open.is_some() {
-            return None;
-        }
-        self.explain(&service.service.name, None)?.blocked_by
-    }
-
     fn conclude(
         &self,
         service: &ServiceState,
@@ -183,7 +175,7 @@ impl State {
         let time_left = |at: LogTime| human_duration(at.since(self.log_time));
         let outcome = if let Some(open) = &service.open {
             self.describe_open_switch(service, open)
-        } else if explanation.due && service.service.observe_only {
+        } else if explanation.due && service.config.observe_only {
             format!("Quorate would switch to {to}")
         } else if explanation.due {
             format!("A switch to {to} is due now")
@@ -208,7 +200,7 @@ impl State {
         {
             let command = self
                 .switch_command(service, to)
-                .filter(|_| !service.service.observe_only);
+                .filter(|_| !service.config.observe_only);
             let advice = command
                 .map(|command| format!(". If {active} is really down: `{command}`"))
                 .unwrap_or_default();
@@ -219,25 +211,7 @@ impl State {
             format!("No switch: {active} stays active")
         };
 
-        // Begin with the region that DNS still sends users to.
-        let unwritten = service
-            .open
-            .as_ref()
-            .filter(|open| open.written.is_none() && service.stalled.is_some());
-        let left = unwritten
-            .and_then(|open| open.from.as_ref())
-            .filter(|from| *from != active);
-        // After drift, or after a switch that was never written, DNS may answer something else.
-        let left =
-            left.filter(|from| service.drift.is_none() && service.active.as_ref() == Some(from));
-        let users = left.map(|from| {
-            let state = if service.verdict(from) == Verdict::Down {
-                ", which is down"
-            } else {
-                ""
-            };
-            format!("DNS still answers {from}{state}. ")
-        });
+        let users = self.describe_left_region(service);
         let mut conclusion = format!("{}{health}. {outcome}.", users.unwrap_or_default());
         let results = || {
             explanation
@@ -253,10 +227,7 @@ impl State {
         // During a switch, blocking rules matter only if its target is failing.
         if !blocking.is_empty() && (service.open.is_none() || is_failing) {
             conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
-            if tally.verdict() == Verdict::Down
-                && service.open.is_none()
-                && !service.service.observe_only
-            {
+            if tally.verdict() == Verdict::Down && !service.config.observe_only {
                 conclusion.push_str(&match self.switch_command(service, to) {
                     Some(command) if service.verdict(to) == Verdict::Up => {
                         format!(" To switch now: `{command}`.")
@@ -278,6 +249,22 @@ impl State {
         conclusion
     }
 
+    /// The region that DNS still sends users to, while a stalled switch has reached no record.
+    fn describe_left_region(&self, service: &ServiceState) -> Option<String> {
+        self.stalled(service)?;
+        let held = service.delivery.held_everywhere()?.primary;
+        // Drift has a sentence of its own.
+        if service.target() == Some(&held) || service.has_drift() {
+            return None;
+        }
+        let state = if service.verdict(&held) == Verdict::Down {
+            ", which is down"
+        } else {
+            ""
+        };
+        Some(format!("DNS still answers {held}{state}. "))
+    }
+
     fn describe_open_switch(
         &self,
         service: &ServiceState,
@@ -285,13 +272,15 @@ impl State {
             epoch, to, cause, ..
         }: &Switch,
     ) -> String {
-        let progress = match cause {
-            Cause::Withdraw | Cause::Abort { .. } => {
-                format!("The switch was called off. Epoch {epoch} returns to {to}")
-            }
-            _ => format!("Epoch {epoch} is under way to {to}"),
+        let progress = if matches!(
+            cause.powers().destination,
+            Destination::Back | Destination::Unmoved
+        ) {
+            format!("The switch was called off. Epoch {epoch} returns to {to}")
+        } else {
+            format!("Epoch {epoch} is under way to {to}")
         };
-        let Some(why) = &service.stalled else {
+        let Some(why) = self.stalled(service) else {
             return progress;
         };
         // While both regions are up, only a person calls off a switch that may have been sent.
@@ -312,7 +301,7 @@ impl State {
         if service.verdict(to) == Verdict::Down {
             return None;
         }
-        let name = &service.service.name;
+        let name = &service.config.name;
         let cause = Cause::Manual {
             by: String::new(),
             reason: String::new(),

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::state::{ServiceState, State};
-use crate::decision::votes::{ProbeRun};
-use crate::model::names::{LogTime, NodeId, RegionName, Site};
+use crate::decision::rules::{Rule, RuleForecast, RuleResult};
+use crate::decision::switch::Intent;
+use crate::decision::votes::ProbeRun;
 use crate::health::opinion::{LoggedRun, Opinion};
 use crate::health::report::Outcome;
-use crate::decision::rules::{Rule, RuleForecast, RuleResult};
+use crate::model::names::{LogTime, NodeId, RegionName, Site};
 use crate::model::service::Probe;
-use crate::decision::switch::Intent;
+use crate::state::{ServiceState, State};
 
 impl State {
     /// Adds to a rule's answer when it could let the switch through.
@@ -117,7 +117,7 @@ impl State {
         run: Option<&LoggedRun>,
         wanted: Opinion,
     ) -> LogTime {
-        let policy = &service.service.policy;
+        let policy = &service.config.policy;
         let (outcome, threshold, interval) = if wanted == Opinion::Down {
             (Outcome::Fail, policy.fall, policy.confirm_interval(probe))
         } else {

@@ -1,7 +1,15 @@
-//! x
+//! Status: what people and programs are told. Commands, gRPC, page, metrics and notices are wordings of one [`ServiceStatus`].
+//!
+//! | file | contents |
+//! |---|---|
+//! | `service` | the status itself, from verdicts, decision and delivery |
+//! | `protection` | why traffic would not move in an outage |
+//! | `explain`, `forecast` | why a switch comes, or does not come |
+//! | `news`, `notice` | what people should know, and what they were told |
 
 pub(crate) mod explain;
-pub(crate) mod forecast;
-pub(crate) mod news;
+mod forecast;
+mod news;
 pub(crate) mod notice;
-pub(crate) mod protection;
+mod protection;
+pub(crate) mod service;

@@ -2,12 +2,15 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::state::{ServiceState, State};
-use crate::model::names::{RegionName, ServiceName};
-use crate::status::notice::Topic;
-use crate::decision::switch::{Cause, Switch, SwitchStatus};
-use crate::model::text::human_duration;
+use crate::decision::cause::Cause;
+use crate::decision::switch::{Switch, SwitchStatus};
 use crate::health::verdict::Verdict;
+use crate::model::names::{NodeId, RegionName, ServiceName};
+use crate::model::text::human_duration;
+use crate::sabotage::Sabotage;
+use crate::state::{ServiceState, State};
+use crate::status::notice::Topic;
+use crate::status::service::FailoverStatus;
 
 /// A switch that was authorised longer ago than this gets no notice.
 const STALE: Duration = Duration::from_mins(10);
@@ -24,7 +27,7 @@ impl State {
             news.insert(Topic::Frozen(None), text);
         }
         for (name, service) in &self.services {
-            for region in &service.service.regions {
+            for region in &service.config.regions {
                 if service.down_since(&region.name).is_some() {
                     let tally = self.tally(service, &region.name);
                     let topic = Topic::RegionDown {
@@ -48,35 +51,32 @@ impl State {
                 };
                 news.insert(topic, switch.describe(name));
             }
+            let status = self.status(service);
+            let frozen = service.frozen.as_ref().map(|freeze| {
+                format!(
+                    "automatic switches are stopped by {}: {}",
+                    freeze.by, freeze.reason
+                )
+            });
+            let drift = status
+                .drift
+                .map(|drift| format!("the record was changed outside Quorate: {drift}"));
+            let blocked = status
+                .failover
+                .blocked_by()
+                .and_then(|_| self.blocked_failover(name, service));
+            let unprotected = status
+                .not_protected
+                .map(|why| self.missing_protection(service, &why));
             let states = [
                 (
                     Topic::Stuck(name.clone()),
-                    service.stalled.as_ref().map(ToString::to_string),
+                    status.stalled.map(|why| why.to_string()),
                 ),
-                (
-                    Topic::Blocked(name.clone()),
-                    self.blocked_failover(name, service),
-                ),
-                (
-                    Topic::Frozen(Some(name.clone())),
-                    service.frozen.as_ref().map(|freeze| {
-                        format!(
-                            "automatic switches are stopped by {}: {}",
-                            freeze.by, freeze.reason
-                        )
-                    }),
-                ),
-                (
-                    Topic::Drift(name.clone()),
-                    service
-                        .drift
-                        .as_ref()
-                        .map(|drift| format!("the record was changed outside Quorate: {drift}")),
-                ),
-                (
-                    Topic::NotProtected(name.clone()),
-                    self.missing_protection(service),
-                ),
+                (Topic::Blocked(name.clone()), blocked),
+                (Topic::Frozen(Some(name.clone())), frozen),
+                (Topic::Drift(name.clone()), drift),
+                (Topic::NotProtected(name.clone()), unprotected),
                 (Topic::Rollout(name.clone()), self.late_step(service)),
             ];
             news.extend(
@@ -96,8 +96,7 @@ impl State {
     ) -> impl Iterator<Item = &'s Switch> {
         let last = self.notices.last_switch(name);
         let moves_traffic = |switch: &&Switch| {
-            matches!(switch.cause, Cause::TakeBack { .. })
-                || switch.from.as_ref().is_some_and(|from| *from != switch.to)
+            matches!(switch.cause, Cause::TakeBack { .. }) || switch.changes_primary()
         };
         let is_new = move |switch: &&Switch| {
             switch.epoch > last && self.log_time.since(switch.authorised.at) < STALE
@@ -107,18 +106,16 @@ impl State {
         service.switches().filter(moves_traffic).filter(is_new)
     }
 
-    fn missing_protection(&self, service: &ServiceState) -> Option<String> {
-        let why = self.not_protected(service)?;
+    fn missing_protection(&self, service: &ServiceState, why: &str) -> String {
         let what = if self.why_unnoticed(service).is_some() {
             "an outage would not be noticed"
         } else {
             "not protected"
         };
-        Some(format!("{what}: {why}"))
+        format!("{what}: {why}")
     }
 
     fn blocked_failover(&self, name: &ServiceName, service: &ServiceState) -> Option<String> {
-        self.failover_blocked_by(service)?;
         if service
             .others()
             .all(|region| service.verdict(region) == Verdict::Down)
@@ -128,6 +125,44 @@ impl State {
             );
         }
         Some(self.explain(name, None)?.conclusion)
+    }
+
+    /// Whether the condition of a topic that is not in the [news](Self::news) is known to be over. An election makes verdicts
+    /// and the reports of nodes unknown, and that ends no notice (invariant 17).
+    pub fn is_over(&self, topic: &Topic) -> bool {
+        if Sabotage::ElectionsResolve.active() {
+            return true;
+        }
+        let has_reported = |node: &NodeId| {
+            let observations = self.observations.get(node);
+            observations.is_some_and(|observations| observations.term == self.position.term)
+        };
+        let service = topic.service().and_then(|name| self.services.get(name));
+        match (topic, service) {
+            (Topic::Node(node) | Topic::Certificate(node), _) => {
+                has_reported(node) || !self.voters.contains_key(node)
+            }
+            // A failover that is due ends the notice when it is decided.
+            (Topic::Blocked(_), Some(service)) => {
+                self.failover_status(service) == FailoverStatus::NotNeeded
+            }
+            // Both rest on what the sites report.
+            (Topic::NotProtected(_) | Topic::Rollout(_), Some(_)) => {
+                self.voters.keys().filter(|node| has_reported(node)).count() * 2 > self.voters.len()
+            }
+            // The rest is in the log, or belongs to a service that was removed.
+            (
+                Topic::RegionDown { .. }
+                | Topic::Switch { .. }
+                | Topic::Stuck(_)
+                | Topic::Frozen(_)
+                | Topic::Drift(_)
+                | Topic::Blocked(_)
+                | Topic::NotProtected(_)
+                | Topic::Rollout(_),
+                _,
+            ) => true,
+        }
     }
 
     /// The message for the end of a topic. If it is empty, none is sent.
@@ -144,7 +179,7 @@ impl State {
             return format!("{name}: the service was removed");
         };
         let text = match topic {
-            Topic::RegionDown { region, .. } if service.service.region(region).is_none() => {
+            Topic::RegionDown { region, .. } if service.config.region(region).is_none() => {
                 format!("region {region} was removed from the service")
             }
             Topic::RegionDown { region, .. } => {
@@ -163,7 +198,7 @@ impl State {
                         let took = human_duration(observed.at.since(switch.authorised.at));
                         let text = format!(
                             "DNS answers {}, {took} after the decision",
-                            switch.traffic()
+                            switch.placement()
                         );
                         if matches!(switch.cause, Cause::Practice { .. }) {
                             let outage = human_duration(service.outage_of(switch, observed.at));
@@ -181,7 +216,7 @@ impl State {
                     _ => return String::new(),
                 }
             }
-            Topic::Stuck(_) => "the record can be written again".to_owned(),
+            Topic::Stuck(_) => "the records are as decided, and can be written again".to_owned(),
             Topic::Blocked(_) => {
                 let active = service.target().map_or("no region", RegionName::as_str);
                 let frozen = if self.why_frozen(service).is_some() {

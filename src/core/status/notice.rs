@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decision::switch::Stamp;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
-use crate::decision::switch::{Stamp};
 
 /// How many notices are kept. A channel that fails for long misses the oldest.
 const NOTICES_LIMIT: usize = 500;

@@ -1,8 +1,8 @@
 //! Why a service is not protected: its outage would not be noticed, or a gate would hold its failover.
 
-use crate::state::{ServiceState, State};
+use crate::decision::cause::Cause;
 use crate::health::replication::{Lag, SlowHeartbeat};
-use crate::decision::switch::Cause;
+use crate::state::{ServiceState, State};
 
 impl State {
     /// Why traffic may not move in time if the active region dies now.
@@ -22,7 +22,7 @@ impl State {
         let mut reasons = vec![];
         for name in service.others() {
             let region = service
-                .service
+                .config
                 .region(name)
                 .filter(|region| region.dynamodb.is_some())?;
             let lag = service
@@ -52,7 +52,7 @@ impl State {
 
     /// The voter with the slowest heartbeat, if a healthy table would fail the service's limit while that node leads.
     pub fn slow_heartbeat(&self, service: &ServiceState) -> Option<SlowHeartbeat> {
-        let limit = service.service.policy.max_replication_lag?;
+        let limit = service.config.policy.max_replication_lag?;
         let heartbeat = |node| self.observations.get(node)?.self_check.as_ref()?.heartbeat;
         let (heartbeat, node) = self
             .voters

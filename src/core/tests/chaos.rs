@@ -141,14 +141,15 @@ proptest! {
 
             prop_assert!(is.epoch == was.epoch || is.epoch == was.epoch.next(), "invariant 1: {} after {}", is.epoch, was.epoch);
             prop_assert!(cluster.state.log_time >= before.log_time);
-            for region in &is.service.regions {
+            for region in &is.config().regions {
                 let counted = cluster.state.tally(is, &region.name).verdict();
                 prop_assert_eq!(is.verdict(&region.name), counted, "the verdict on {} is not the counted one", &region.name);
             }
             if is.epoch != was.epoch {
                 let switch = is.switches().find(|switch| switch.epoch == is.epoch).unwrap();
                 if matches!(switch.cause, Cause::Abort { .. }) {
-                    prop_assert!(was.open.is_some() && was.active.as_ref() == Some(&switch.to), "an abort without an open switch");
+                    prop_assert!(was.open.is_some(), "an abort without an open switch");
+                    prop_assert!(was.is_live(&switch.to), "invariant 15: a write may have been sent, and {} is down", switch.to);
                 }
                 if switch.cause == Cause::Failover {
                     let from = switch.from.as_ref().unwrap().as_str();
@@ -158,7 +159,7 @@ proptest! {
                     let down_since = was.down_since(switch.from.as_ref().unwrap()).unwrap();
                     let at = switch.authorised.at;
                     let steady = at.since(up_since.min(down_since.max(was.recent.last)));
-                    let needed = was.service.policy.steady * 4.min(1 << was.recent.in_last_hour(at).min(2));
+                    let needed = was.config().policy.steady * 4.min(1 << was.recent.in_last_hour(at).min(2));
                     let was_never_down = up_since == LogTime::default();
                     prop_assert!(was_never_down || steady >= needed, "invariant 11: steady for {steady:?}, {needed:?} needed");
                 }

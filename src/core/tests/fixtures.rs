@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use crate::{
     Action, Cause, Check, Command, DriftPolicy, EndpointId, Epoch, Failback, GateUnknown, Intent,
-    LogTime, NodeId, Outcome, Policy, Position, Probe, Quorum, Record, RecordType, RecordValue,
-    Region, Report, Response, Run, Service, ServiceName, ServiceState, State, Target, TcpCheck,
+    LogTime, NodeId, Outcome, OutsideChange, Policy, Position, Probe, Quorum, Record, RecordReport,
+    RecordType, RecordValue, Region, Report, Response, Run, Service, ServiceName, ServiceState,
+    State, Target, TcpCheck,
 };
 
 pub fn probe() -> Probe {
@@ -61,6 +62,8 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
             max_replication_lag: None,
             gate_unknown: GateUnknown::Hold,
             max_gate_hold: None,
+            max_publication: None,
+            skips_nameservers: false,
             drift: DriftPolicy::Alarm,
             reconcile: Duration::from_secs(30),
             windows: vec![],
@@ -310,6 +313,39 @@ impl Cluster {
             }),
             Response::Done
         );
+    }
+
+    /// The leader reports on one record of a service.
+    pub fn delivers(&mut self, name: &str, record: usize, report: RecordReport) -> Response {
+        let service = self.service(name);
+        self.apply(Action::Delivery {
+            service: service.config.name.clone(),
+            epoch: service.epoch,
+            reports: vec![(service.config.records[record].clone(), report)],
+        })
+    }
+
+    /// The provider of one record is down, and the leader knows that it has sent nothing there.
+    pub fn cannot_send(&mut self, name: &str, record: usize) {
+        let why = "no answer".into();
+        self.delivers(
+            name,
+            record,
+            RecordReport::Failed {
+                why,
+                is_unsent: true,
+            },
+        );
+    }
+
+    /// Somebody sets one record of a service to a region.
+    pub fn reset(&mut self, name: &str, record: usize, region: &str) {
+        let change = OutsideChange {
+            what: "it was reset".into(),
+            region: Some(region.parse().unwrap()),
+            is_foreign: false,
+        };
+        self.delivers(name, record, RecordReport::Changed(change));
     }
 
     pub fn service(&self, name: &str) -> &ServiceState {

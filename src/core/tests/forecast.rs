@@ -5,11 +5,11 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
-use crate::state::command::{Action, Command, Freeze, Position, Refusal, Response};
-use crate::model::names::LogTime;
-use crate::health::report::Outcome::{Fail, Pass};
 use crate::decision::rules::{Rule, RuleForecast, RuleOutcome};
+use crate::health::report::Outcome::{Fail, Pass};
+use crate::model::names::LogTime;
 use crate::model::service::Failback;
+use crate::state::command::{Action, Command, Freeze, Position, Refusal, Response};
 use crate::status::explain::Explanation;
 
 fn explain(cluster: &Cluster) -> Explanation {
@@ -122,7 +122,7 @@ fn the_rule_that_clears_last_is_named_unless_one_waits_for_a_person() {
         .services
         .get_mut("app")
         .unwrap()
-        .service
+        .config
         .policy
         .steady = Duration::from_secs(600);
     cluster.pass_time(Duration::from_secs(1));
@@ -208,7 +208,7 @@ fn a_window_blocks_only_automatic_switches() {
         free.services
             .get_mut("app")
             .unwrap()
-            .service
+            .config
             .policy
             .windows
             .clear();

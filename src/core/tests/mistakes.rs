@@ -158,12 +158,14 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
         "eu".parse::<RegionName>().unwrap(),
         "us".parse::<RegionName>().unwrap(),
     );
-    let answer = |cluster: &Cluster, region| {
+    let answer = |cluster: &mut Cluster, region: &RegionName| {
+        cluster.reset("app", 0, region.as_str());
         cluster
             .state
-            .answer_outside_change(cluster.service("app"), &[region])
+            .answer_outside_change(cluster.service("app"))
+            .unwrap()
     };
-    let follow = answer(&cluster, &us).unwrap();
+    let follow = answer(&mut cluster, &us).unwrap();
     assert_eq!((&follow.to, &follow.cause), (&us, &Cause::Outside));
     assert_eq!(
         cluster.apply(Action::Authorise(follow)),
@@ -173,7 +175,7 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
     for node in [1, 2] {
         cluster.sees(node, EU, Fail, 3);
     }
-    let restore = answer(&cluster, &eu).unwrap();
+    let restore = answer(&mut cluster, &eu).unwrap();
     assert_eq!(
         (&restore.to, &restore.cause),
         (
@@ -188,7 +190,7 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
         Response::Authorised(Epoch(3))
     );
     cluster.settle("app");
-    let why = answer(&cluster, &eu).unwrap_err();
+    let why = answer(&mut cluster, &eu).unwrap_err().to_string();
     assert!(why.contains("find out what changes it"), "{why}");
     // In the next outage it is corrected again.
     cluster.pass_time(Duration::from_secs(60));
@@ -197,7 +199,7 @@ fn an_outside_change_is_followed_if_the_region_lives_and_corrected_once_if_not()
             cluster.sees(node, EU, outcome, 3);
         }
     }
-    assert!(answer(&cluster, &eu).is_ok());
+    assert!(answer(&mut cluster, &eu).is_ok());
 }
 
 /// A cluster that serves `eu`, before any probe has run.

@@ -9,7 +9,7 @@ const US: u32 = 1;
 /// The record answers `to`: the leader has read it.
 fn follow(cluster: &mut Cluster, to: &str) {
     let service = cluster.service("app");
-    let cause = if service.active.is_none() {
+    let cause = if service.serving().is_none() {
         Cause::Adopt
     } else {
         Cause::Outside
@@ -63,11 +63,11 @@ fn each_outage_is_one_simulated_switch() {
     assert_eq!(news(&mut cluster, &mut known), [failover]);
     let app = cluster.service("app");
     assert_eq!(
-        app.active,
-        Some("eu".parse().unwrap()),
+        app.serving(),
+        Some(&"eu".parse().unwrap()),
         "the record has not moved"
     );
-    let text = app.history.back().unwrap().describe(&app.service.name);
+    let text = app.history.back().unwrap().describe(&app.config().name);
     assert_eq!(
         text,
         "app: would have switched eu -> us, because 3 of 3 sites report eu down; nothing was written"
@@ -168,7 +168,7 @@ fn a_restored_cluster_writes_nothing_until_a_person_decides() {
         follow(&mut cluster, "eu");
         let app = cluster.service("app");
         assert!(
-            app.is_only_observed() && app.open.is_none() && app.active.is_some(),
+            app.is_only_observed() && app.open.is_none() && app.serving().is_some(),
             "nothing is to be written"
         );
         cluster
@@ -190,7 +190,7 @@ fn a_restored_cluster_writes_nothing_until_a_person_decides() {
     cluster.apply(Action::Unfreeze { service: None });
     let app = cluster.service("app");
     assert!(
-        !app.is_only_observed() && app.active.is_none(),
+        !app.is_only_observed() && app.serving().is_none(),
         "the leader adopts the record, and writes its fence"
     );
 }

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::*;
-use crate::state::command::{Action, Response};
-use crate::model::names::LogTime;
+use crate::decision::evidence::Evidence;
+use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::health::replication::{Lag, Replica, ReplicationSample, SAMPLE_TTL};
 use crate::health::report::Outcome::{Fail, Pass};
 use crate::health::report::{Report, SelfCheck};
-use crate::rollout::plan::{RolloutChange, RolloutPlan};
-use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
+use crate::model::names::LogTime;
 use crate::model::service::{GateUnknown, Service, Table};
-use crate::decision::switch::Evidence;
+use crate::rollout::plan::{RolloutChange, RolloutPlan};
+use crate::state::command::{Action, Response};
 
 fn with_tables(limit: Option<u64>) -> Service {
     let mut app = service("app", &["west", "east"]);
@@ -138,7 +138,11 @@ fn the_gates_hold_the_way_back_of_a_rollout() {
             cluster.sees(node, 1, Fail, 3);
         }
         assert_eq!(switches(&mut cluster), !has_all);
-        let why = cluster.state.next_step(cluster.service("app")).unwrap_err();
+        let why = cluster
+            .state
+            .next_step(cluster.service("app"))
+            .unwrap_err()
+            .to_string();
         assert_eq!(
             why.contains("but traffic cannot return: rule gate:dynamodb-replica"),
             has_all,

@@ -88,7 +88,10 @@ fn traffic(cluster: &Cluster) -> (String, String) {
         .iter()
         .map(ToString::to_string)
         .collect();
-    (app.switches().next().unwrap().traffic(), values.join(", "))
+    (
+        app.switches().next().unwrap().placement().to_string(),
+        values.join(", "),
+    )
 }
 
 /// The next switch, if one is due.
@@ -206,10 +209,11 @@ fn a_dead_region_loses_its_share_and_a_dead_old_region_all_of_it() {
 fn a_change_outside_quorate_ends_a_rollout() {
     let mut cluster = rolling(vec![]);
     assert!(next(&mut cluster).is_some());
-    let blue = "blue".parse().unwrap();
+    cluster.reset("app", 0, "blue");
     let follow = cluster
         .state
-        .answer_outside_change(cluster.service("app"), &[&blue])
+        .answer_outside_change(cluster.service("app"))
+        .unwrap()
         .unwrap();
     assert!(matches!(
         cluster.apply(Action::Authorise(follow)),
@@ -252,7 +256,13 @@ fn a_rollout_waits_for_unknown_guards_a_pause_and_a_freeze() {
         cluster.apply(before_the_step),
         Response::Refused(Refusal::NoRollout(_))
     ));
-    let waits = |cluster: &Cluster| cluster.state.next_step(cluster.service("app")).unwrap_err();
+    let waits = |cluster: &Cluster| {
+        cluster
+            .state
+            .next_step(cluster.service("app"))
+            .unwrap_err()
+            .to_string()
+    };
     assert_eq!(waits(&cluster), "guard errors: no result yet");
     assert_eq!(
         cluster.state.news()[&Topic::Rollout("app".parse().unwrap())],
@@ -334,7 +344,7 @@ fn a_failover_during_a_rollout_goes_to_the_new_region() {
     let mut cluster = Cluster::serving(&[service("app", &["blue", "other", "green"])]);
     cluster.apply(start("5,100"));
     next(&mut cluster).unwrap();
-    let mut returning = cluster.service("app").service.clone();
+    let mut returning = cluster.service("app").config().clone();
     returning.policy.failback = Failback::Automatic;
     let would_return = Refusal::WouldFailBack("blue".parse().unwrap());
     assert_eq!(
@@ -379,7 +389,7 @@ fn practice_moves_traffic_there_and_back_once_a_window() {
     };
     at(&mut cluster, two - 60_000);
     assert_eq!(cluster.step(), [], "not yet");
-    let mut edited = cluster.service("app").service.clone();
+    let mut edited = cluster.service("app").config().clone();
     edited.policy.fall = 4;
     let confirmed = String::new();
     let (service, source, by) = (Box::new(edited), String::new(), "ann".into());
@@ -443,7 +453,7 @@ fn practice_moves_traffic_there_and_back_once_a_window() {
         [],
         "after an outage, the policy for failbacks decides"
     );
-    let mut without = cluster.service("app").service.clone();
+    let mut without = cluster.service("app").config().clone();
     without.policy.practice = None;
     assert_eq!(
         cluster.apply_service(&without),

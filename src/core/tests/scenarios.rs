@@ -51,10 +51,7 @@ fn a_quorum_of_sites_moves_the_service_once() {
     cluster.settle("app");
     cluster.sees(3, EU, Fail, 3);
     assert_eq!(cluster.step(), [], "one outage, one switch (invariant 11)");
-    assert_eq!(
-        cluster.service("app").active.as_ref().unwrap().as_str(),
-        "us"
-    );
+    assert_eq!(cluster.service("app").serving().unwrap().as_str(), "us");
     assert_eq!(
         cluster
             .service("app")
@@ -292,10 +289,7 @@ fn a_switch_without_a_reason_is_withdrawn() {
     let open = cluster.service("app").open.clone().unwrap();
     assert_eq!((open.to.as_str(), open.cause), ("eu", Cause::Withdraw));
     cluster.settle("app");
-    assert_eq!(
-        cluster.service("app").active.as_ref().unwrap().as_str(),
-        "eu"
-    );
+    assert_eq!(cluster.service("app").serving().unwrap().as_str(), "eu");
 }
 
 #[test]
@@ -319,6 +313,7 @@ fn an_open_switch_blocks_no_person() {
         cluster.sees(node, EU, Fail, 3);
     }
     cluster.step();
+    cluster.cannot_send("app", 0);
     let mut app = service("app", &["eu", "us"]);
     app.policy.fall = 4;
     assert_eq!(cluster.apply_service(&app), Response::Done);
@@ -335,6 +330,7 @@ fn an_open_switch_blocks_no_person() {
         (Epoch(3), "us"),
         "the switch goes on with the new values"
     );
+    cluster.cannot_send("app", 0);
     assert_eq!(
         cluster.apply(cluster.abort("app", "eu")),
         Response::Authorised(Epoch(4))
@@ -595,102 +591,89 @@ fn only_a_file_that_changes_dns_takes_a_new_epoch() {
 }
 
 #[test]
-fn an_open_switch_can_be_aborted_at_every_step() {
-    for written in [false, true] {
-        let mut cluster = app();
-        cluster.pass_time(Duration::from_secs(601));
-        assert_eq!(
-            cluster.apply(cluster.abort("app", "eu")),
-            Response::Refused(Refusal::NothingToAbort(Epoch(1)))
-        );
-        for node in [1, 2] {
-            cluster.sees(node, EU, Fail, 3);
-        }
-        assert_eq!(cluster.step(), [Response::Authorised(Epoch(2))]);
-        if written {
-            let service = "app".parse().unwrap();
-            cluster.apply(Action::Written {
-                service,
-                epoch: Epoch(2),
-                receipts: BTreeMap::new(),
-            });
-        }
-        // Compare and set: the epoch must be the one that follows, and the region the one that was active.
-        let mut late = cluster.abort("app", "eu");
-        if let Action::Authorise(intent) = &mut late {
-            intent.epoch = Epoch(2);
-        }
-        assert!(matches!(
-            cluster.apply(late),
-            Response::Refused(Refusal::Epoch { .. })
-        ));
-        let elsewhere = Response::Refused(Refusal::NothingToGoBackTo(Epoch(2)));
-        assert_eq!(cluster.apply(cluster.abort("app", "us")), elsewhere);
-
-        // The verdict on eu does not block an abort. Its evidence says so.
-        let abort = cluster.abort("app", "eu");
-        assert_eq!(cluster.apply(abort.clone()), Response::Authorised(Epoch(3)));
-        let app = cluster.service("app");
-        let open = app.open.clone().unwrap();
-        assert_eq!(
-            (
-                open.from.unwrap().as_str(),
-                open.to.as_str(),
-                open.cause.by()
-            ),
-            ("us", "eu", "ann")
-        );
-        let up = open
-            .evidence
-            .rules
-            .iter()
-            .find(|result| result.rule == Rule::CandidateUp)
-            .unwrap();
-        assert!(
-            up.overridden && up.detail.to_string().starts_with("1 of 3"),
-            "{up:?}"
-        );
-        assert_eq!(
-            app.history.back().unwrap().status(),
-            SwitchStatus::Superseded
-        );
-        assert!(
-            matches!(
-                cluster.apply(abort),
-                Response::Refused(Refusal::Epoch { .. })
-            ),
-            "the same abort twice"
-        );
-        let again = Response::Refused(Refusal::NothingToGoBackTo(Epoch(3)));
-        assert_eq!(
-            cluster.apply(cluster.abort("app", "us")),
-            again,
-            "an abort is not aborted"
-        );
-        let late = Action::Written {
-            service: "app".parse().unwrap(),
-            epoch: Epoch(2),
-            receipts: BTreeMap::new(),
-        };
-        assert_eq!(
-            cluster.apply(late),
-            Response::Refused(Refusal::NotOpen(Epoch(2))),
-            "the aborted one is over"
-        );
-        cluster.settle("app");
-        assert_eq!(
-            cluster.service("app").active.as_ref().unwrap().as_str(),
-            "eu"
-        );
-        assert_eq!(cluster.step(), [], "the cluster does not undo the abort");
-        let explained = conclusion(&cluster);
-        assert!(
-            explained.contains(
-                "Blocked by frozen: service frozen by ann: switched to eu, which was down"
-            ),
-            "{explained}"
-        );
+fn a_failover_that_was_not_sent_can_be_aborted() {
+    let mut cluster = app();
+    cluster.pass_time(Duration::from_secs(601));
+    assert_eq!(
+        cluster.apply(cluster.abort("app", "eu")),
+        Response::Refused(Refusal::NothingToAbort(Epoch(1)))
+    );
+    for node in [1, 2] {
+        cluster.sees(node, EU, Fail, 3);
     }
+    assert_eq!(cluster.step(), [Response::Authorised(Epoch(2))]);
+    cluster.cannot_send("app", 0);
+    // Compare and set: the epoch must be the one that follows, and the region the one that was active.
+    let mut late = cluster.abort("app", "eu");
+    if let Action::Authorise(intent) = &mut late {
+        intent.epoch = Epoch(2);
+    }
+    assert!(matches!(
+        cluster.apply(late),
+        Response::Refused(Refusal::Epoch { .. })
+    ));
+    let elsewhere = Response::Refused(Refusal::NothingToGoBackTo(Epoch(2)));
+    assert_eq!(cluster.apply(cluster.abort("app", "us")), elsewhere);
+
+    // The verdict on eu does not block it, because traffic is still there. Its evidence says so.
+    let abort = cluster.abort("app", "eu");
+    assert_eq!(cluster.apply(abort.clone()), Response::Authorised(Epoch(3)));
+    let app = cluster.service("app");
+    let open = app.open.clone().unwrap();
+    assert_eq!(
+        (
+            open.from.unwrap().as_str(),
+            open.to.as_str(),
+            open.cause.by()
+        ),
+        ("us", "eu", "ann")
+    );
+    let up = open
+        .evidence
+        .rules
+        .iter()
+        .find(|result| result.rule == Rule::CandidateUp)
+        .unwrap();
+    assert!(
+        up.overridden && up.detail.to_string().starts_with("1 of 3"),
+        "{up:?}"
+    );
+    assert_eq!(
+        app.history.back().unwrap().status(),
+        SwitchStatus::Superseded
+    );
+    assert!(
+        matches!(
+            cluster.apply(abort),
+            Response::Refused(Refusal::Epoch { .. })
+        ),
+        "the same abort twice"
+    );
+    let again = Response::Refused(Refusal::NothingToGoBackTo(Epoch(3)));
+    assert_eq!(
+        cluster.apply(cluster.abort("app", "us")),
+        again,
+        "an abort is not aborted"
+    );
+    let late = Action::Written {
+        service: "app".parse().unwrap(),
+        epoch: Epoch(2),
+        receipts: BTreeMap::new(),
+    };
+    assert_eq!(
+        cluster.apply(late),
+        Response::Refused(Refusal::NotOpen(Epoch(2))),
+        "the aborted one is over"
+    );
+    cluster.settle("app");
+    assert_eq!(cluster.service("app").serving().unwrap().as_str(), "eu");
+    assert_eq!(cluster.step(), [], "the cluster does not undo the abort");
+    let explained = conclusion(&cluster);
+    assert!(
+        explained
+            .contains("Blocked by frozen: service frozen by ann: switched to eu, which was down"),
+        "{explained}"
+    );
 }
 
 #[test]

@@ -111,7 +111,7 @@ fn every_field_of_a_switch_is_in_its_hash() {
     switch(&mut cluster, 0);
     let app = cluster.service("app");
     let last = app.history.back().unwrap().clone();
-    let name = &app.service.name;
+    let name = &app.config().name;
     let hash = |switch: &Switch| switch.seal(name, None).hash;
     let stamp = Stamp {
         at: LogTime(7),

@@ -195,6 +195,8 @@ pub struct PolicyDraft {
     pub gate_unknown: Option<String>,
     /// Default: no limit.
     pub max_gate_hold: Option<Duration>,
+    pub max_publication: Option<Duration>,
+    pub ask_nameservers: Option<bool>,
     /// Default: `alarm`.
     pub drift: Option<String>,
     /// Default: 30 s.

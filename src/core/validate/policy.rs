@@ -89,6 +89,16 @@ pub(super) fn validate(
             ],
             findings,
         ),
+        max_publication: draft.max_publication.map(|limit| {
+            findings.span(
+                &at.key("max_publication"),
+                Some(limit),
+                limit,
+                Duration::from_secs(1),
+                DAY,
+            )
+        }),
+        skips_nameservers: draft.ask_nameservers == Some(false),
         reconcile: findings.span(
             &at.key("reconcile"),
             draft.reconcile,

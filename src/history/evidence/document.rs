@@ -39,22 +39,22 @@ pub fn export(
     out: &mut impl Write,
 ) -> io::Result<()> {
     let selected: Vec<_> = state
-        .services
+        .services()
         .iter()
         .filter(|(name, _)| service.is_none_or(|wanted| wanted == *name))
         .collect();
     let mut files: BTreeMap<&Hash, &str> = BTreeMap::new();
     let (mut document_sums, mut heads) = (BTreeMap::new(), vec![]);
     for (name, service) in &selected {
-        let mut head = service.anchor.clone().filter(|_| epoch.is_none());
+        let mut head = service.anchor().cloned().filter(|_| epoch.is_none());
         let bundles = bundles(service, epoch).map(|(switch, bundle, hash)| {
-            let file = service.files.get_key_value(&switch.evidence.file);
+            let file = service.files().get_key_value(&switch.evidence.file);
             files.extend(file.map(|(hash, text)| (hash, text.as_str())));
             head = Some(hash);
             bundle
         });
         document_sums.insert(format!("/services/{name}/bundles"), array_sum(bundles));
-        let open = service.open.as_ref().map(|open| open.epoch);
+        let open = service.open().map(|open| open.epoch);
         let rest = json!({ "head": head, "open": open });
         document_sums.extend(sums(&json!({ "services": { name.as_str(): rest } })));
         heads.push(rest);
@@ -63,7 +63,7 @@ pub fn export(
         document_sums.extend(sums(&json!({ "services": {} })));
     }
     // Until the conversion, every switch is an earlier release's, and its programs must be able to read the file.
-    let version = if state.is_provisional {
+    let version = if state.is_provisional() {
         EARLIER_FORMAT
     } else {
         VERSION
@@ -108,7 +108,7 @@ fn bundles(
     service: &ServiceState,
     epoch: Option<Epoch>,
 ) -> impl Iterator<Item = (&Switch, Value, Hash)> {
-    let sealed = service.history.iter().zip(service.chain());
+    let sealed = service.history().iter().zip(service.chain());
     let selected =
         sealed.filter(move |(switch, _)| epoch.is_none_or(|wanted| wanted == switch.epoch));
     selected.map(

@@ -7,12 +7,9 @@ use std::collections::BTreeMap;
 
 use super::Fault;
 use crate::core::{
-    Cause, GateUnknown, Opinion, Outcome, Region, RegionEvidence, RegionName, Rule, RuleOutcome,
-    RuleResult, RunEvidence, Service, Site, Stamp, Switch, Tally, Verdict, Vote,
+    Author, Cause, Opinion, Outcome, Region, RegionEvidence, RegionName, Rule, RuleResult,
+    RunEvidence, Service, Site, Stamp, Switch, Tally, Vote,
 };
-
-/// The rules that every automatic switch must pass.
-const AUTOMATIC: [Rule; 4] = [Rule::CandidateUp, Rule::Steady, Rule::Frozen, Rule::Window];
 
 struct Judge<'a> {
     service: &'a Service,
@@ -55,7 +52,7 @@ impl Judge<'_> {
             ..
         } = self.switch;
         // A restored cluster only follows the records at first, whatever the file says.
-        let follows_record = matches!(self.switch.cause, Cause::Adopt | Cause::Outside);
+        let follows_record = self.switch.cause.powers().author == Author::Records;
         let was_ended_at_once = written.is_none() && observed.as_ref() == Some(authorised);
         if self.service.observe_only || follows_record && was_ended_at_once {
             let is_unwritten =
@@ -218,35 +215,16 @@ impl Judge<'_> {
             evidence,
             ..
         } = self.switch;
-        let mut needed = if cause.is_automatic() {
-            AUTOMATIC.to_vec()
-        } else {
-            vec![]
-        };
-        match cause {
-            Cause::Failover => needed.push(Rule::ActiveDown),
-            Cause::Failback => needed.push(Rule::Failback),
-            Cause::Manual { .. } => needed.extend([Rule::CandidateUp, Rule::Drift]),
-            Cause::Abort { .. } => needed.push(Rule::CandidateUp),
-            Cause::Restore { .. } => needed.extend([Rule::CandidateUp, Rule::Frozen, Rule::Window]),
-            Cause::Practice { .. } => {
-                needed.extend([Rule::CandidateUp, Rule::Frozen, Rule::Window, Rule::Drift]);
-            }
-            Cause::Rollout { .. } => needed.extend([Rule::CandidateUp, Rule::Frozen, Rule::Drift]),
-            Cause::Adopt
-            | Cause::Revise { .. }
-            | Cause::Withdraw
-            | Cause::TakeBack { .. }
-            | Cause::Outside => {}
-        }
-        // The first steps of a rollout leave the old region active.
+        let powers = cause.powers();
+        // The first steps of a rollout leave the old region active. A withdrawal of a later step checks no rule.
         let to = self.switch.share.as_ref().map_or(to, |share| &share.region);
         let has_table = self
             .service
             .region(to)
             .is_some_and(|region| region.dynamodb.is_some());
-        if has_table && !needed.is_empty() {
-            needed.extend([Rule::GateReplica, Rule::GateLag]);
+        let mut needed = powers.rules.to_vec();
+        if powers.has_gates && has_table && from.as_ref() != Some(to) {
+            needed.extend(Rule::ALL.iter().filter(|rule| rule.is_gate()));
         }
         for rule in needed {
             let was_checked = evidence.rules.iter().any(|result| result.rule == rule);
@@ -265,30 +243,39 @@ impl Judge<'_> {
                 format!("`{rule}` does not permit the switch"),
             );
             self.expect(
-                self.may_override(result),
+                !result.overridden || cause.may_waive(result, &self.service.policy),
                 at.clone(),
                 format!("nobody had the right to override `{rule}`"),
             );
-            let (region, wanted) = match rule {
-                Rule::ActiveDown => (from.as_ref(), Verdict::Down),
-                Rule::CandidateUp => (Some(to), Verdict::Up),
-                _ => continue,
+            let agrees = match rule {
+                Rule::ActiveDown => {
+                    self.follows_from_votes(result, from.as_ref(), RuleResult::active_down)
+                }
+                Rule::CandidateUp => {
+                    self.follows_from_votes(result, Some(to), RuleResult::candidate_up)
+                }
+                _ => true,
             };
-            let verdict = region
-                .and_then(|region| evidence.regions.get(region))
-                .map(|votes| self.count(votes).verdict());
-            let agrees = (verdict == Some(wanted)) == (result.outcome == RuleOutcome::Pass);
             self.expect(agrees, at, format!("`{rule}` contradicts the votes"));
         }
     }
 
-    fn may_override(&self, result: &RuleResult) -> bool {
-        let waived = result.outcome == RuleOutcome::Unknown
-            && self.service.policy.gate_unknown == GateUnknown::Pass;
-        let is_failover = self.switch.cause == Cause::Failover;
-        let has_hold_limit =
-            is_failover && result.rule.is_gate() && self.service.policy.max_gate_hold.is_some();
-        !result.overridden || waived || has_hold_limit || self.switch.cause.overrides(result.rule)
+    /// Whether the core's own `rule` gives this result for the votes on a region.
+    fn follows_from_votes(
+        &self,
+        result: &RuleResult,
+        region: Option<&RegionName>,
+        rule: fn(&RegionName, Tally, Tally) -> RuleResult,
+    ) -> bool {
+        let Some((region, votes)) =
+            region.and_then(|region| self.switch.evidence.regions.get_key_value(region))
+        else {
+            return false;
+        };
+        let tally = self.count(votes);
+        // The last probes can only make a rule fail, so a forged count of them allows nothing.
+        let latest = result.latest_results().unwrap_or(tally);
+        rule(region, tally, latest).outcome == result.outcome
     }
 
     /// The next epoch, from the region that the last one led to (invariant 1), and not back too soon (invariant 11).

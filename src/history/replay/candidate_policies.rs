@@ -177,7 +177,7 @@ pub(super) fn differences(old: &Policy, new: &Policy) -> Vec<(Setting, Setting)>
         .collect()
 }
 
-fn settings(policy: &Policy) -> [Setting; 14] {
+fn settings(policy: &Policy) -> [Setting; 16] {
     // No `..` here, so that a new field causes a compile error.
     let Policy {
         fall,
@@ -190,6 +190,8 @@ fn settings(policy: &Policy) -> [Setting; 14] {
         max_replication_lag,
         gate_unknown,
         max_gate_hold,
+        max_publication: _,
+        skips_nameservers,
         drift,
         reconcile,
         windows,
@@ -215,6 +217,11 @@ fn settings(policy: &Policy) -> [Setting; 14] {
         ("max_replication_lag", or(max_replication_lag, "none")),
         ("gate_unknown", format!("{gate_unknown:?}").to_lowercase()),
         ("max_gate_hold", or(max_gate_hold, "none")),
+        (
+            "max_publication",
+            human_duration(policy.publication_limit()),
+        ),
+        ("ask_nameservers", (!skips_nameservers).to_string()),
         ("drift", format!("{drift:?}").to_lowercase()),
         ("reconcile", human_duration(*reconcile)),
         (

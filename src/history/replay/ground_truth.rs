@@ -60,14 +60,14 @@ impl GroundTruth {
                 self.update(stamp(state, *wall), state, None);
             }
             Step::Entry { command, .. } => {
-                let endpoints_changed = self.catalogue_at != Some(state.catalogue_at);
+                let endpoints_changed = self.catalogue_at != Some(state.catalogue_at());
                 if endpoints_changed {
                     self.set_endpoints(state);
                 }
                 let mut touched = BTreeSet::new();
                 if let Action::Reports(reports) = &command.action {
                     for report in reports.iter().filter(|report| was_accepted(state, report)) {
-                        self.apply_report(report, state.log_time, &mut touched);
+                        self.apply_report(report, state.log_time(), &mut touched);
                     }
                 }
                 if endpoints_changed {
@@ -96,22 +96,22 @@ impl GroundTruth {
         service: &ServiceName,
         region: &RegionName,
     ) -> Option<LogTime> {
-        let service = state.services.get(service)?;
+        let service = state.services().get(service)?;
         let place = service
-            .service
+            .config()
             .regions
             .iter()
             .position(|r| r.name == *region)?;
         let mut earliest = None;
         for node in state
-            .voters
+            .voters()
             .keys()
             .filter(|node| state.node_opinion(**node, service, region) == Opinion::Down)
         {
             let Some(runs) = self.runs.get(node) else {
                 continue;
             };
-            for run in service.endpoints[place]
+            for run in service.endpoints()[place]
                 .iter()
                 .filter_map(|endpoint| runs.get(endpoint))
             {
@@ -129,7 +129,7 @@ impl GroundTruth {
     fn restart(&mut self, state: &State) {
         self.set_endpoints(state);
         self.runs.clear();
-        for (node, view) in &state.observations {
+        for (node, view) in state.observations() {
             let runs = view.runs.iter().map(|(endpoint, run)| {
                 let since = self.first_observation(*endpoint, run.at, run.count);
                 (
@@ -147,7 +147,7 @@ impl GroundTruth {
     }
 
     fn set_endpoints(&mut self, state: &State) {
-        self.catalogue_at = Some(state.catalogue_at);
+        self.catalogue_at = Some(state.catalogue_at());
         self.endpoints.clear();
         for endpoint in state.catalogue().endpoints {
             let region = (endpoint.service, endpoint.region);
@@ -207,8 +207,8 @@ impl GroundTruth {
 
     /// Notes each region whose health changed; looks at all regions, or at those in `only`.
     fn update(&mut self, stamp: Stamp, state: &State, only: Option<&BTreeSet<RegionKey>>) {
-        for (name, service) in &state.services {
-            for (region, endpoints) in service.service.regions.iter().zip(&service.endpoints) {
+        for (name, service) in state.services() {
+            for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
                 let key = (name.clone(), region.name.clone());
                 if only.is_some_and(|only| !only.contains(&key)) {
                     continue;
@@ -224,7 +224,7 @@ impl GroundTruth {
 
     fn majority(&self, state: &State, endpoints: &[EndpointId]) -> RegionHealth {
         let mut sites: BTreeMap<&Site, Vec<RegionHealth>> = BTreeMap::new();
-        for (node, site) in &state.voters {
+        for (node, site) in state.voters() {
             sites
                 .entry(site)
                 .or_default()
@@ -261,7 +261,7 @@ impl GroundTruth {
 
 fn was_accepted(state: &State, report: &Report) -> bool {
     state
-        .observations
+        .observations()
         .get(&report.node)
-        .is_some_and(|view| view.seq >= report.seq && view.term == state.position.term)
+        .is_some_and(|view| view.seq >= report.seq && view.term == state.position().term)
 }

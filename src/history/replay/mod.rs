@@ -121,9 +121,9 @@ pub fn run(source: &Source, options: &Options) -> Result<Report, ReplayError> {
 /// The place of the last entry in `state`.
 fn stamp(state: &State, wall: u64) -> Stamp {
     Stamp {
-        at: state.log_time,
+        at: state.log_time(),
         wall,
-        term: state.position.term,
-        index: state.position.index,
+        term: state.position().term,
+        index: state.position().index,
     }
 }

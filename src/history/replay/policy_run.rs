@@ -8,8 +8,8 @@ use super::run_interpolator::RunInterpolator;
 use super::stamp;
 use super::steps::Step;
 use crate::core::{
-    Action, Cause, Command, Epoch, Intent, LogTime, Policy, Position, RegionName, Response,
-    Service, ServiceName, ServiceState, Stamp, State,
+    Action, Cause, Command, Epoch, Intent, LogTime, Policy, Position, Response, Service,
+    ServiceName, ServiceState, Stamp, State,
 };
 
 /// How long after a switch became due the log may have its authorisation: proposing and committing take a while.
@@ -94,8 +94,8 @@ impl PolicyRun {
             Step::Voters { position, voters } => self.state.set_voters(*position, voters.clone()),
             Step::Checkpoint(_) | Step::Gap { .. } | Step::Damage(_) => return,
         }
-        if self.catalogue_at != Some(self.state.catalogue_at) {
-            self.catalogue_at = Some(self.state.catalogue_at);
+        if self.catalogue_at != Some(self.state.catalogue_at()) {
+            self.catalogue_at = Some(self.state.catalogue_at());
             self.interpolator
                 .set_endpoints(&self.state, &self.reported_counts);
         }
@@ -175,16 +175,13 @@ impl PolicyRun {
     /// Begins with a recorded state. After a gap, this run's own decisions stay in force.
     fn restart(&mut self, recorded: &State, wall: u64) {
         let mut state = recorded.clone();
-        for (name, service) in &mut state.services {
-            self.replace_policy(&mut service.service);
-            if let Some(before) = self
-                .state
-                .services
-                .remove(name)
-                .filter(|_| self.last.is_some())
-            {
-                carry_over(service, before);
-            }
+        for (name, service) in recorded.services() {
+            let mut config = service.config().clone();
+            self.replace_policy(&mut config);
+            state.suppose_policy(name, config.policy);
+        }
+        if self.last.is_some() {
+            state.keep_decisions_of(std::mem::take(&mut self.state));
         }
         self.interpolator.clear();
         self.catalogue_at = None;
@@ -207,7 +204,7 @@ impl PolicyRun {
     }
 
     fn apply_entry(&mut self, position: Position, command: &Command, history: &RecordedHistory) {
-        let at = self.state.log_time.max(command.at);
+        let at = self.state.log_time().max(command.at);
         let stamp = Stamp {
             at,
             wall: command.wall,
@@ -272,11 +269,15 @@ impl PolicyRun {
                     },
                 );
             }
-            Action::Written { service, epoch, .. } | Action::Observed { service, epoch, .. } => {
+            Action::Delivery { service, epoch, .. }
+            | Action::Written { service, epoch, .. }
+            | Action::Observed { service, epoch, .. } => {
                 let mut action = command.action.inner().clone();
                 match (&mut action, self.epoch_here(service, *epoch)) {
                     (
-                        Action::Written { epoch, .. } | Action::Observed { epoch, .. },
+                        Action::Delivery { epoch, .. }
+                        | Action::Written { epoch, .. }
+                        | Action::Observed { epoch, .. },
                         Some(here),
                     ) => *epoch = here,
                     _ => action = Action::Tick,
@@ -328,12 +329,12 @@ impl PolicyRun {
         };
         while let Some(i) = self.scheduled.iter().position(is_due) {
             let ScheduledAction { due, action, .. } = self.scheduled.remove(i);
-            let last = self.state.position;
+            let last = self.state.position();
             let early = u64::try_from(entry.at.since(due.at).as_millis()).unwrap_or(0);
             let (term, index) = due
                 .index
                 .map_or((last.term, last.index), |index| (entry.term, index));
-            let at = due.at.max(self.state.log_time);
+            let at = due.at.max(self.state.log_time());
             let stamp = Stamp {
                 at,
                 wall: entry.wall.saturating_sub(early),
@@ -358,7 +359,11 @@ impl PolicyRun {
         };
         self.note_switch(stamp, &service);
         match recorded {
-            Some(recorded) => self.schedule_as_recorded(recorded, epoch, history),
+            Some(recorded) => {
+                // A way back depends on how far each record had come.
+                self.epochs.insert((service, recorded.switch.epoch), epoch);
+                self.schedule_as_recorded(recorded, epoch, history);
+            }
             None => self.schedule_at_pace(stamp, &service, epoch),
         }
     }
@@ -446,12 +451,12 @@ impl PolicyRun {
         let Some(recorded) = history.switch_at(stamp.index) else {
             return;
         };
-        let service = self.state.services.get(&intent.service);
+        let service = self.state.services().get(&intent.service);
         let moves_here = service.and_then(ServiceState::target) != Some(&intent.to);
         if moves_here != (recorded.switch.from.as_ref() != Some(&intent.to)) {
             return self.tick(stamp);
         }
-        let next = service.map_or(intent.epoch, |service| service.epoch.next());
+        let next = service.map_or(intent.epoch, |service| service.epoch().next());
         let epoch = if intent.cause == Cause::Adopt {
             intent.epoch.max(next)
         } else {
@@ -507,7 +512,7 @@ impl PolicyRun {
         if let Some(here) = self.epochs.get(&(service.clone(), epoch)) {
             return Some(*here);
         }
-        let open = self.state.services.get(service)?.open.as_ref()?;
+        let open = self.state.services().get(service)?.open()?;
         let is_simulated = self
             .switches
             .iter()
@@ -539,18 +544,4 @@ impl PolicyRun {
     fn note(&mut self, stamp: Stamp, text: &str) {
         self.notes.push(format!("at entry {}: {text}", stamp.index));
     }
-}
-
-/// Keeps what a run decided `before` a gap, as long as the regions are still there.
-fn carry_over(service: &mut ServiceState, before: ServiceState) {
-    let is_gone = |region: &RegionName| service.service.region(region).is_none();
-    if before.active.as_ref().is_some_and(is_gone)
-        || before.open.as_ref().is_some_and(|open| is_gone(&open.to))
-    {
-        return;
-    }
-    service.epoch = before.epoch;
-    service.active = before.active;
-    service.open = before.open;
-    service.recent = before.recent;
 }

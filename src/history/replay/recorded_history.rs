@@ -28,7 +28,7 @@ impl AuthorisedSwitch {
         state: &State,
         service: &ServiceName,
     ) -> Option<Self> {
-        let newest = state.services.get(service)?.switches().next()?;
+        let newest = state.services().get(service)?.switches().next()?;
         (newest.authorised.index == stamp.index).then(|| Self {
             service: service.clone(),
             epoch: newest.epoch,
@@ -54,7 +54,7 @@ pub(super) struct Targets(BTreeMap<ServiceName, Vec<(Stamp, Option<RegionName>)>
 
 impl Targets {
     pub(super) fn update(&mut self, state: &State, stamp: Stamp) {
-        for (name, service) in &state.services {
+        for (name, service) in state.services() {
             let (target, course) = (service.target(), self.0.entry(name.clone()).or_default());
             if course
                 .last()
@@ -146,11 +146,11 @@ impl RecordedHistory {
             (_, None) => {}
             (Step::Checkpoint(recorded), Some(state)) => {
                 // Today's rules need not lead to every detail of an earlier release's state.
-                let is_comparable = !state.is_provisional && !recorded.is_provisional;
+                let is_comparable = !state.is_provisional() && !recorded.is_provisional();
                 if is_comparable && *recorded != *state {
-                    self.diverged.push(recorded.position.index);
+                    self.diverged.push(recorded.position().index);
                 }
-                self.has_earlier_rules |= recorded.is_provisional;
+                self.has_earlier_rules |= recorded.is_provisional();
                 *state = *recorded;
             }
             (
@@ -194,12 +194,12 @@ impl RecordedHistory {
         if let Some(gap) = self.gaps.last_mut().filter(|gap| gap.until_index.is_none()) {
             (gap.until_index, gap.until_wall_ms) = (Some(stamp.index), Some(wall));
         }
-        self.has_earlier_rules |= state.is_provisional;
+        self.has_earlier_rules |= state.is_provisional();
         self.first.get_or_insert(stamp);
         self.last = Some(stamp);
         self.terms.extend(Some(stamp.term).filter(|term| *term > 0));
-        for (name, service) in &state.services {
-            self.services.insert(name.clone(), service.service.clone());
+        for (name, service) in state.services() {
+            self.services.insert(name.clone(), service.config().clone());
         }
         self.targets.update(&state, stamp);
         self.state = Some(state);
@@ -220,24 +220,30 @@ impl RecordedHistory {
                 self.note_switch(stamp, &service.name);
                 self.services.insert(service.name.clone(), *service);
             }
-            (Action::Written { service, epoch, .. }, Response::Done) => {
-                if let Some(recorded) = self.find(&service, epoch) {
-                    recorded.written = Some(stamp);
-                }
-            }
-            (Action::Observed { service, epoch, .. }, Response::Done) => {
-                if let Some(recorded) = self.find(&service, epoch) {
-                    recorded.observed = Some(stamp);
-                }
-            }
+            (
+                Action::Delivery { service, epoch, .. }
+                | Action::Written { service, epoch, .. }
+                | Action::Observed { service, epoch, .. },
+                Response::Done,
+            ) => self.note_delivery(&service, epoch),
             _ => {}
         }
     }
 
-    fn find(&mut self, service: &ServiceName, epoch: Epoch) -> Option<&mut RecordedSwitch> {
+    /// Notes how far a switch has come.
+    fn note_delivery(&mut self, service: &ServiceName, epoch: Epoch) {
+        let state = self
+            .state
+            .as_ref()
+            .and_then(|state| state.services().get(service));
+        let switch = state.and_then(|state| state.switches().find(|switch| switch.epoch == epoch));
         let mut newest_first = self.switches.iter_mut().rev();
-        newest_first
-            .find(|recorded| recorded.switch.service == *service && recorded.switch.epoch == epoch)
+        let recorded = newest_first
+            .find(|recorded| recorded.switch.service == *service && recorded.switch.epoch == epoch);
+        if let (Some(switch), Some(recorded)) = (switch, recorded) {
+            recorded.written = switch.written;
+            recorded.observed = switch.observed;
+        }
     }
 
     /// Notes the switch that the entry may have opened.

@@ -124,7 +124,7 @@ impl Sequencer {
     }
 
     fn push_state(&mut self, wall: u64, state: Box<State>, take: &mut dyn FnMut(Step)) {
-        let position = state.position;
+        let position = state.position();
         match self.last {
             Some(last) if position.index < last.index => return,
             Some(last) if position == last && !self.in_gap => take(Step::Checkpoint(state)),

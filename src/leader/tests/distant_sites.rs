@@ -66,7 +66,7 @@ async fn a_read_that_ends_just_after_the_lease_leads_to_no_write() {
     let mut world = World::switching(u32::MAX, Fault::Before);
     Arc::get_mut(&mut world.provider).unwrap().read_takes = LEASE + lease::LONGEST_GAP / 2;
     world.log.later.lock().unwrap().0 = Later::Silence;
-    timeout(LEASE * 10, world.lead(|app| app.open.is_none()))
+    timeout(LEASE * 10, world.lead(|app| app.open().is_none()))
         .await
         .expect_err("the switch stays open");
     assert_eq!(world.writes(), []);
@@ -99,7 +99,9 @@ async fn a_freeze_that_arrives_with_the_read_withdraws_the_failover() {
     let operator = async {
         sleep(LEASE / 4).await;
         assert_eq!(
-            world.log.with_state(|state| state.services["app"].epoch),
+            world
+                .log
+                .with_state(|state| state.services()["app"].epoch()),
             Epoch(2)
         );
         // The read is answered, but the leader has not run since.
@@ -112,6 +114,6 @@ async fn a_freeze_that_arrives_with_the_read_withdraws_the_failover() {
             },
         });
     };
-    tokio::join!(biased; operator, world.lead(|app| app.open.is_none() && app.epoch > Epoch(1)));
+    tokio::join!(biased; operator, world.lead(|app| app.open().is_none() && app.epoch() > Epoch(1)));
     assert_eq!(world.writes(), [(3, rrset(0))]);
 }

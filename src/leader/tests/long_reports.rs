@@ -1,5 +1,7 @@
 //! Long reports do not share a log entry, and one that is too long for any does not end the leader's work.
 
+use futures::future::join_all;
+
 use super::*;
 use crate::core::{EndpointId, Outcome, Report, Run};
 

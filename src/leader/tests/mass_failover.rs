@@ -106,13 +106,12 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
     let mut applied = log.applied();
     let is_moved = |service: &ServiceState| {
         service
-            .active
-            .as_ref()
+            .serving()
             .is_some_and(|region| region.as_str() == "us")
     };
     tokio::select! {
         () = Leader::run(slow_log, context, cluster.term, &mut tenure, local_leader, cancel) => panic!("it leads no more"),
-        _ = applied.wait_for(|_| log.with_state(|state| state.services.values().all(is_moved))) => {}
+        _ = applied.wait_for(|_| log.with_state(|state| state.services().values().all(is_moved))) => {}
     }
     // Confirm the leader, commit the intent, confirm for the write, confirm for reading it back, commit two results.
     assert_eq!(began.elapsed().as_millis() / ROUND.as_millis(), 6);

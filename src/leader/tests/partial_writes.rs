@@ -24,7 +24,7 @@ fn world(found: Reading, writes_atomically: bool) -> World {
 async fn a_successor_completes_a_partial_write() {
     for epoch in [1, 2] {
         let world = world(between(FenceReading::Present(fence("prod", epoch))), false);
-        world.lead(|app| app.open.is_none()).await;
+        world.lead(|app| app.open().is_none()).await;
         assert_eq!(world.writes(), [(2, rrset(1))], "found under epoch {epoch}");
     }
 }
@@ -49,7 +49,7 @@ async fn a_mixture_that_our_writes_cannot_leave_is_a_conflict() {
     ] {
         let world = world(found, writes_atomically);
         let held = |app: &ServiceState| {
-            app.stalled
+            app.error()
                 .as_ref()
                 .is_some_and(|why| why.to_string().contains("are not the values of one region"))
         };
@@ -68,7 +68,7 @@ async fn a_step_that_comes_late_is_undone() {
         },
         false,
     );
-    world.lead(|app| app.open.is_none()).await;
+    world.lead(|app| app.open().is_none()).await;
     *world.provider.record.lock().unwrap() = between(FenceReading::Present(fence("prod", 2)));
     let provider = world.provider.clone();
     world
@@ -83,7 +83,7 @@ async fn a_provider_that_restarts_and_forgets_is_written_again() {
     for forgets in [true, false] {
         let mut world = World::switching(u32::MAX, Fault::Before);
         Arc::get_mut(&mut world.provider).unwrap().forgets = forgets;
-        world.lead(|app| app.open.is_none()).await;
+        world.lead(|app| app.open().is_none()).await;
         let restarted = Reading {
             rrset: Some(rrset(0)),
             fence: FenceReading::Absent,
@@ -92,7 +92,7 @@ async fn a_provider_that_restarts_and_forgets_is_written_again() {
         let provider = world.provider.clone();
         let is_written = move || *provider.record.lock().unwrap() != restarted;
         world
-            .lead(move |app| app.drift.is_some() || is_written())
+            .lead(move |app| app.drift().is_some() || is_written())
             .await;
         let expected = if forgets {
             vec![(2, rrset(1)); 2]

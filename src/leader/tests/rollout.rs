@@ -61,7 +61,7 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         by,
         confirmed: String::new(),
     });
-    world.lead(|app| app.active.is_some()).await;
+    world.lead(|app| app.serving().is_some()).await;
     let run = |endpoint| Run {
         endpoint: EndpointId(endpoint),
         number: 1,
@@ -120,7 +120,7 @@ async fn errors_at_25_percent_return_all_traffic_within_two_intervals() {
     };
     world
         .lead_in(context, |app| {
-            app.open.is_none() && app.running_rollout().is_none()
+            app.open().is_none() && app.running_rollout().is_none()
         })
         .await;
     let texts: Vec<_> = world
@@ -150,16 +150,18 @@ async fn errors_at_25_percent_return_all_traffic_within_two_intervals() {
 async fn who_gives_the_old_region_everything_back_ends_the_rollout() {
     let world = rolling(vec![], Duration::from_mins(30)).await;
     world
-        .lead(|app| app.open.is_none() && app.share.is_some())
+        .lead(|app| app.open().is_none() && app.share().is_some())
         .await;
     world.provider.record.lock().unwrap().rrset = Some(rrset(0));
     world
-        .lead(|app| app.open.is_none() && app.running_rollout().is_none())
+        .lead(|app| app.open().is_none() && app.running_rollout().is_none())
         .await;
     assert_eq!(world.writes().last(), Some(&(3, rrset(0))));
-    let app = world.log.with_state(|state| state.services["app"].clone());
+    let app = world
+        .log
+        .with_state(|state| state.services()["app"].clone());
     assert_eq!(
-        (app.switches().next().map(|last| &last.cause), &app.share),
-        (Some(&Cause::Outside), &None)
+        (app.switches().next().map(|last| &last.cause), app.share()),
+        (Some(&Cause::Outside), None)
     );
 }

@@ -60,12 +60,12 @@ async fn every_call_of_the_leader_names_the_service() {
     // Adopted and written, then corrected by the reconciliation.
     let world = World::new(Some(0), FenceReading::Absent, u32::MAX, Fault::Before);
     world
-        .lead_with(named(&world), |app| app.active.is_some())
+        .lead_with(named(&world), |app| app.serving().is_some())
         .await;
     assert_eq!(world.writes(), [(1, rrset(0))]);
     let world = World::switching(u32::MAX, Fault::Before);
     world
-        .lead_with(named(&world), |app| app.open.is_none())
+        .lead_with(named(&world), |app| app.open().is_none())
         .await;
     let older = Reading {
         rrset: Some(rrset(0)),

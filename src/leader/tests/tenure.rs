@@ -50,7 +50,7 @@ async fn send_report(world: &World, tenure: &mut Option<Arc<Tenure>>, seq: u64) 
 }
 
 fn log_time(world: &World) -> LogTime {
-    world.log.with_state(|state| state.log_time)
+    world.log.with_state(|state| state.log_time())
 }
 
 /// Invariant 4: an opinion expires by time that passes, also while the leader is without a quorum.
@@ -92,7 +92,7 @@ async fn a_report_that_waits_for_the_one_before_it_ages() {
     .await;
     let age = world
         .log
-        .with_state(|state| state.log_time.since(state.observations[&1].received_at));
+        .with_state(|state| state.log_time().since(state.observations()[&1].received_at));
     assert_eq!(
         age, waits,
         "it came in when the first had waited for a while"

@@ -7,9 +7,9 @@ use crate::core::DriftPolicy;
 async fn receipt_after(fates: &[Option<WriteFate>]) -> (String, World) {
     let world = World::switching(u32::MAX, Fault::Before);
     world.provider.fates.lock().unwrap().extend(fates);
-    world.lead(|app| app.open.is_none()).await;
+    world.lead(|app| app.open().is_none()).await;
     let receipts = world.log.with_state(|state| {
-        let switch = state.services["app"].switches().next().unwrap();
+        let switch = state.services()["app"].switches().next().unwrap();
         assert_eq!(
             (switch.epoch, switch.status()),
             (Epoch(2), SwitchStatus::Observed)
@@ -73,8 +73,8 @@ async fn a_write_that_succeeds_at_the_last_attempt_does_not_stall_the_switch() {
     world
         .lead(move |app| {
             let mut seen = seen.lock().unwrap();
-            *seen = seen.take().or_else(|| app.stalled.clone());
-            app.open.is_none()
+            *seen = seen.take().or_else(|| app.error().clone());
+            app.open().is_none()
         })
         .await;
     assert_eq!(*stalled.lock().unwrap(), None);
@@ -89,9 +89,9 @@ async fn a_record_that_was_written_before_the_first_reading_has_no_receipt() {
         rrset: Some(rrset(1)),
         fence: FenceReading::Present(fence("prod", 2)),
     };
-    world.lead(|app| app.open.is_none()).await;
+    world.lead(|app| app.open().is_none()).await;
     let receipts = world.log.with_state(|state| {
-        state.services["app"]
+        state.services()["app"]
             .switches()
             .next()
             .unwrap()
@@ -126,9 +126,9 @@ async fn a_write_that_was_given_up_with_its_lease_is_in_the_evidence() {
         world.log.later.lock().unwrap().0 = Later::Same;
         std::future::pending::<()>().await;
     };
-    tokio::select! { () = world.lead(|app| app.open.is_none()) => {}, () = confirmed_again => {} }
+    tokio::select! { () = world.lead(|app| app.open().is_none()) => {}, () = confirmed_again => {} }
     let receipts = world.log.with_state(|state| {
-        state.services["app"]
+        state.services()["app"]
             .switches()
             .next()
             .unwrap()
@@ -171,7 +171,7 @@ async fn a_write_that_was_not_confirmed_waits_for_no_other_provider() {
     let (world, other) = (world(), world().provider);
     let mut app = world
         .log
-        .with_state(|state| state.services["app"].service.clone());
+        .with_state(|state| state.services()["app"].config().clone());
     let record = Record {
         provider: "other".parse().unwrap(),
         ..app.records[0].clone()
@@ -222,13 +222,13 @@ async fn a_stalled_switch_follows_a_new_policy() {
             .wait_for(|_| {
                 world
                     .log
-                    .with_state(|state| state.services["app"].stalled.is_some())
+                    .with_state(|state| state.services()["app"].error().is_some())
             })
             .await
             .unwrap();
         let mut app = world
             .log
-            .with_state(|state| state.services["app"].service.clone());
+            .with_state(|state| state.services()["app"].config().clone());
         app.policy.drift = DriftPolicy::Correct;
         let (source, by, confirmed) = (String::new(), String::new(), String::new());
         assert_eq!(
@@ -241,6 +241,6 @@ async fn a_stalled_switch_follows_a_new_policy() {
             Response::Done
         );
     };
-    tokio::join!(world.lead(|app| app.open.is_none()), operator);
+    tokio::join!(world.lead(|app| app.open().is_none()), operator);
     assert_eq!(world.writes(), [(2, rrset(1))]);
 }

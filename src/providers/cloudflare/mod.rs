@@ -30,7 +30,9 @@ mod permissions;
 pub mod pools;
 mod zones;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join;
@@ -42,7 +44,7 @@ use super::http::{BaseUrl, CallKind};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
 };
-use crate::core::{DomainName, Record, RrSet, excerpt};
+use crate::core::{DomainName, Record, RecordType, RrSet, excerpt};
 use crate::secret::Secret;
 use client::{CallError, Client};
 use entry::{Batch, Entry};
@@ -76,6 +78,8 @@ impl CloudflareConfig {
 pub struct Cloudflare {
     client: Client,
     zones: Zones,
+    /// The records that were proxied when they were last read.
+    proxied: Mutex<BTreeSet<Record>>,
 }
 
 /// A record and its fence, with Cloudflare's ids.
@@ -104,6 +108,7 @@ impl Cloudflare {
         Ok(Self {
             client,
             zones: Zones::new(&config.zone_ids),
+            proxied: Mutex::default(),
         })
     }
 
@@ -134,6 +139,10 @@ impl Cloudflare {
             .collect())
     }
 
+    fn proxied(&self) -> MutexGuard<'_, BTreeSet<Record>> {
+        self.proxied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn find(&self, record: &Record) -> Result<CurrentRecords> {
         require_dns(record)?;
         let zone = self.zones.id(&self.client, &record.zone).await?;
@@ -144,6 +153,11 @@ impl Cloudflare {
         );
         let (entries, fence_entries) = both.await;
         let (entries, fence_entries) = (entries?, fence_entries?);
+        if entries.iter().any(Entry::proxied) {
+            self.proxied().insert(record.clone());
+        } else {
+            self.proxied().remove(record);
+        }
         let rrset = entry::rrset(record, &entries)
             .map_err(|error| ProviderError::unwritable(record, &error))?;
         let reading = Reading {
@@ -178,6 +192,12 @@ impl Provider for Cloudflare {
             ttl: entry::publishable_ttl(wanted.ttl),
             values: wanted.values.clone(),
         }
+    }
+
+    fn publishes_values(&self, record: &Record) -> bool {
+        // Cloudflare answers a CNAME at the apex with its target's addresses, and a proxied record with its own.
+        let is_flattened = record.rtype == RecordType::Cname && record.name == record.zone;
+        !is_flattened && !self.proxied().contains(record)
     }
 
     async fn read(&self, record: &Record) -> Result<Reading> {

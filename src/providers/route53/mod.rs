@@ -328,6 +328,11 @@ impl Provider for Route53 {
     }
 
     /// With a set identifier, the operator manages the weights.
+    fn publishes_values(&self, _: &Record) -> bool {
+        // A routing policy chooses among several sets, and the others are not Quorate's.
+        self.config.set_identifier.is_none()
+    }
+
     fn supports_weights(&self, record: &Record) -> bool {
         record.rtype.is_in_dns() && self.config.set_identifier.is_none()
     }

@@ -127,7 +127,7 @@ pub fn converted_heads(state: &impl Serialize) -> Vec<Option<Hash>> {
         .convert()
         .unwrap();
     converted
-        .services
+        .services()
         .values()
         .map(crate::core::ServiceState::head)
         .collect()

@@ -111,8 +111,8 @@ fn some_evidence() -> Vec<Vec<u8>> {
     let exported = crate::history::evidence::ExportInfo {
         cluster: "prod".parse().expect("a name"),
         node: 1,
-        applied_index: state.position.index,
-        term: state.position.term,
+        applied_index: state.position().index,
+        term: state.position().term,
         wall_ms: 7,
         program: "1.0.0".to_owned(),
     };

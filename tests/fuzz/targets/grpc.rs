@@ -135,7 +135,7 @@ fn requests() -> Vec<Vec<u8>> {
 
 /// Everything that the API says of a service.
 pub(crate) fn service_answers(state: &State, service: &ServiceState) -> Vec<Vec<u8>> {
-    let name = &service.service.name;
+    let name = &service.config().name;
     let explained = state
         .explain(name, None)
         .map(|of| convert::explanation(state, service, of));
@@ -192,7 +192,7 @@ pub(crate) fn answers() -> Vec<Vec<u8>> {
     ];
     let details = details.iter().map(|status| with_kind(4, status.details()));
     let answers = state
-        .services
+        .services()
         .get(&name)
         .map(|service| service_answers(&state, service))
         .unwrap_or_default();

@@ -29,7 +29,7 @@ fn empty_state() -> State {
 /// Lists of commands in CBOR. An empty list is an election.
 fn apply(mut input: &[u8]) {
     let mut state = empty_state();
-    let mut at = state.position;
+    let mut at = state.position();
     while let Ok(commands) = ciborium::from_reader::<Vec<Command>, _>(&mut input) {
         if commands.is_empty() {
             at = Position {
@@ -55,10 +55,10 @@ fn apply(mut input: &[u8]) {
 /// Runs all queries that a node makes.
 pub(crate) fn query_everything(state: &State) {
     let _ = (state.due(), state.catalogue());
-    for (name, service) in &state.services {
+    for (name, service) in state.services() {
         let _ = (state.explain(name, None), service.switches().count());
         let _ = crate::api::grpc::fuzz::service_answers(state, service);
-        for region in &service.service.regions {
+        for region in &service.config().regions {
             let _ = (
                 state.tally(service, &region.name),
                 service.answers(&region.name),
@@ -267,7 +267,7 @@ pub(crate) fn sample_state() -> (State, ServiceName) {
         );
     }
     let name = state
-        .services
+        .services()
         .keys()
         .next()
         .cloned()

@@ -21,7 +21,7 @@ impl Invariant for Blindness {
         let Some((intent, epoch)) = automatic(entry) else {
             return Ok(());
         };
-        let Some(open) = &view.state().services[&intent.service].open else {
+        let Some(open) = view.state().services()[&intent.service].open() else {
             return Ok(());
         };
         let votes = open

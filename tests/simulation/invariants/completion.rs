@@ -10,12 +10,12 @@ impl Invariant for Completion {
     }
 
     fn at_rest(&mut self, view: &View<'_>) -> CheckResult {
-        for (name, service) in &view.state().services {
-            if let Some(open) = &service.open {
+        for (name, service) in view.state().services() {
+            if let Some(open) = service.open() {
                 return Err(format!(
                     "{name}: the switch of epoch {} is not finished: {}",
                     open.epoch,
-                    service.stalled.clone().unwrap_or("no reason known".into())
+                    service.error().clone().unwrap_or("no reason known".into())
                 ));
             }
         }

@@ -24,15 +24,15 @@ impl Invariant for Epochs {
                 return Err(format!("{service}: epoch {epoch} follows {last}"));
             }
         }
-        for (name, service) in &view.state().services {
+        for (name, service) in view.state().services() {
             let last = self.0.get(name).copied().unwrap_or_default();
-            if service.epoch != last {
+            if service.epoch() != last {
                 return Err(format!(
                     "{name}: the state has epoch {}, but {last} was authorised last",
-                    service.epoch
+                    service.epoch()
                 ));
             }
-            if service.open.as_ref().is_some_and(|open| open.epoch != last) {
+            if service.open().is_some_and(|open| open.epoch != last) {
                 return Err(format!(
                     "{name}: the open switch is not that of the last epoch, {last}"
                 ));

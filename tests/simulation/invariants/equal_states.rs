@@ -15,7 +15,7 @@ impl Invariant for EqualStates {
         if !self.0.is_multiple_of(100) {
             return Ok(());
         }
-        let at = view.state().position;
+        let at = view.state().position();
         let nodes: Vec<_> = view
             .disks
             .iter()

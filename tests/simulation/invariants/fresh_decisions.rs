@@ -34,10 +34,10 @@ impl Invariant for FreshDecisions {
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         if let Some((intent, epoch)) = automatic(entry).filter(|(intent, _)| intent.cause == Cause::Failover)
-            && let service = &view.state().services[&intent.service]
+            && let service = &view.state().services()[&intent.service]
             // One that only stops a move to a region that died leads back to where the traffic still is.
-            && service.active.as_ref() != Some(&intent.to)
-            && let Some(from) = service.open.as_ref().and_then(|open| open.from.clone())
+            && service.serving() != Some(&intent.to)
+            && let Some(from) = service.open().and_then(|open| open.from.clone())
         {
             let failover = Failover {
                 epoch,
@@ -48,10 +48,10 @@ impl Invariant for FreshDecisions {
             self.failovers.insert(intent.service.clone(), failover);
         }
         for (name, failover) in &mut self.failovers {
-            let Some(service) = view.state().services.get(name) else {
+            let Some(service) = view.state().services().get(name) else {
                 continue;
             };
-            let is_frozen = service.frozen.is_some() || view.state().freeze.is_some();
+            let is_frozen = service.frozen().is_some() || view.state().freeze().is_some();
             if service.verdict(&failover.from) == Verdict::Up || is_frozen {
                 failover.obsolete_since.get_or_insert(view.now);
             } else {
@@ -62,7 +62,7 @@ impl Invariant for FreshDecisions {
     }
 
     fn on_write(&mut self, view: &View<'_>, write: &ArrivedWrite) -> CheckResult {
-        let (epoch, term) = (write.change.fence.epoch, view.state().position.term);
+        let (epoch, term) = (write.change.fence.epoch, view.state().position().term);
         for (name, failover) in self.failovers.iter().filter(|_| write.is_first) {
             let is_its_write = write
                 .change

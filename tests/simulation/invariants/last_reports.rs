@@ -17,7 +17,7 @@ pub struct LastReports {
 impl LastReports {
     pub fn record(&mut self, view: &View<'_>, entry: &AppliedEntry) {
         if let Some(Action::Reports(reports)) = &entry.action {
-            let at = (entry.position.term, view.state().log_time);
+            let at = (entry.position.term, view.state().log_time());
             self.reports
                 .extend(reports.iter().map(|report| (report.node, at)));
         }
@@ -26,7 +26,7 @@ impl LastReports {
     /// Whether the node's last report is of the same term as this entry and has not expired.
     pub fn is_fresh(&self, view: &View<'_>, entry: &AppliedEntry, node: NodeId) -> bool {
         let is_fresh = |(term, at): &(u64, LogTime)| {
-            *term == entry.position.term && view.state().log_time <= at.after(OPINION_TTL)
+            *term == entry.position.term && view.state().log_time() <= at.after(OPINION_TTL)
         };
         self.reports.get(&node).is_some_and(is_fresh)
     }

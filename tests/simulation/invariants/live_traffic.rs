@@ -71,8 +71,8 @@ impl Invariant for LiveTraffic {
     }
 
     fn on_tick(&mut self, view: &View<'_>) -> CheckResult {
-        for (name, service) in &view.state().services {
-            let floor = floor(service.service.policy.fall);
+        for (name, service) in view.state().services() {
+            let floor = floor(service.config().policy.fall);
             let Some((dead, alive)) = dead_and_alive(view, service) else {
                 let ended = self
                     .outages
@@ -118,7 +118,7 @@ impl Invariant for LiveTraffic {
 
 /// The region that the service's record answers, if it works for no site, and another one that works for all sites.
 fn dead_and_alive(view: &View<'_>, service: &ServiceState) -> Option<(usize, usize)> {
-    let current = view.world.read(service.service.records.first()?).rrset?;
+    let current = view.world.read(service.config().records.first()?).rrset?;
     // A share of the traffic on a dead region counts as much as all of it.
     let has_address = |rrset: &RrSet, address: &str| {
         rrset
@@ -130,7 +130,7 @@ fn dead_and_alive(view: &View<'_>, service: &ServiceState) -> Option<(usize, usi
     let is_up = |region| {
         move |node: &u64| {
             view.truth
-                .is_up(*node, service.service.name.as_str(), region)
+                .is_up(*node, service.config().name.as_str(), region)
         }
     };
     let is_dead =
@@ -158,7 +158,7 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
     if let Some(fault) = view.truth.provider_fault() {
         return Some(fault.kind());
     }
-    if service.frozen.is_some() || view.state().freeze.is_some() {
+    if service.frozen().is_some() || view.state().freeze().is_some() {
         return Some("a person froze the service");
     }
     if view.world.has_foreign_values(service) {
@@ -170,7 +170,7 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
             matches!(switch.cause, Cause::Restore { .. }) && switch.authorised.at >= since
         })
     };
-    if service.drift.is_some() && down_since.is_some_and(was_restored) {
+    if service.drift().is_some() && down_since.is_some_and(was_restored) {
         return Some("the record was reset a second time");
     }
     let leader = view
@@ -184,12 +184,12 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
         .has_fault(|fault| matches!(fault, Fault::WrongKey(node) if Some(*node) == leader));
     let mut handovers = view
         .state()
-        .audit
+        .audit()
         .entries
         .iter()
         .filter(|entry| entry.by == Actor::cluster());
     if is_refused
-        && handovers.any(|entry| view.state().log_time < entry.at.at.after(HANDOVER_INTERVAL))
+        && handovers.any(|entry| view.state().log_time() < entry.at.at.after(HANDOVER_INTERVAL))
     {
         return Some("a leader handed over less than 30 s ago");
     }
@@ -197,7 +197,7 @@ fn excuse(view: &View<'_>, service: &ServiceState, dead: usize) -> Option<&'stat
 }
 
 fn is_held_by_steady(view: &View<'_>, service: &ServiceState, dead: usize, alive: usize) -> bool {
-    let (now, steady) = (view.state().log_time, service.service.policy.steady);
+    let (now, steady) = (view.state().log_time(), service.config().policy.steady);
     let (Some(down_since), Some(up_since)) = (
         service.down_since(&name(dead)),
         service.up_since(&name(alive)),
@@ -206,7 +206,7 @@ fn is_held_by_steady(view: &View<'_>, service: &ServiceState, dead: usize, alive
     };
     service.target() == Some(&name(dead))
         && service
-            .recent
+            .recent()
             .failover_at(now, steady, up_since, down_since)
             > now
 }

@@ -149,7 +149,7 @@ pub fn opened<'a>(view: &'a View<'_>, entry: &'a AppliedEntry) -> Option<(&'a Se
     let Action::ApplyService { service, .. } = entry.action.as_ref()?.inner() else {
         return None;
     };
-    let open = view.state().services.get(&service.name)?.open.as_ref()?;
+    let open = view.state().services().get(&service.name)?.open()?;
     (open.authorised.index == entry.position.index).then_some((&service.name, open.epoch))
 }
 

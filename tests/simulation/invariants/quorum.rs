@@ -28,8 +28,8 @@ impl Invariant for Quorum {
         let Some((intent, epoch)) = automatic(entry) else {
             return Ok(());
         };
-        let service = &view.state().services[&intent.service];
-        let Some(open) = &service.open else {
+        let service = &view.state().services()[&intent.service];
+        let Some(open) = service.open() else {
             return Err(format!(
                 "epoch {epoch} was authorised, but its switch is not open"
             ));

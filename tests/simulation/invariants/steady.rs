@@ -46,9 +46,8 @@ impl Invariant for Steady {
             ));
         }
         if intent.cause == Cause::Failover
-            && let Some(from) = view.state().services[service]
-                .open
-                .as_ref()
+            && let Some(from) = view.state().services()[service]
+                .open()
                 .and_then(|open| open.from.clone())
         {
             self.left.insert((service.clone(), from), now);

@@ -42,7 +42,7 @@ impl Invariant for Superseded {
         else {
             return Ok(());
         };
-        let service = &view.state().services[&intent.service];
+        let service = &view.state().services()[&intent.service];
         for (record, _) in service.answers(&intent.to) {
             if let FenceReading::Present(fence) = view.world.read(&record).fence
                 && fence.epoch.next() < epoch
@@ -57,11 +57,11 @@ impl Invariant for Superseded {
     }
 
     fn at_rest(&mut self, view: &View<'_>) -> CheckResult {
-        for (name, service) in &view.state().services {
-            let Some(active) = &service.active else {
+        for (name, service) in view.state().services() {
+            let Some(active) = service.serving() else {
                 continue;
             };
-            for (record, rrset) in service.divided_answers(active, service.share.as_ref()) {
+            for (record, rrset) in service.divided_answers(active, service.share()) {
                 let current = view.world.read(&record);
                 if current.rrset.as_ref() != Some(&rrset) {
                     let current = current

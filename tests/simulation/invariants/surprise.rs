@@ -25,7 +25,7 @@ impl Invariant for Surprise {
             }) if confirmed.is_empty() => Some(&service.name),
             _ => None,
         };
-        for (name, service) in &view.state().services {
+        for (name, service) in view.state().services() {
             let Some(target) = service.target() else {
                 continue;
             };

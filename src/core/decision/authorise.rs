@@ -1,0 +1,312 @@
+//! How a proposal becomes a decision, and what changes when that takes effect.
+//!
+//! Every node checks the leader's proposal again here: the log itself refuses a leader that is wrong or late.
+
+use std::time::Duration;
+
+use crate::decision::cause::{Author, Cause, Destination};
+use crate::decision::evidence::Evidence;
+use crate::decision::lease::JobLease;
+use crate::decision::placement::Placement;
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::{Intent, Stamp, Switch};
+use crate::health::verdict::Verdict;
+use crate::model::names::{Epoch, LogTime, RegionName, ServiceName, millis};
+use crate::sabotage::Sabotage;
+use crate::state::command::Freeze;
+use crate::state::refusal::Refusal;
+use crate::state::{ServiceState, State};
+
+/// The first report of delivery begins the wait for the lease. If none has come after this time, an entry of its own does.
+const FIRST_REPORT_PATIENCE: Duration = Duration::from_millis(500);
+
+impl State {
+    pub(crate) fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Epoch, Refusal> {
+        let switch = self.check_intent(stamp, intent)?;
+        let counts_as_flapping = switch.cause.is_automatic() && !self.has_test_rule();
+        let wall = self.wall;
+
+        let service = self.service_mut(&intent.service)?;
+        service.recent.record(stamp.at, counts_as_flapping);
+        if switch.cause.powers().author == Author::Person {
+            service.obey_person(&switch);
+        }
+        service.continue_rollout(&switch);
+        service.continue_practice(&switch, wall);
+        service.decide(switch);
+        Ok(intent.epoch)
+    }
+
+    /// Tests need one rule that differs between two versions of the cluster.
+    fn has_test_rule(&self) -> bool {
+        cfg!(feature = "testing") && self.version.number > 0
+    }
+
+    /// The switch that an intent asks for, unless something forbids it.
+    fn check_intent(&self, stamp: Stamp, intent: &Intent) -> Result<Switch, Refusal> {
+        let service = self.known_service(&intent.service)?;
+        let author = intent.cause.powers().author;
+        if service.config.observe_only && !matches!(author, Author::Policy | Author::Records) {
+            return Err(Refusal::ObserveOnly(intent.service.clone()));
+        }
+        if Sabotage::OpenSwitchBlocks.active() && service.open.is_some() && author == Author::Person
+        {
+            return Err(Refusal::SwitchOpen(service.epoch));
+        }
+        check_epoch(service, intent)?;
+
+        // The details of a rollout's switch are those of the moment at which it is applied.
+        let planned = self.planned_intent(service, intent)?;
+        let intent = planned.as_ref().unwrap_or(intent);
+        let placement = self.place(service, intent)?;
+
+        let rules = self.check_rules(intent);
+        if let Some(result) = rules.iter().find(|result| !result.permits()) {
+            return Err(Refusal::Rule {
+                rule: result.rule,
+                detail: result.detail.clone(),
+            });
+        }
+        let evidence = Evidence {
+            lost_writes: self.lost_writes(service, intent),
+            ..self.evidence(service, rules)
+        };
+        let from = service.target().cloned();
+        Ok(Switch::new(
+            intent.epoch,
+            from,
+            placement,
+            intent.cause.clone(),
+            stamp,
+            evidence,
+        ))
+    }
+
+    /// What the rollout asks for now, if `intent` claims to be that.
+    fn planned_intent(
+        &self,
+        service: &ServiceState,
+        intent: &Intent,
+    ) -> Result<Option<Intent>, Refusal> {
+        if intent.cause.powers().destination != Destination::Planned {
+            return Ok(None);
+        }
+        match self.rollout_intent(service) {
+            Some(due) if due.to == intent.to && due.cause.word() == intent.cause.word() => {
+                Ok(Some(due))
+            }
+            _ => Err(Refusal::NoRollout(intent.service.clone())),
+        }
+    }
+
+    /// The placement of an intent, if its cause may lead there.
+    fn place(&self, service: &ServiceState, intent: &Intent) -> Result<Placement, Refusal> {
+        let to = &intent.to;
+        let destination = intent.cause.powers().destination;
+
+        // An abort has its own words for a region that is missing.
+        if destination != Destination::Back && service.config.region(to).is_none() {
+            return Err(Refusal::NoRegion {
+                service: intent.service.clone(),
+                region: to.clone(),
+            });
+        }
+        if let Cause::Restore { changed_to } = &intent.cause
+            && service.was_restored(changed_to)
+        {
+            return Err(Refusal::Restored(changed_to.clone()));
+        }
+
+        let whole = Placement::whole(to);
+        let is_primary = service.target() == Some(to);
+        let no_way_back = Refusal::NothingToGoBackTo(service.epoch);
+        match destination {
+            Destination::First | Destination::Other | Destination::Preferred if is_primary => {
+                Err(service.refuse_target(to))
+            }
+            Destination::First if service.placement.is_some() => Err(Refusal::Adopted),
+            Destination::Preferred if !service.prefers(to) => Err(Refusal::Rule {
+                rule: Rule::Failback,
+                detail: Sentence::NotPreferred(to.clone()),
+            }),
+            Destination::First | Destination::Other | Destination::Preferred | Destination::Any => {
+                Ok(whole)
+            }
+
+            Destination::Same if is_primary => Ok(whole),
+            Destination::Same => Err(no_way_back),
+            Destination::Revised => Err(Refusal::NotOpen(intent.epoch)),
+
+            Destination::Answered if service.placement.as_ref() == Some(&whole) => {
+                Err(service.refuse_target(to))
+            }
+            Destination::Answered if !service.is_live(to) && !service.is_only_observed() => {
+                Err(Refusal::Rule {
+                    rule: Rule::CandidateUp,
+                    detail: Sentence::SitesUp(to.clone(), self.tally(service, to)),
+                })
+            }
+            Destination::Answered => Ok(whole),
+
+            Destination::Planned => Ok(service.planned_placement(intent)),
+            Destination::Back if service.abort_target()? == *to => Ok(whole),
+            Destination::Back => Err(no_way_back),
+            Destination::Unmoved => match self.withdrawn_placement(service) {
+                Some(placement) if placement.primary == *to => Ok(placement),
+                Some(_) => Err(no_way_back),
+                None if service.open.is_some() => Err(Refusal::SwitchOpen(service.epoch)),
+                None => Err(Refusal::NothingToAbort(service.epoch)),
+            },
+        }
+    }
+
+    /// The decisions whose new primary still needs an entry from which its wait for the lease counts.
+    pub fn unbegun_lease_waits(&self) -> Vec<(ServiceName, Epoch)> {
+        let is_due = |service: &&ServiceState| {
+            let has_begun = service
+                .lease
+                .as_ref()
+                .is_none_or(JobLease::has_begun_to_wait);
+            !has_begun && self.log_time >= service.recent.last.after(FIRST_REPORT_PATIENCE)
+        };
+        self.services
+            .values()
+            .filter(is_due)
+            .map(|service| (service.config.name.clone(), service.epoch))
+            .collect()
+    }
+}
+
+fn check_epoch(service: &ServiceState, intent: &Intent) -> Result<(), Refusal> {
+    let next = service.epoch.next();
+    let before = Epoch(intent.epoch.0.saturating_sub(1));
+    let follows = if intent.cause.powers().destination == Destination::First {
+        // An adoption continues from the epoch in this cluster's own fence. A forged one must not lead to a later incarnation.
+        intent.epoch >= next && before.incarnation() == service.epoch.incarnation()
+    } else {
+        intent.epoch == next
+    };
+    if follows {
+        Ok(())
+    } else {
+        Err(Refusal::Epoch {
+            expected: before,
+            current: service.epoch,
+        })
+    }
+}
+
+impl ServiceState {
+    /// What a person's switch or abort means beside its placement.
+    fn obey_person(&mut self, switch: &Switch) {
+        // After a restore, it confirms that the cluster may write this service's records.
+        self.unconfirmed = false;
+
+        // An abort that keeps the primary chooses no region.
+        let is_abort = switch.cause.powers().destination == Destination::Back;
+        if is_abort && !switch.changes_primary() {
+            return;
+        }
+
+        // A switch to a dead region froze the service. That freeze has no purpose once an operator leaves the region.
+        if switch
+            .from
+            .as_ref()
+            .is_some_and(|from| self.is_frozen_by_switch_to(from))
+        {
+            self.frozen = None;
+        }
+
+        // An operator who chooses a region that is down has a reason. A failover must not undo it at once.
+        if self.verdict(&switch.to) == Verdict::Down {
+            self.frozen = Some(Freeze {
+                by: switch.cause.by().to_owned(),
+                reason: Sentence::SwitchedToDown(switch.to.clone()),
+            });
+        }
+    }
+
+    fn is_frozen_by_switch_to(&self, region: &RegionName) -> bool {
+        let reason = Sentence::SwitchedToDown(region.clone());
+        self.frozen
+            .as_ref()
+            .is_some_and(|freeze| freeze.reason == reason)
+    }
+
+    /// Makes an authorised switch the newest decision.
+    pub(crate) fn decide(&mut self, mut switch: Switch) {
+        let stamp = switch.authorised;
+        let was_unsent = switch.cause == Cause::Withdraw && !self.is_at_dead_end();
+        self.supersede(stamp);
+        self.keep_file(&switch.evidence.file);
+        self.epoch = switch.epoch;
+
+        // In observe mode another system moves the records. The policy's own decision is only noted.
+        if self.is_only_observed() && switch.cause.is_automatic() {
+            switch.simulated = true;
+            self.archive(switch);
+            return;
+        }
+
+        if was_unsent {
+            self.delivery.mark_unsent();
+        }
+        self.take_effect(&switch, stamp.at);
+        if self.is_only_observed() {
+            switch.observed = Some(stamp);
+            self.archive(switch);
+        } else {
+            self.open = Some(switch);
+        }
+    }
+
+    /// From now on delivery, `/active` and the lease follow this decision.
+    fn take_effect(&mut self, switch: &Switch, now: LogTime) {
+        let before = self.placement.replace(switch.placement());
+        if !self.is_only_observed() {
+            self.delivery
+                .begin(&self.config.records, before, switch, now);
+        }
+
+        // The cluster before the restore may be alive, and give leases of its own.
+        if self.unconfirmed {
+            return;
+        }
+        let stopped = self.jobs_stopped_at(switch);
+        match &mut self.lease {
+            Some(lease) => lease.pass_to(&switch.to, stopped, now),
+            None => self.lease = Some(JobLease::new(&switch.to)),
+        }
+    }
+
+    /// The earliest moment at which jobs may have stopped in the region that a switch leaves.
+    fn jobs_stopped_at(&self, switch: &Switch) -> LogTime {
+        let decided = switch.authorised.at;
+        let Some(from) = &switch.from else {
+            return decided;
+        };
+        // A gate or a freeze may have held the switch for long, and the verdict took its time too.
+        self.down_since(from).map_or(decided, |down| {
+            LogTime(down.0.saturating_sub(millis(self.detection_time(from))))
+        })
+    }
+
+    /// A leader has applied the decision of `epoch`, and has proposed the entry at `now` after that.
+    pub(crate) fn begin_lease_wait(&mut self, epoch: Epoch, now: LogTime) {
+        if let Some(lease) = &mut self.lease
+            && epoch == self.epoch
+        {
+            lease.begin_wait(now);
+        }
+    }
+
+    /// The region that gets a lease for jobs if it asks at `now`.
+    pub fn lease_holder(&self, now: LogTime) -> Option<&RegionName> {
+        if Sabotage::LeaseWaitsForDns.active() && self.open.is_some() {
+            return None;
+        }
+        let lease = self.lease.as_ref()?;
+        lease.time_left(now).is_zero().then_some(lease.region())
+    }
+}

@@ -1,0 +1,125 @@
+//! What a switch rests on, and what providers and nameservers answered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decision::rules::RuleResult;
+use crate::decision::seal::Hash;
+use crate::decision::sentence::Sentence;
+use crate::health::opinion::Opinion;
+use crate::health::report::Outcome;
+use crate::health::verdict::Tally;
+use crate::model::names::{NodeId, RegionName, Site};
+
+/// Everything that a switch rests on, and the answers of provider and nameservers.
+///
+/// It is sealed when the switch ends ([`crate::decision::seal`]), so a new field must be left out while it is empty.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// The index at which the service file was applied.
+    pub revision: u64,
+    /// The voting members and their sites.
+    pub electorate: BTreeMap<NodeId, Site>,
+    /// The votes on each region.
+    pub regions: BTreeMap<RegionName, RegionEvidence>,
+    /// The answer of every rule.
+    pub rules: Vec<RuleResult>,
+    /// What the provider answered, by record.
+    pub receipts: BTreeMap<String, String>,
+    /// What each nameserver answered.
+    pub answers: Vec<NameserverLine>,
+    /// The SHA-256 of the service file.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub file: Hash,
+    /// The self-check of each voter that reported in this term.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub self_checks: BTreeMap<NodeId, SelfCheckEvidence>,
+    /// What the switch may lose: writes that may not have arrived in the new region. `None` where there is no table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_writes: Option<LagBound>,
+}
+
+/// A node's self-check when a switch was authorised.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SelfCheckEvidence {
+    pub site: Site,
+    /// Why it called itself blind.
+    pub blind: Option<String>,
+    /// Its controls, each with its error; `None` for one that worked.
+    pub controls: Vec<(String, Option<String>)>,
+    /// Its peers, and whether it reached them.
+    pub peers: BTreeMap<NodeId, bool>,
+}
+
+/// The votes on one region when a switch was authorised.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegionEvidence {
+    pub tally: Tally,
+    /// Every node's opinion and its runs.
+    pub votes: Vec<Vote>,
+}
+
+/// One node's opinion on one region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vote {
+    pub node: NodeId,
+    pub site: Site,
+    pub opinion: Opinion,
+    pub reason: Sentence,
+    /// The runs behind the opinion, at most one per probe.
+    pub runs: Vec<RunEvidence>,
+}
+
+/// A run behind a vote.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunEvidence {
+    /// The region's probe, from 0.
+    pub probe: usize,
+    /// The outcome of every observation in the run.
+    pub outcome: Outcome,
+    /// Its length when it was last reported.
+    pub count: u32,
+    /// The term in which it was logged.
+    pub term: u64,
+    /// The index of the entry that reported it last.
+    pub index: u64,
+    /// Why the last observation failed.
+    pub reason: String,
+}
+
+/// How far a replica lags behind, at most.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LagBound {
+    /// What the active region wrote within this time may not have arrived; `None` if that is not known.
+    pub bound: Option<Duration>,
+    /// What was measured, or why it is not known.
+    pub text: Sentence,
+}
+
+/// One nameserver's answer for one record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameserverLine {
+    pub record: String,
+    pub server: String,
+    /// Its answer, or why it gave none.
+    pub answer: String,
+    /// Whether the answer is what the switch wrote.
+    pub agrees: bool,
+}
+
+impl NameserverLine {
+    /// The beginning of `answer` when the nameserver gave none.
+    pub const SILENT: &str = "no usable answer: ";
+
+    /// Whether it gave no usable answer.
+    pub fn is_silent(&self) -> bool {
+        self.answer.starts_with(Self::SILENT)
+    }
+
+    /// Whether it answers something other than what the switch wrote.
+    pub fn contradicts(&self) -> bool {
+        !self.agrees && !self.is_silent()
+    }
+}

@@ -1,0 +1,176 @@
+//! Where an abort, a withdrawal, a rollout's way back and the end of a practice lead (invariant 15).
+//!
+//! Each is a new decision. Its placement follows from the present service file, the verdicts, and where traffic is according to
+//! delivery. The switch before it says nothing about that: it may never have reached a record.
+
+use crate::decision::cause::Cause;
+use crate::decision::placement::Placement;
+use crate::decision::switch::{Intent, Switch};
+use crate::health::verdict::Verdict;
+use crate::model::names::RegionName;
+use crate::rollout::plan::RolloutStatus;
+use crate::sabotage::Sabotage;
+use crate::state::refusal::Refusal;
+use crate::state::{ServiceState, State};
+
+/// Why traffic goes back.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Retreat<'a> {
+    /// A rollout or a practice is over, and this is where it began.
+    Home(&'a RegionName),
+    /// A person calls off the open switch.
+    Abort,
+    /// The leader has sent nothing, so traffic can stay exactly as it is.
+    Unsent,
+    /// The open switch leads to a region that has died since.
+    DeadEnd,
+}
+
+impl ServiceState {
+    /// The placement of a way back. It has a dead region only if no traffic moves there.
+    pub(crate) fn way_back(&self, retreat: Retreat<'_>) -> Option<Placement> {
+        let current = self.placement.as_ref()?;
+        let live = |region: &RegionName| self.is_live(region).then(|| Placement::whole(region));
+
+        if let Retreat::Home(home) = retreat {
+            let is_there = *current == Placement::whole(home);
+            if is_there || Sabotage::UndoByHistory.active() {
+                return Some(Placement::whole(home));
+            }
+            return live(home);
+        }
+        if Sabotage::UndoByHistory.active() {
+            let observed = self.switches().find(|switch| switch.observed.is_some())?;
+            return (observed.to != current.primary).then(|| Placement::whole(&observed.to));
+        }
+
+        let origin = self
+            .delivery
+            .origin()
+            .filter(|origin| origin.primary != current.primary);
+        match retreat {
+            Retreat::Home(_) | Retreat::DeadEnd => live(&origin?.primary),
+            Retreat::Abort => {
+                let nearest_first =
+                    std::iter::once(&origin?.primary).chain(self.delivery.earlier_regions());
+                let unmoved = self.unmoved(retreat).filter(|held| held.share.is_none());
+                nearest_first
+                    .filter(|region| **region != current.primary)
+                    .find_map(live)
+                    .or(unmoved)
+            }
+            Retreat::Unsent => self.unmoved(retreat).or_else(|| {
+                // The records differ. Those that are behind may follow the others, but a share must not be lost that way.
+                let origin = origin.filter(|origin| origin.share.is_none())?;
+                live(&origin.primary)
+            }),
+        }
+    }
+
+    /// What all providers hold instead of the decision, unless a write may have taken a record to another live region.
+    fn unmoved(&self, retreat: Retreat<'_>) -> Option<Placement> {
+        let current = self.placement.as_ref()?;
+        let held = self.delivery.held_everywhere()?;
+        if held == *current
+            || held
+                .regions()
+                .any(|region| self.config.region(region).is_none())
+        {
+            return None;
+        }
+
+        let may_be_sent = !matches!(retreat, Retreat::Unsent) && !self.delivery.is_unsent();
+        let own = current.regions().filter(|_| may_be_sent);
+        let mut doubts = self.delivery.regions_under_way().chain(own);
+        if doubts.any(|region| held.percent_of(region) == 0 && self.is_live(region)) {
+            return None;
+        }
+
+        // Only a rollout watches over a share.
+        let has_rollout = self.rollout.as_ref().is_some_and(|rollout| {
+            rollout.is_running() || rollout.status == RolloutStatus::Ended(self.epoch)
+        });
+        (held.share.is_none() || has_rollout).then_some(held)
+    }
+
+    /// The region that an abort of the rollout or of the open switch leads to.
+    ///
+    /// # Errors
+    /// Why there is none.
+    pub fn abort_target(&self) -> Result<RegionName, Refusal> {
+        let (retreat, origin) = if let Some(rollout) = self.running_rollout() {
+            (Retreat::Home(&rollout.from), Some(&rollout.from))
+        } else if self.open.is_some() {
+            let origin = self.delivery.origin().map(|origin| &origin.primary);
+            let origin = origin
+                .filter(|origin| self.delivery.may_be_aborted() && self.target() != Some(origin));
+            (Retreat::Abort, origin)
+        } else {
+            return Err(Refusal::NothingToAbort(self.epoch));
+        };
+        let origin = origin.ok_or(Refusal::NothingToGoBackTo(self.epoch))?;
+
+        match self.way_back(retreat) {
+            Some(placement) => Ok(placement.primary),
+            None if self.config.region(origin).is_none() => {
+                Err(Refusal::WayBackRemoved(origin.clone()))
+            }
+            None => Err(Refusal::WayBackDown {
+                service: self.config.name.clone(),
+                region: origin.clone(),
+            }),
+        }
+    }
+
+    /// Whether the open switch is the policy's, and would take traffic from a live region to one that has died since. Any leader
+    /// withdraws such a switch, whatever was sent (invariant 14).
+    pub(crate) fn is_at_dead_end(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            open.cause.is_automatic()
+                && self.verdict(&open.to) == Verdict::Down
+                && self.is_origin_up()
+        })
+    }
+
+    /// Whether the region that had the traffic before the open switch is up.
+    fn is_origin_up(&self) -> bool {
+        self.delivery.origin().is_some_and(|origin| {
+            self.target() != Some(&origin.primary) && self.verdict(&origin.primary) == Verdict::Up
+        })
+    }
+}
+
+impl State {
+    /// Whether the reason of an open switch still holds. Only an automatic decision can lose it, and only before it is written.
+    pub fn has_reason(&self, service: &ServiceState, open: &Switch) -> bool {
+        let may_lose_it = open.cause.powers().recall.allows_withdrawal() && open.written.is_none();
+        if !may_lose_it || Sabotage::OldDecisions.active() {
+            return true;
+        }
+        if self.is_frozen(service) {
+            return false;
+        }
+        if open.cause == Cause::Failover {
+            return !service.is_origin_up();
+        }
+        !open.cause.is_automatic() || service.verdict(&open.to) != Verdict::Down
+    }
+
+    /// The intent that calls off the open switch, if its reason is gone. Only a leader that has sent nothing may propose it,
+    /// unless [`Self::due`] has it too.
+    pub fn withdrawal(&self, service: &ServiceState) -> Option<Intent> {
+        let placement = self.withdrawn_placement(service)?;
+        Some(service.next_intent(&placement.primary, Cause::Withdraw))
+    }
+
+    pub(crate) fn withdrawn_placement(&self, service: &ServiceState) -> Option<Placement> {
+        if self.has_reason(service, service.open.as_ref()?) {
+            return None;
+        }
+        if service.is_at_dead_end() {
+            service.way_back(Retreat::DeadEnd)
+        } else {
+            service.way_back(Retreat::Unsent)
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! What the records should answer, and whose values they have when they answer something else.
+
+use std::collections::BTreeSet;
+
+use crate::decision::cause::Cause;
+use crate::decision::placement::Share;
+use crate::model::names::RegionName;
+use crate::model::record::{Record, RecordValue, RrSet};
+use crate::model::service::{Region, Service};
+use crate::state::ServiceState;
+
+impl ServiceState {
+    /// What each record should answer by the decision in effect.
+    pub fn wanted_answers(&self) -> Vec<(Record, RrSet)> {
+        let Some(placement) = &self.placement else {
+            return vec![];
+        };
+        self.divided_answers(&placement.primary, placement.share.as_ref())
+    }
+
+    /// What each record answers while `region` is active.
+    pub fn answers(&self, region: &RegionName) -> Vec<(Record, RrSet)> {
+        let Some(region) = self.config.region(region) else {
+            return vec![];
+        };
+        let answer = |record: &Record| Some((record.clone(), self.config.rrset(record, region)?));
+        self.config.records.iter().filter_map(answer).collect()
+    }
+
+    /// As [`Self::answers`], when another region has a share of the traffic.
+    pub fn divided_answers(
+        &self,
+        region: &RegionName,
+        share: Option<&Share>,
+    ) -> Vec<(Record, RrSet)> {
+        let Some(share) = share else {
+            return self.answers(region);
+        };
+        let others = self
+            .answers(&share.region)
+            .into_iter()
+            .map(|(_, rrset)| rrset.values);
+        let both = self.answers(region).into_iter().zip(others);
+        both.map(|((record, rrset), others)| (record, rrset.divided(share.percent, others)))
+            .collect()
+    }
+
+    /// Whether the record has the values of one region, or those that the cluster wrote last, or divides its traffic between regions.
+    /// Quorate may replace such values.
+    pub fn is_ours(&self, record: &Record, current: &RrSet) -> bool {
+        let is_divided = current.parts().iter().any(|part| part.percent < 100);
+        self.known_values(record)
+            .any(|values| *values == current.values)
+            || is_divided && self.is_partial_switch(record, current)
+    }
+
+    /// The region whose values these are.
+    pub fn answering_region(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
+        let has_values =
+            |region: &&Region| region.values.get(&record.rtype) == Some(&current.values);
+        self.config
+            .regions
+            .iter()
+            .find(has_values)
+            .map(|region| &region.name)
+    }
+
+    /// Whether the record has only known values, perhaps of several regions as after an interrupted switch. A single share below 100% fails.
+    pub fn is_partial_switch(&self, record: &Record, current: &RrSet) -> bool {
+        let (parts, known) = (
+            current.parts(),
+            self.known_values(record).flatten().collect::<BTreeSet<_>>(),
+        );
+        let is_all_traffic = parts.len() > 1 || parts.iter().all(|part| part.percent == 100);
+        is_all_traffic
+            && parts
+                .iter()
+                .flat_map(|part| &part.values)
+                .all(|value| known.contains(value))
+    }
+
+    fn known_values<'s>(
+        &'s self,
+        record: &'s Record,
+    ) -> impl Iterator<Item = &'s BTreeSet<RecordValue>> {
+        let present = self
+            .config
+            .regions
+            .iter()
+            .filter_map(|region| region.values.get(&record.rtype));
+        self.values.written(record).chain(present)
+    }
+
+    /// A dead region to which the record sends users, with a present or a former value. The primary does not count: only a
+    /// decision can leave it.
+    pub fn dead_region_in(&self, current: &RrSet) -> Option<&RegionName> {
+        // A failover that was sent goes on, even if the region that it leaves is back.
+        let is_left = |region: &RegionName| {
+            let open = self.open.as_ref();
+            open.is_some_and(|open| {
+                open.cause == Cause::Failover && open.from.as_ref() == Some(region)
+            })
+        };
+        let is_dead = |region: &RegionName| {
+            self.target() != Some(region) && (!self.is_live(region) || is_left(region))
+        };
+
+        let parts = current.parts();
+        let mut values = parts.iter().flat_map(|part| &part.values);
+        values.find_map(|value| {
+            // Regions may have a value in common.
+            let owners = self.owners(value);
+            if owners.iter().all(|region| is_dead(region)) {
+                owners.first().copied()
+            } else {
+                None
+            }
+        })
+    }
+
+    /// The regions that have a value, or else the one that had it.
+    fn owners(&self, value: &RecordValue) -> Vec<&RegionName> {
+        let present = self
+            .config
+            .regions
+            .iter()
+            .filter(|region| has_value(region, value));
+        let mut owners: Vec<_> = present.map(|region| &region.name).collect();
+        if owners.is_empty() {
+            owners.extend(self.values.former_owner(value));
+        }
+        owners
+    }
+
+    /// Remembers the values that the next service file no longer has. A record, or Terraform, may keep them for long.
+    pub(crate) fn keep_former_values(&mut self, next: &Service) {
+        for region in &self.config.regions {
+            let successor = next.region(&region.name);
+            // Nobody probes a removed region. One that was alive may be where a person sends traffic on purpose.
+            if successor.is_none() && self.is_live(&region.name) {
+                self.values.forget_region(&region.name);
+                continue;
+            }
+            for value in region.values.values().flatten() {
+                if successor.is_none_or(|successor| !has_value(successor, value)) {
+                    self.values.note_former(&region.name, value);
+                }
+            }
+        }
+    }
+}
+
+fn has_value(region: &Region, value: &RecordValue) -> bool {
+    region.values.values().any(|values| values.contains(value))
+}

@@ -1,0 +1,178 @@
+//! How the leader's reports about records change a service: its switch becomes written, and then observed.
+
+use std::collections::BTreeMap;
+
+use crate::decision::evidence::NameserverLine;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Stamp;
+use crate::delivery::record::{Progress, RecordDelivery, RecordReport};
+use crate::model::names::{Epoch, LogTime};
+use crate::model::record::Record;
+use crate::state::ServiceState;
+use crate::state::command::Response;
+use crate::state::refusal::Refusal;
+
+impl ServiceState {
+    /// Whether a report would change anything. The leader logs no other.
+    pub fn is_news(&self, record: &Record, report: &RecordReport) -> bool {
+        let (Some(before), Some(placement)) = (self.delivery.record(record), &self.placement)
+        else {
+            return false;
+        };
+        let mut after = before.clone();
+        after.take(report, self.epoch, placement, LogTime::default());
+        after != *before || self.delivery.has_summary()
+    }
+
+    pub(crate) fn take_reports(
+        &mut self,
+        stamp: Stamp,
+        epoch: Epoch,
+        reports: &[(Record, RecordReport)],
+    ) -> Result<Response, Refusal> {
+        let placement = match &self.placement {
+            Some(placement) if epoch == self.epoch && !self.is_only_observed() => placement,
+            _ => return Err(Refusal::NotOpen(epoch)),
+        };
+        self.delivery.set_error(None);
+        self.delivery.set_change(None);
+
+        for (record, report) in reports {
+            let mut records = self.delivery.records_mut().iter_mut();
+            let Some(delivery) = records.find(|known| known.record().is_same(record)) else {
+                continue;
+            };
+            // The evidence keeps the receipt of the write, not that of a later reading.
+            if let (RecordReport::Held { receipt }, Some(open)) = (report, &mut self.open)
+                && !delivery.is_held()
+            {
+                open.evidence
+                    .receipts
+                    .insert(record.to_string(), receipt.clone());
+            }
+            delivery.take(report, epoch, placement, stamp.at);
+        }
+
+        self.begin_lease_wait(epoch, stamp.at);
+        self.advance_switch(stamp);
+        Ok(Response::Done)
+    }
+
+    /// Brings the open switch as far as its slowest record is.
+    fn advance_switch(&mut self, stamp: Stamp) {
+        let Some(open) = &mut self.open else {
+            return;
+        };
+        let records = self.delivery.records();
+        open.evidence.answers = records
+            .iter()
+            .flat_map(RecordDelivery::answers)
+            .cloned()
+            .collect();
+
+        let is_written = records.iter().all(RecordDelivery::is_held);
+        let is_observed = records
+            .iter()
+            .all(|record| record.progress() == Progress::Answered && record.change().is_none());
+        if is_written && open.written.is_none() {
+            self.stamp_written(stamp);
+        }
+        if is_observed {
+            self.stamp_observed(stamp);
+        }
+    }
+
+    fn stamp_written(&mut self, stamp: Stamp) {
+        if let Some(open) = &mut self.open {
+            open.written = Some(stamp);
+        }
+        self.values.note_written(self.wanted_answers());
+        self.note_arrival(stamp.at);
+    }
+
+    fn stamp_observed(&mut self, stamp: Stamp) {
+        self.note_arrival(stamp.at);
+        self.delivery.end_journey();
+        if let Some(mut open) = self.open.take() {
+            open.observed = Some(stamp);
+            self.archive(open);
+        }
+    }
+
+    /// A step of a rollout and a practice last for a time, which counts from when traffic has arrived.
+    fn note_arrival(&mut self, now: LogTime) {
+        self.restart_step(now);
+        self.restart_practice(now);
+    }
+
+    /// Every provider holds the open switch.
+    pub(crate) fn write_all(
+        &mut self,
+        stamp: Stamp,
+        epoch: Epoch,
+        receipts: &BTreeMap<String, String>,
+    ) -> Result<Response, Refusal> {
+        let open = match &mut self.open {
+            Some(open) if open.epoch == epoch => open,
+            _ => return Err(Refusal::NotOpen(epoch)),
+        };
+        if open.written.is_some() {
+            return Ok(Response::Unchanged);
+        }
+        open.evidence.receipts.clone_from(receipts);
+        for record in self.delivery.records_mut() {
+            record.hold(epoch, &open.placement());
+        }
+        self.delivery.set_error(None);
+        self.begin_lease_wait(epoch, stamp.at);
+        self.stamp_written(stamp);
+        Ok(Response::Done)
+    }
+
+    /// The open switch is over for every record, with these answers.
+    pub(crate) fn observe_all(
+        &mut self,
+        stamp: Stamp,
+        epoch: Epoch,
+        answers: &[NameserverLine],
+    ) -> Result<Response, Refusal> {
+        let open = match &mut self.open {
+            Some(open) if open.epoch == epoch && open.written.is_some() => open,
+            _ => return Err(Refusal::NotOpen(epoch)),
+        };
+        open.evidence.answers = answers.to_vec();
+        self.delivery
+            .records_mut()
+            .iter_mut()
+            .for_each(RecordDelivery::finish);
+
+        let outdated = answers.iter().filter(|line| !line.agrees);
+        let outdated: Vec<_> = outdated.map(|line| line.server.clone()).collect();
+        let error = (!outdated.is_empty()).then_some(Sentence::OutdatedNameservers(outdated));
+        self.delivery.set_error(error);
+        self.delivery.set_change(None);
+        self.stamp_observed(stamp);
+        Ok(Response::Done)
+    }
+
+    /// Whether a record has been behind the decision for longer than the policy allows.
+    pub(crate) fn is_late(&self, record: &RecordDelivery, now: LogTime) -> bool {
+        let limit = self.config.policy.publication_limit();
+        record
+            .behind_since()
+            .is_some_and(|since| now >= since.after(limit))
+    }
+
+    /// Whether the open switch holds up a plan. One that only lacks the answers of silent nameservers does not, once the alarm is
+    /// on: such a server may be gone for good, and it sends no user anywhere.
+    pub(crate) fn is_moving(&self, now: LogTime) -> bool {
+        let has_come_to_rest = |record: &RecordDelivery| {
+            let answers = record.answers();
+            let lacks_only_silent =
+                !answers.is_empty() && !answers.iter().any(NameserverLine::contradicts);
+            record.progress() == Progress::Answered
+                || lacks_only_silent && self.is_late(record, now)
+        };
+        self.open.is_some() && !self.delivery.records().iter().all(has_come_to_rest)
+    }
+}

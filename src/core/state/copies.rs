@@ -1,0 +1,66 @@
+//! The few changes that no command makes. They are for states that no node of this release runs on yet: replays and conversions.
+
+use crate::decision::placement::Placement;
+use crate::decision::switch::{Inherited, Switch};
+use crate::model::names::ServiceName;
+use crate::model::service::Policy;
+use crate::state::State;
+
+/// A replay runs the log on a state of its own.
+impl State {
+    /// Gives a service another policy, as if it had always had that one.
+    pub fn suppose_policy(&mut self, name: &ServiceName, policy: Policy) {
+        if let Some(service) = self.services.get_mut(name) {
+            service.config.policy = policy;
+        }
+    }
+
+    /// Keeps what was decided in `before`, as long as the regions and records are still there.
+    pub fn keep_decisions_of(&mut self, before: Self) {
+        for (name, before) in before.services {
+            let Some(service) = self.services.get_mut(&name) else {
+                continue;
+            };
+            let is_gone = |region| service.config.region(region).is_none();
+            if before
+                .placement
+                .iter()
+                .flat_map(Placement::regions)
+                .any(is_gone)
+            {
+                continue;
+            }
+            if before.config.records == service.config.records {
+                service.delivery = before.delivery;
+            }
+            service.epoch = before.epoch;
+            service.placement = before.placement;
+            service.open = before.open;
+            service.lease = before.lease;
+            service.recent = before.recent;
+        }
+    }
+}
+
+/// A converted state says where it came from.
+impl State {
+    /// Marks it as only a view of a cluster that still has an earlier format.
+    pub fn mark_provisional(&mut self) {
+        self.is_provisional = true;
+    }
+
+    /// Marks the switches of a service as those of an earlier release. `describe` gets each with its place, from the oldest.
+    pub fn inherit_switches(
+        &mut self,
+        name: &str,
+        describe: impl Fn(usize, &Switch) -> Option<Inherited>,
+    ) {
+        let Some(service) = self.services.get_mut(name) else {
+            return;
+        };
+        let switches = service.history.iter_mut().chain(&mut service.open);
+        for (place, switch) in switches.enumerate() {
+            switch.inherited = describe(place, switch);
+        }
+    }
+}

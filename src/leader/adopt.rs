@@ -1,0 +1,209 @@
+//! Finds out which region the records answer: once for a new service, and again and again for one that Quorate only observes.
+
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::pace::{Pace, is_adopting};
+use super::plan::fence_conflict;
+use super::write::{Obstacle, TEXT_LIMIT};
+use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
+use crate::core::{
+    Action, Cause, Epoch, Intent, Record, RegionName, Response, RrSet, ServiceName, ServiceState,
+    State, clip,
+};
+use crate::providers::{FenceReading, Reading};
+
+impl<L: Log> Leader<L> {
+    /// The loop of a service whose records are only read. It ends when they are delivered instead.
+    pub(super) async fn keep_adopting(&self, name: &ServiceName, mut pace: Pace) {
+        while self.service_is(name, is_adopting) {
+            if !pace.take_read() {
+                if pace.rest(None).await.is_err() {
+                    return;
+                }
+            } else if self.adopt(name).await.is_err() {
+                sleep(UNCONFIRMED_PAUSE).await;
+            }
+        }
+    }
+
+    /// Takes over the records as they are. The region that they answer becomes active, or the first region if there are none.
+    ///
+    /// If Quorate only observes the service, another system moves the records: then their region is the active one each time.
+    async fn adopt(&self, name: &ServiceName) -> Result<(), LeadershipLost> {
+        let Some(service) = self.with_service(name, |_, service| service.clone()) else {
+            return Ok(());
+        };
+
+        // A person's switch or a new file must not wait for a slow answer, or get one that was meant for the old file.
+        let has_changed = |state: &State| {
+            let now = state.services().get(name);
+            now.is_none_or(|now| now.revision() != service.revision() || !is_adopting(now))
+        };
+        let readings = tokio::select! {
+            biased;
+            () = self.wait_for_state(has_changed) => return Ok(()),
+            readings = self.read_for_adoption(&service) => readings,
+        };
+        let readings = match readings {
+            Ok(readings) => readings,
+            Err(Obstacle { text, .. }) => {
+                warn!(service = %name, "records cannot be checked: {text}");
+                return self.report_error(&service, Some(text)).await;
+            }
+        };
+        self.report_error(&service, None).await?;
+
+        let answers: Vec<_> = readings
+            .iter()
+            .map(|(record, reading)| (record, reading.rrset.as_ref()))
+            .collect();
+        let Some(to) = answered_region(&service, &answers) else {
+            // An operator decides: `switch start --override drift` overwrites the values.
+            return self
+                .report_drift(&service, Some(not_one_region(&answers)))
+                .await;
+        };
+        self.report_drift(&service, None).await?;
+        if service.target() == Some(&to) {
+            return Ok(());
+        }
+
+        let cause = if service.target().is_none() {
+            Cause::Adopt
+        } else {
+            Cause::Outside
+        };
+        let epoch = if service.is_only_observed() {
+            service.epoch().next()
+        } else {
+            next_epoch(&service, &readings)
+        };
+        let intent = Intent {
+            service: name.clone(),
+            epoch,
+            to: to.clone(),
+            cause,
+        };
+        match self.propose(Action::Authorise(intent)).await? {
+            Response::Refused(why) => {
+                warn!(service = %name, "the records cannot be adopted: {why}")
+            }
+            _ if service.is_only_observed() => info!(service = %name, "the records answer {to}"),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn read_for_adoption(
+        &self,
+        service: &ServiceState,
+    ) -> Result<Vec<(Record, Reading)>, Obstacle> {
+        let mut readings = vec![];
+        for record in &service.config().records {
+            let provider = self.provider(&service.config().name, record)?;
+            let reading = provider
+                .read(record)
+                .await
+                .map_err(|error| Obstacle::of_provider(record, &error))?;
+
+            // Whose fence it is matters only to a cluster that will write.
+            let place = provider.fence_place(record);
+            if !service.is_only_observed()
+                && let Some(why) =
+                    fence_conflict(record, &reading.fence, &self.fence(service), &place)
+            {
+                return Err(Obstacle::new(&why));
+            }
+            readings.push((record.clone(), reading));
+        }
+        Ok(readings)
+    }
+
+    /// Logs why the records cannot be read, if that has changed.
+    async fn report_error(
+        &self,
+        before: &ServiceState,
+        text: Option<String>,
+    ) -> Result<(), LeadershipLost> {
+        if before.error() != text {
+            let service = before.config().name.clone();
+            self.propose(Action::Stalled { service, text }).await?;
+        }
+        Ok(())
+    }
+
+    /// Logs what the records answer instead of one region, if that has changed.
+    async fn report_drift(
+        &self,
+        before: &ServiceState,
+        drift: Option<String>,
+    ) -> Result<(), LeadershipLost> {
+        let text = drift.map(|text| clip(&text, TEXT_LIMIT));
+        if before.drift() == text {
+            return Ok(());
+        }
+        let service = before.config().name.clone();
+        match &text {
+            Some(text) => warn!(%service, "drift: {text}"),
+            None => info!(%service, "drift resolved: the records are in sync again"),
+        }
+        let is_foreign = text.is_some();
+        self.propose(Action::Drift {
+            service,
+            text,
+            is_foreign,
+        })
+        .await
+        .map(drop)
+    }
+}
+
+fn not_one_region(found: &[(&Record, Option<&RrSet>)]) -> String {
+    format!(
+        "{}, which are not the values of one region; nothing was written",
+        describe_answers(found)
+    )
+}
+
+/// `app.example.com A at main answers 192.0.2.1 (TTL 60 s), app.example.com AAAA at main does not exist`
+pub fn describe_answers(found: &[(&Record, Option<&RrSet>)]) -> String {
+    let answers = found.iter().map(|(record, rrset)| match rrset {
+        Some(rrset) => format!("{record} answers {rrset}"),
+        None => format!("{record} does not exist"),
+    });
+    answers.collect::<Vec<_>>().join(", ")
+}
+
+/// The region that all records answer. Records that do not exist yet fit every region, unless only another system may create them.
+pub fn answered_region(
+    service: &ServiceState,
+    found: &[(&Record, Option<&RrSet>)],
+) -> Option<RegionName> {
+    service
+        .config()
+        .regions
+        .iter()
+        .map(|region| &region.name)
+        .find(|region| {
+            let answers = service.answers(region);
+            found.iter().all(|(record, found)| match found {
+                Some(found) => answers
+                    .iter()
+                    .any(|(other, rrset)| other == *record && rrset.values == found.values),
+                None => !service.is_only_observed(),
+            })
+        })
+        .cloned()
+}
+
+/// The first epoch above those of the state and of every fence.
+fn next_epoch(service: &ServiceState, readings: &[(Record, Reading)]) -> Epoch {
+    let fenced = readings
+        .iter()
+        .filter_map(|(_, reading)| match &reading.fence {
+            FenceReading::Present(fence) => Some(fence.epoch),
+            FenceReading::Absent | FenceReading::Unreadable(_) => None,
+        });
+    fenced.fold(service.epoch(), Epoch::max).next()
+}

@@ -1,0 +1,340 @@
+//! Brings records to the decision in effect, and keeps them there (invariant 16).
+//!
+//! ```text
+//! ┌─▶ read ─▶ compare ─▶ write on a condition ─▶ ask the nameservers ─▶ log what has changed ─┐
+//! └──────────────────────────────────────── rest ◀────────────────────────────────────────────┘
+//! ```
+//! The same loop runs during a switch and between switches, and it never gives up. Each place has its own, so a slow provider
+//! delays no other. A loop outlives decisions: that keeps the writes of two epochs from overlapping.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::pace::{Backoff, Pace, is_adopting};
+use super::tenure::WriteOutcomes;
+use super::write::{Interruption, Obstacle, Order};
+use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
+use crate::core::{
+    Action, DomainName, Epoch, Fence, Progress, ProviderName, Record, RecordReport, Response,
+    RrSet, Sabotage, ServiceName, ServiceState, human_duration,
+};
+
+/// The first pause after a write has failed, and the longest.
+const WRITE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));
+/// The first pause between two rounds of questions to the nameservers, and the longest.
+const QUESTION_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+
+/// A name at a provider. Its records share a fence, so they are written one after the other.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    provider: ProviderName,
+    name: DomainName,
+}
+
+impl Place {
+    pub(super) fn of(record: &Record) -> Self {
+        Self {
+            provider: record.provider.clone(),
+            name: record.name.clone(),
+        }
+    }
+}
+
+/// What the decision in effect asks of one place, and how far its records are.
+pub(super) struct Assignment<'a> {
+    pub service: &'a ServiceName,
+    pub fence: Fence,
+    pub records: Vec<AssignedRecord>,
+    /// What this leader has sent for the decision, at any place.
+    pub outcomes: Arc<WriteOutcomes>,
+}
+
+pub(super) struct AssignedRecord {
+    pub record: Record,
+    pub rrset: RrSet,
+    pub progress: Progress,
+    /// Whether somebody else has changed it since the provider held the decision.
+    pub is_changed: bool,
+}
+
+impl Assignment<'_> {
+    pub(super) fn order<'o>(&'o self, assigned: &'o AssignedRecord) -> Order<'o> {
+        Order {
+            service: self.service,
+            record: &assigned.record,
+            rrset: &assigned.rrset,
+            fence: &self.fence,
+        }
+    }
+
+    fn unwritten(&self) -> impl Iterator<Item = &AssignedRecord> {
+        self.records
+            .iter()
+            .filter(|record| record.progress < Progress::Held)
+    }
+
+    fn written(&self) -> impl Iterator<Item = &AssignedRecord> {
+        self.records
+            .iter()
+            .filter(|record| record.progress >= Progress::Held)
+    }
+
+    fn unpublished(&self) -> impl Iterator<Item = &AssignedRecord> {
+        self.written()
+            .filter(|record| record.progress == Progress::Held && !record.is_changed)
+    }
+}
+
+/// When a loop tries again, under one decision.
+struct Attempts {
+    epoch: Epoch,
+    writes: Backoff,
+    questions: Backoff,
+}
+
+impl Attempts {
+    fn new(epoch: Epoch) -> Self {
+        Self {
+            epoch,
+            writes: Backoff::new(WRITE_PAUSES.0, WRITE_PAUSES.1),
+            questions: Backoff::new(QUESTION_PAUSES.0, QUESTION_PAUSES.1),
+        }
+    }
+
+    /// When there is work beside the regular reads.
+    fn next(&self, assignment: &Assignment<'_>) -> Option<Instant> {
+        let write = assignment.unwritten().next().map(|_| self.writes.next());
+        let question = assignment
+            .unpublished()
+            .next()
+            .map(|_| self.questions.next());
+        write.into_iter().chain(question).min()
+    }
+}
+
+impl<L: Log> Leader<L> {
+    /// The loop of one place. It ends when the service has no records there that Quorate writes.
+    pub(super) async fn keep_delivering(
+        &self,
+        service: &ServiceName,
+        place: &Place,
+        mut pace: Pace,
+    ) {
+        let mut attempts = Attempts::new(Epoch::default());
+        while let Some(assignment) = self.assignment(service, place) {
+            if attempts.epoch != assignment.fence.epoch {
+                attempts = Attempts::new(assignment.fence.epoch);
+                self.log_switch(service, place);
+            }
+
+            // One step at a time, each from the newest state. Writes come first: users wait for them.
+            let step = if assignment.unwritten().next().is_some() && attempts.writes.is_due() {
+                if assignment.written().next().is_none() {
+                    pace.postpone_read();
+                }
+                self.write_records(&assignment, &mut attempts.writes).await
+            } else if pace.take_read() {
+                self.check_records(&assignment).await
+            } else if assignment.unpublished().next().is_some() && attempts.questions.is_due() {
+                let asked = self
+                    .ask_nameservers(&assignment, assignment.unpublished())
+                    .await;
+                attempts.questions.put_off(None);
+                asked
+            } else if pace.rest(attempts.next(&assignment)).await.is_ok() {
+                continue;
+            } else {
+                return;
+            };
+
+            // If no quorum confirms this leader for long, another one is elected and this one steps down.
+            if step == Err(Interruption::LeadershipLost) {
+                sleep(UNCONFIRMED_PAUSE).await;
+            }
+        }
+    }
+
+    fn assignment<'a>(&self, name: &'a ServiceName, place: &Place) -> Option<Assignment<'a>> {
+        self.with_service(name, |_, service| {
+            if is_adopting(service) {
+                return None;
+            }
+            let mut records = vec![];
+            for (record, rrset) in service.wanted_answers() {
+                if Place::of(&record) == *place {
+                    let known = service.delivery().record(&record)?;
+                    records.push(AssignedRecord {
+                        record,
+                        rrset,
+                        progress: known.progress(),
+                        is_changed: known.change().is_some(),
+                    });
+                }
+            }
+            (!records.is_empty()).then(|| Assignment {
+                service: name,
+                fence: self.fence(service),
+                records,
+                outcomes: self.tenure.writes(name, service.epoch()),
+            })
+        })?
+    }
+
+    pub(super) fn fence(&self, service: &ServiceState) -> Fence {
+        Fence {
+            cluster: self.context.cluster.clone(),
+            epoch: service.epoch(),
+        }
+    }
+
+    /// Says that a switch begins. The loop of the first record does that for all.
+    fn log_switch(&self, name: &ServiceName, place: &Place) {
+        self.with_service(name, |_, service| {
+            let first = service.config().records.first().map(Place::of);
+            if let Some(open) = service.open()
+                && first.as_ref() == Some(place)
+            {
+                let continuing = if self.tenure.has_authorised(open) {
+                    ""
+                } else {
+                    "continuing "
+                };
+                info!(service = %name, epoch = %open.epoch, "{continuing}{}", open.describe(name));
+            }
+        });
+    }
+
+    /// Tries once to write each record that the provider does not hold yet.
+    async fn write_records(
+        &self,
+        assignment: &Assignment<'_>,
+        backoff: &mut Backoff,
+    ) -> Result<(), Interruption> {
+        let Assignment {
+            service,
+            fence,
+            outcomes,
+            ..
+        } = assignment;
+        let mut reports = vec![];
+        let mut obstacle: Option<Obstacle> = None;
+        for assigned in assignment.unwritten() {
+            let record = &assigned.record;
+            // A provider that asks for a pause gets it for the other records too.
+            let result = match obstacle.as_ref().and_then(|obstacle| obstacle.retry_after) {
+                Some(pause) => Err(Obstacle::waiting(record, pause)),
+                None => {
+                    self.write_decision(assignment.order(assigned), outcomes)
+                        .await?
+                }
+            };
+            let report = match result {
+                Ok(()) => RecordReport::Held {
+                    receipt: outcomes.receipt(record),
+                },
+                Err(failed) => {
+                    let is_unsent =
+                        self.has_authorised_open_switch(service) && outcomes.declare_unsent(record);
+                    let why = obstacle.insert(failed).text.clone();
+                    RecordReport::Failed { why, is_unsent }
+                }
+            };
+            reports.push((record.clone(), report));
+        }
+
+        if let Some(Obstacle { text, retry_after }) = obstacle {
+            let wait = human_duration(backoff.put_off(retry_after));
+            warn!(%service, epoch = %fence.epoch, "switch stalled, next attempt in {wait}: {text}");
+        }
+        self.report_records(assignment, reports).await
+    }
+
+    fn has_authorised_open_switch(&self, name: &ServiceName) -> bool {
+        self.service_is(name, |service| {
+            service
+                .open()
+                .is_some_and(|open| self.tenure.has_authorised(open))
+        })
+    }
+
+    /// Reads the records that the provider has held, and answers what others made of them.
+    async fn check_records(&self, assignment: &Assignment<'_>) -> Result<(), Interruption> {
+        let name = assignment.service;
+        let is_unwritten =
+            |service: &ServiceState| service.open().is_some_and(|open| open.written.is_none());
+        if Sabotage::RecordsWait.active() && self.service_is(name, is_unwritten) {
+            return Ok(());
+        }
+
+        let mut reports = vec![];
+        for assigned in assignment.written() {
+            let report = self.check_record(assignment.order(assigned)).await?;
+            reports.push((assigned.record.clone(), report));
+        }
+        let has_change = reports
+            .iter()
+            .any(|(_, report)| matches!(report, RecordReport::Changed(_)));
+        self.report_records(assignment, reports).await?;
+
+        if has_change {
+            let answer =
+                self.with_service(name, |state, service| state.answer_outside_change(service));
+            if let Some(Ok(intent)) = answer.flatten() {
+                self.propose_decision(intent).await?;
+            }
+            return Ok(());
+        }
+
+        // A nameserver can fall back to an old zone. That harms users only while a region is dead.
+        let has_dead_region = |service: &ServiceState| {
+            service
+                .config()
+                .regions
+                .iter()
+                .any(|region| !service.is_live(&region.name))
+        };
+        if self.service_is(name, has_dead_region) {
+            let answered = assignment
+                .written()
+                .filter(|record| record.progress == Progress::Answered);
+            self.ask_nameservers(assignment, answered).await?;
+        }
+        Ok(())
+    }
+
+    /// Logs those reports that change anything.
+    pub(super) async fn report_records(
+        &self,
+        assignment: &Assignment<'_>,
+        mut reports: Vec<(Record, RecordReport)>,
+    ) -> Result<(), Interruption> {
+        let name = assignment.service;
+        let epoch = assignment.fence.epoch;
+        self.with_service(name, |_, service| {
+            reports.retain(|(record, report)| service.is_news(record, report));
+            for (record, report) in &reports {
+                telemetry::log_report(service, record, report);
+            }
+        });
+        if reports.is_empty() {
+            return Ok(());
+        }
+
+        let action = Action::Delivery {
+            service: name.clone(),
+            epoch,
+            reports,
+        };
+        let (position, response) = self.commit(action).await?;
+        if let Response::Refused(_) = response {
+            return Err(Interruption::Superseded);
+        }
+        self.with_service(name, |_, service| {
+            telemetry::note_progress(service, position)
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! Proposes what is due, and keeps a loop running for every record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::delivery::Place;
+use super::pace::{Cue, Pace};
+use super::{Leader, LeadershipLost, Log};
+use crate::core::{
+    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, State,
+};
+
+/// One loop of a service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Job {
+    /// Reads all records, to adopt or to observe them.
+    Adopt,
+    /// Brings the records of one place to the decision.
+    Deliver(Place),
+}
+
+/// The loops that are running. Each ends by itself when its service no longer needs it.
+#[derive(Default)]
+struct Loops {
+    cues: BTreeMap<ServiceName, watch::Sender<Cue>>,
+    running: BTreeSet<(ServiceName, Job)>,
+    tasks: JoinSet<(ServiceName, Job)>,
+}
+
+impl<L: Log> Leader<L> {
+    /// Runs until this node no longer leads.
+    pub(super) async fn dispatch(self: Arc<Self>) {
+        let mut applied = self.log.applied();
+        let mut loops = Loops::default();
+        self.log
+            .with_state(|state| self.begin_loops(state, &mut loops));
+        applied.mark_changed();
+        loop {
+            tokio::select! {
+                changed = applied.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    self.log.with_state(|state| self.cue_loops(state, &mut loops));
+                    if self.propose_due().await.is_err() {
+                        return;
+                    }
+                }
+                Some(ended) = loops.tasks.join_next() => {
+                    let Ok(ended) = ended else {
+                        warn!(?ended, "a worker failed: this leader steps down");
+                        return;
+                    };
+                    // The service may need that loop again by now.
+                    loops.running.remove(&ended);
+                    self.log.with_state(|state| {
+                        if let Some(service) = state.services().get(&ended.0) {
+                            self.start_loops(service, Instant::now(), &mut loops);
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    /// Spreads a new leader's first reads over each service's interval, because providers limit the rate of requests.
+    fn begin_loops(self: &Arc<Self>, state: &State, loops: &mut Loops) {
+        let now = Instant::now();
+        let count = u32::try_from(state.services().len()).unwrap_or(u32::MAX);
+        for (i, service) in (0..).zip(state.services().values()) {
+            self.start_loops(
+                service,
+                now + self.read_interval(service) / count * i,
+                loops,
+            );
+        }
+    }
+
+    /// Wakes the loops of the services for which an entry has changed something.
+    fn cue_loops(self: &Arc<Self>, state: &State, loops: &mut Loops) {
+        loops
+            .cues
+            .retain(|name, _| state.services().contains_key(name));
+        for (name, service) in state.services() {
+            let cue = self.cue(service);
+            if loops
+                .cues
+                .get(name)
+                .is_none_or(|known| *known.borrow() != cue)
+            {
+                self.start_loops(service, Instant::now(), loops);
+            }
+        }
+    }
+
+    /// Gives a service's loops their cue, and starts those that are missing.
+    fn start_loops(
+        self: &Arc<Self>,
+        service: &ServiceState,
+        first_read: Instant,
+        loops: &mut Loops,
+    ) {
+        let name = &service.config().name;
+        let cue = self.cue(service);
+        let cues = loops
+            .cues
+            .entry(name.clone())
+            .or_insert_with(|| watch::Sender::new(cue));
+        cues.send_replace(cue);
+
+        let jobs = if cue.is_adopting {
+            vec![Job::Adopt]
+        } else {
+            let records = service.config().records.iter();
+            records
+                .map(|record| Job::Deliver(Place::of(record)))
+                .collect()
+        };
+        for job in jobs {
+            if !loops.running.insert((name.clone(), job.clone())) {
+                continue;
+            }
+            let pace = Pace::new(cues.subscribe(), first_read, self.tenure.started);
+            loops
+                .tasks
+                .spawn(self.clone().run_loop(name.clone(), job, pace));
+        }
+    }
+
+    async fn run_loop(
+        self: Arc<Self>,
+        name: ServiceName,
+        job: Job,
+        pace: Pace,
+    ) -> (ServiceName, Job) {
+        match &job {
+            Job::Adopt => self.keep_adopting(&name, pace).await,
+            Job::Deliver(place) => self.keep_delivering(&name, place, pace).await,
+        }
+        (name, job)
+    }
+
+    /// Proposes everything that is due, all at once: many services may leave a region together.
+    async fn propose_due(&self) -> Result<(), LeadershipLost> {
+        let (intents, others) = self
+            .log
+            .with_state(|state| (self.due_intents(state), due_entries(state)));
+        let decisions = join_all(
+            intents
+                .into_iter()
+                .map(|intent| self.propose_decision(intent)),
+        );
+        let others = join_all(others.into_iter().map(|action| self.propose(action)));
+        let (decisions, others) = tokio::join!(decisions, others);
+        decisions
+            .into_iter()
+            .chain(others)
+            .try_for_each(|response| response.map(drop))
+    }
+
+    /// At most one for each service.
+    fn due_intents(&self, state: &State) -> Vec<Intent> {
+        let services = || state.services().values();
+        let mut intents: Vec<Intent> = services()
+            .filter_map(|service| self.unsent_withdrawal(state, service))
+            .collect();
+
+        let mut due = state.due();
+        if Sabotage::OneByOne.active() {
+            due.truncate(usize::from(
+                services().all(|service| service.open().is_none()),
+            ));
+        }
+        due.retain(|due| {
+            intents
+                .iter()
+                .all(|withdrawal| withdrawal.service != due.service)
+        });
+        intents.append(&mut due);
+        intents
+    }
+
+    /// The withdrawal of a decision whose reason is gone, if this leader made it and has sent nothing (invariant 14).
+    pub(super) fn unsent_withdrawal(
+        &self,
+        state: &State,
+        service: &ServiceState,
+    ) -> Option<Intent> {
+        let withdrawal = state.withdrawal(service)?;
+        let open = service.open()?;
+        let outcomes = self.tenure.writes(&withdrawal.service, open.epoch);
+        (self.tenure.has_authorised(open) && outcomes.nothing_sent()).then_some(withdrawal)
+    }
+
+    pub(super) async fn propose_decision(
+        &self,
+        intent: Intent,
+    ) -> Result<Response, LeadershipLost> {
+        let Intent {
+            service, epoch, to, ..
+        } = &intent;
+        let response = self.propose(Action::Authorise(intent.clone())).await?;
+        if let Response::Refused(why) = &response {
+            warn!(%service, %epoch, "no switch to {to}: {why}");
+        }
+
+        // Delivery logs a switch that is to be written, no matter who proposed it.
+        self.with_service(service, |_, state| {
+            if let Some(last) = state.history().back()
+                && last.simulated
+                && last.epoch == *epoch
+            {
+                warn!(%service, %epoch, "{}", last.describe(service));
+            }
+        });
+        Ok(response)
+    }
+}
+
+/// The entries that are due beside the decisions.
+fn due_entries(state: &State) -> Vec<Action> {
+    let mut entries = vec![];
+    for (service, epoch) in state.unbegun_lease_waits() {
+        entries.push(Action::BeginLeaseWait { service, epoch });
+    }
+    for service in state.finished_rollouts() {
+        info!(%service, "the rollout is complete");
+        entries.push(Action::Rollout {
+            service,
+            change: RolloutChange::Complete,
+        });
+    }
+    entries
+}

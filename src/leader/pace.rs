@@ -1,0 +1,185 @@
+//! When a loop reads its records next, and what wakes it sooner.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Leader, Log};
+use crate::core::{Epoch, ServiceState, Verdict};
+use crate::providers::Grade;
+
+/// How often the leader reads the records of a service that it has not adopted yet.
+const ADOPTION_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the leader reads a record that may answer a region that is down: a late write, a person or another system may have
+/// changed it.
+const OUTDATED_INTERVAL: Duration = Duration::from_secs(5);
+/// Regular reads begin together at multiples of this. Waking a thread for each costs as much as the read.
+const READ_SLOT_MS: u128 = 250;
+
+/// What a service's loops must know of the state. They sleep as long as it stays the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Cue {
+    epoch: Epoch,
+    revision: u64,
+    has_drift: bool,
+    /// Whether the records are only read.
+    pub is_adopting: bool,
+    read_interval: Duration,
+}
+
+/// The clock of one loop.
+pub(super) struct Pace {
+    cues: watch::Receiver<Cue>,
+    cue: Cue,
+    next_read: Instant,
+    /// The beginning of the first slot.
+    origin: Instant,
+}
+
+/// The service of a loop was removed.
+pub(super) struct Removed;
+
+impl Pace {
+    pub(super) fn new(
+        mut cues: watch::Receiver<Cue>,
+        first_read: Instant,
+        origin: Instant,
+    ) -> Self {
+        let cue = *cues.borrow_and_update();
+        let mut pace = Self {
+            cues,
+            cue,
+            next_read: first_read,
+            origin,
+        };
+        pace.next_read = pace.slot(first_read);
+        pace
+    }
+
+    fn slot(&self, at: Instant) -> Instant {
+        let excess = at.saturating_duration_since(self.origin).as_millis() % READ_SLOT_MS;
+        at - Duration::from_millis(u64::try_from(excess).unwrap_or(0))
+    }
+
+    /// Whether a regular read is due. If so, the next one is due an interval from now.
+    pub(super) fn take_read(&mut self) -> bool {
+        let is_due = Instant::now() >= self.next_read;
+        if is_due {
+            self.postpone_read();
+        }
+        is_due
+    }
+
+    /// Lets a whole interval pass before the next regular read.
+    pub(super) fn postpone_read(&mut self) {
+        self.next_read = self.slot(Instant::now() + self.cue.read_interval);
+    }
+
+    /// Sleeps until the next regular read, until `other_work` is due, or until the cue changes.
+    pub(super) async fn rest(&mut self, other_work: Option<Instant>) -> Result<(), Removed> {
+        let until = other_work.map_or(self.next_read, |work| work.min(self.next_read));
+        tokio::select! {
+            biased;
+            changed = self.cues.changed() => changed.map_err(|_| Removed)?,
+            () = sleep_until(until) => return Ok(()),
+        }
+
+        // A new file may have another policy. And who changed one record has probably changed the others.
+        let before = std::mem::replace(&mut self.cue, *self.cues.borrow_and_update());
+        let has_new_file = self.cue.revision != before.revision && self.cue.epoch == before.epoch;
+        let wait = if has_new_file || self.cue.has_drift && !before.has_drift {
+            Duration::ZERO
+        } else {
+            self.cue.read_interval
+        };
+        self.next_read = self.next_read.min(Instant::now() + wait);
+        Ok(())
+    }
+}
+
+/// Pauses that double, from the first to the longest.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Backoff {
+    pause: Duration,
+    longest: Duration,
+    next: Instant,
+}
+
+impl Backoff {
+    /// The first attempt is due at once.
+    pub(super) fn new(first: Duration, longest: Duration) -> Self {
+        Self {
+            pause: first,
+            longest,
+            next: Instant::now(),
+        }
+    }
+
+    pub(super) fn next(&self) -> Instant {
+        self.next
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        Instant::now() >= self.next
+    }
+
+    /// Puts the next attempt off, by `at_least` if that is longer than the pause. Returns by how long.
+    pub(super) fn put_off(&mut self, at_least: Option<Duration>) -> Duration {
+        let wait = self.pause.max(at_least.unwrap_or_default());
+        self.next = Instant::now() + wait;
+        self.pause = (self.pause * 2).min(self.longest);
+        wait
+    }
+}
+
+impl<L: Log> Leader<L> {
+    pub(super) fn cue(&self, service: &ServiceState) -> Cue {
+        Cue {
+            epoch: service.epoch(),
+            revision: service.revision(),
+            has_drift: service.has_drift(),
+            is_adopting: is_adopting(service),
+            read_interval: self.read_interval(service),
+        }
+    }
+
+    /// How long a service's records may stay unread.
+    pub(super) fn read_interval(&self, service: &ServiceState) -> Duration {
+        let usual = service.config().policy.reconcile;
+        if service.target().is_none() {
+            // An operator probably waits for the adoption.
+            return usual.min(ADOPTION_INTERVAL);
+        }
+
+        let has_dead_region = service
+            .verdicts()
+            .values()
+            .any(|current| current.verdict == Verdict::Down);
+        let is_moved_by_others = service.has_drift() || service.is_only_observed();
+        let mut providers = service
+            .config()
+            .records
+            .iter()
+            .filter_map(|record| self.context.providers.get(&record.provider));
+        let may_get_late_write = providers.any(|provider| {
+            provider.grade() == Grade::C && self.may_be_late(service, provider.longest_request())
+        });
+        if is_moved_by_others && has_dead_region || may_get_late_write {
+            usual.min(OUTDATED_INTERVAL)
+        } else {
+            usual
+        }
+    }
+
+    /// Whether a write that was sent before the last switch, or by an earlier leader, may still take effect.
+    pub(super) fn may_be_late(&self, service: &ServiceState, longest_request: Duration) -> bool {
+        let last_cause = self.tenure.start.max(service.recent().last);
+        self.tenure.now().since(last_cause) < longest_request
+    }
+}
+
+/// Whether the leader only reads the service's records, to find out which region they answer.
+pub(super) fn is_adopting(service: &ServiceState) -> bool {
+    service.target().is_none() || service.is_only_observed()
+}

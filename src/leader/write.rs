@@ -1,0 +1,368 @@
+//! Writes one record: on a condition, under a lease that is renewed, and until it reads back (invariant 2).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::{debug, info};
+
+use super::pace::is_adopting;
+use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
+use super::tenure::{WriteOutcome, WriteOutcomes};
+use super::{Leader, LeadershipLost, Log};
+use crate::core::{
+    Action, DriftPolicy, Epoch, Fence, Progress, Record, RecordReport, Response, RrSet, Rule,
+    ServiceName, ServiceState, State, clip, human_duration,
+};
+use crate::providers::{ConditionalWrite, Grade, Provider, ProviderError, Reading, for_service};
+
+/// How often a decision is written to one record before the leader reports a problem and pauses.
+pub(super) const WRITE_ATTEMPTS: u32 = 3;
+/// The longest text about one record in the log.
+pub(super) const TEXT_LIMIT: usize = 500;
+
+/// What one record must become.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Order<'a> {
+    pub service: &'a ServiceName,
+    pub record: &'a Record,
+    pub rrset: &'a RrSet,
+    pub fence: &'a Fence,
+}
+
+/// Why the leader drops its work on a record, and looks at the state again. Nothing is wrong with the record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interruption {
+    /// No quorum confirms this node.
+    LeadershipLost,
+    /// A later decision has come, or is about to.
+    Superseded,
+}
+
+impl From<LeadershipLost> for Interruption {
+    fn from(_: LeadershipLost) -> Self {
+        Self::LeadershipLost
+    }
+}
+
+/// Why a record cannot be read or written. Time must pass, or a person must act.
+#[derive(Debug)]
+pub(super) struct Obstacle {
+    pub text: String,
+    /// The pause that the provider asked for.
+    pub retry_after: Option<Duration>,
+}
+
+impl Obstacle {
+    pub(super) fn new(text: &str) -> Self {
+        Self {
+            text: clip(text, TEXT_LIMIT),
+            retry_after: None,
+        }
+    }
+
+    pub(super) fn of_provider(record: &Record, error: &ProviderError) -> Self {
+        let retry_after = match error {
+            ProviderError::Transient { retry_after, .. }
+            | ProviderError::Unfinished { retry_after, .. } => *retry_after,
+            _ => None,
+        };
+        Self {
+            retry_after,
+            ..Self::new(&format!("{record}: {error}"))
+        }
+    }
+
+    /// The record was not tried, because its provider has asked for a pause.
+    pub(super) fn waiting(record: &Record, pause: Duration) -> Self {
+        let text = format!(
+            "{record}: the provider has asked for a pause of {}",
+            human_duration(pause)
+        );
+        Self {
+            retry_after: Some(pause),
+            ..Self::new(&text)
+        }
+    }
+}
+
+/// How hard the leader tries.
+#[derive(Debug, Clone, Copy)]
+struct Effort {
+    writes: u32,
+    /// Whether it replaces values that are somebody else's.
+    overwrites: bool,
+}
+
+/// The result of reading a record, and of writing it once if needed.
+enum Attempt {
+    InSync,
+    /// The provider accepted a write, which must still read back.
+    Written,
+    /// The record is not as desired, and no write is left.
+    NotInSync(Reading),
+    /// Quorate must not write the record.
+    Forbidden(String),
+    Failed(ProviderError),
+}
+
+/// Whether the policy lets Quorate overwrite values that were changed outside it.
+pub(super) fn corrects_drift(service: &ServiceState) -> bool {
+    service.config().policy.drift == DriftPolicy::Correct
+}
+
+impl<L: Log> Leader<L> {
+    /// Brings a record to a decision that its provider does not hold yet, and notes in `outcomes` what became of the writes.
+    pub(super) async fn write_decision(
+        &self,
+        order: Order<'_>,
+        outcomes: &WriteOutcomes,
+    ) -> Result<Result<(), Obstacle>, Interruption> {
+        let overwrites = self.service_is(order.service, |service| {
+            corrects_drift(service)
+                || service
+                    .open()
+                    .is_some_and(|open| open.cause.overrides(Rule::Drift))
+        });
+        let effort = Effort {
+            writes: WRITE_ATTEMPTS,
+            overwrites,
+        };
+        self.converge(order, effort, outcomes).await
+    }
+
+    /// Writes a record that has lost the decision. Only once: a person may be changing it, and the next read handles that.
+    pub(super) async fn write_again(
+        &self,
+        order: Order<'_>,
+        overwrites: bool,
+    ) -> Result<Result<(), Obstacle>, Interruption> {
+        let effort = Effort {
+            writes: 1,
+            overwrites,
+        };
+        self.converge(order, effort, &WriteOutcomes::default())
+            .await
+    }
+
+    async fn converge(
+        &self,
+        order: Order<'_>,
+        effort: Effort,
+        outcomes: &WriteOutcomes,
+    ) -> Result<Result<(), Obstacle>, Interruption> {
+        let Order {
+            service,
+            record,
+            fence,
+            ..
+        } = order;
+        let provider = match self.provider(service, record) {
+            Ok(provider) => provider,
+            Err(obstacle) => return Ok(Err(obstacle)),
+        };
+
+        // One more reading than writes, so that the last write is read back too.
+        let mut last_problem = None;
+        for writes in (0..=effort.writes).rev() {
+            let effort = Effort { writes, ..effort };
+            let attempt = self.under_lease(self.attempt(&*provider, order, effort, outcomes));
+
+            // Grades A and B refuse a stale write, so a later epoch need not wait for it. With grade C the two must not interleave.
+            let attempt = if provider.grade() == Grade::C {
+                attempt.await
+            } else {
+                self.unless_superseded(service, fence.epoch, attempt)
+                    .await?
+            };
+            match attempt?? {
+                Attempt::InSync => return Ok(Ok(())),
+                Attempt::Written => last_problem = None,
+                Attempt::NotInSync(found) => {
+                    last_problem.get_or_insert_with(|| {
+                        format!("it does not read back as written: {found}")
+                    });
+                }
+                Attempt::Forbidden(why) => return Ok(Err(Obstacle::new(&why))),
+                Attempt::Failed(
+                    error @ (ProviderError::Stale(_) | ProviderError::Indeterminate(_)),
+                ) => {
+                    info!(%service, epoch = %fence.epoch, %record, "the record is read again: {error}");
+                    last_problem = Some(error.to_string());
+                }
+                Attempt::Failed(error) => return Ok(Err(Obstacle::of_provider(record, &error))),
+            }
+        }
+        let problem = last_problem.unwrap_or_default();
+        Ok(Err(Obstacle::new(&format!("{record}: {problem}"))))
+    }
+
+    /// Reads a record, and writes it once if that is needed and allowed.
+    async fn attempt(
+        &self,
+        provider: &dyn Provider,
+        order: Order<'_>,
+        effort: Effort,
+        outcomes: &WriteOutcomes,
+    ) -> Result<Attempt, Interruption> {
+        let Order {
+            service,
+            record,
+            fence,
+            ..
+        } = order;
+
+        // A provider of grade C does not refuse what was decided before a later epoch. So that epoch ends the attempt here.
+        let found = match self
+            .unless_superseded(service, fence.epoch, provider.read(record))
+            .await?
+        {
+            Ok(found) => found,
+            Err(error) => return Ok(Attempt::Failed(error)),
+        };
+
+        let writes_atomically = provider.writes_atomically(record);
+        let is_replaceable = self.service_is(service, |service| {
+            may_replace(service, record, &fence.cluster, writes_atomically, &found)
+        });
+        let desired = DesiredRecord {
+            record,
+            // Some providers raise a TTL. The record must read back as they publish it.
+            rrset: &provider.normalize(order.rrset),
+            fence,
+            fence_place: &provider.fence_place(record),
+            may_replace: effort.overwrites || is_replaceable,
+        };
+        match decide_write(desired, found) {
+            WriteDecision::InSync => Ok(Attempt::InSync),
+            WriteDecision::Conflict(why) => Ok(Attempt::Forbidden(why)),
+            WriteDecision::Superseded(later) => Ok(Attempt::Forbidden(format!(
+                "{record} already carries epoch {later}, and this switch has epoch {}",
+                fence.epoch
+            ))),
+            WriteDecision::Write(change) if effort.writes == 0 => {
+                Ok(Attempt::NotInSync(change.expected))
+            }
+            WriteDecision::Write(change) => {
+                self.prepare_to_send(order, outcomes).await?;
+                Ok(self.send(provider, service, &change, outcomes).await)
+            }
+        }
+    }
+
+    /// Returns when a write may be sent at once.
+    async fn prepare_to_send(
+        &self,
+        order: Order<'_>,
+        outcomes: &WriteOutcomes,
+    ) -> Result<(), Interruption> {
+        let Order {
+            service: name,
+            record,
+            fence,
+            ..
+        } = order;
+
+        // An abort may rely on what the log says: that nothing was sent. So the log must stop saying it first.
+        let is_logged_unsent = self.service_is(name, |service| {
+            let known = service.delivery().record(record);
+            known.is_some_and(|known| known.progress() == Progress::Unsent)
+        });
+        if is_logged_unsent || outcomes.is_declared_unsent(record) {
+            let action = Action::Delivery {
+                service: name.clone(),
+                epoch: fence.epoch,
+                reports: vec![(record.clone(), RecordReport::Sending)],
+            };
+            if let Response::Refused(_) = self.propose(action).await? {
+                return Err(Interruption::Superseded);
+            }
+        }
+
+        // The reason may have gone while the provider was read. Then the dispatcher withdraws the decision (invariant 14).
+        let may_send = |state: &State| {
+            let service = state.services().get(name);
+            is_current(state, name, fence.epoch)
+                && service.is_some_and(|service| self.unsent_withdrawal(state, service).is_none())
+        };
+        if self.log.with_state(may_send) {
+            return Ok(());
+        }
+        self.wait_for_state(|state| !is_current(state, name, fence.epoch) || may_send(state))
+            .await;
+        Err(Interruption::Superseded)
+    }
+
+    async fn send(
+        &self,
+        provider: &dyn Provider,
+        name: &ServiceName,
+        change: &ConditionalWrite,
+        outcomes: &WriteOutcomes,
+    ) -> Attempt {
+        let record = &change.record;
+        if let Some(found) = &change.expected.rrset
+            && self.service_is(name, |service| is_worth_keeping(service, record, found))
+        {
+            outcomes.note_replaced(record, found);
+        }
+
+        // If this future is dropped before the provider answers, the receipt is lost.
+        let given_up = WriteOutcome::receipt_lost(
+            "the write was given up when no quorum confirmed the leader",
+        );
+        let before = outcomes.replace(record, given_up);
+        match provider.write(change).await {
+            Ok(receipt) => {
+                debug!(%record, epoch = %change.fence.epoch, receipt = receipt.0, "the provider accepted a write");
+                outcomes.replace(record, WriteOutcome::Accepted(receipt.0));
+                Attempt::Written
+            }
+            Err(error) => {
+                outcomes.replace(record, before.after_failed_write(&error));
+                Attempt::Failed(error)
+            }
+        }
+    }
+
+    /// Does `work`, unless a moment comes from which nothing may be written under `epoch`.
+    pub(super) async fn unless_superseded<T>(
+        &self,
+        name: &ServiceName,
+        epoch: Epoch,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Interruption> {
+        tokio::select! {
+            biased;
+            () = self.wait_for_state(|state| !is_current(state, name, epoch)) => Err(Interruption::Superseded),
+            done = work => Ok(done),
+        }
+    }
+
+    /// The record's provider, as it is asked for this service.
+    pub(super) fn provider(
+        &self,
+        service: &ServiceName,
+        record: &Record,
+    ) -> Result<Arc<dyn Provider>, Obstacle> {
+        let name = &record.provider;
+        match self.context.providers.get(name) {
+            Some(provider) => Ok(for_service(provider, service)),
+            None => Err(Obstacle::new(&format!(
+                "the leader has no provider `{name}`: add [provider.{name}] to every node"
+            ))),
+        }
+    }
+}
+
+/// Whether the evidence should say what a write replaces, because no service file does.
+fn is_worth_keeping(service: &ServiceState, record: &Record, found: &RrSet) -> bool {
+    let is_of_one_region = service.answering_region(record, found).is_some();
+    !is_of_one_region
+        && (service.dead_region_in(found).is_some() || !service.is_ours(record, found))
+}
+
+/// Whether the leader may write under `epoch`: it is the service's last one, and Quorate does not only read the records.
+fn is_current(state: &State, name: &ServiceName, epoch: Epoch) -> bool {
+    let service = state.services().get(name);
+    service.is_some_and(|service| service.epoch() == epoch && !is_adopting(service))
+}
