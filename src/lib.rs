@@ -13,7 +13,7 @@
 //!       │ probes            │ is this site blind?                      read │       │ conditional │ do all of them
 //!       │                   │                                               │       │ write       │ answer it?
 //!  ┌────┴───────────────────┴───┐  report   ┌───────────────────────────────┴───────┴─────────────┴──┐
-//!  │ probe: results become runs ├──────────▶│ leader: what is due? ─▶ propose ─▶ execute the committed │
+//!  │ probe: results become runs ├──────────▶│ leader: what is due? ─▶ propose ─▶ deliver the committed │
 //!  └────────────────────────────┘           │         switch ─▶ observe; reconcile in between          │
 //!        on every node                      └──────┬──────────────────────────────────▲──────────────┘
 //!                                          propose │           only on the leader     │ applied state
@@ -31,24 +31,27 @@
 //!
 //! | question | file |
 //! |---|---|
-//! | Where are votes counted? | `core/verdict.rs`; whose opinion counts: `core/state/verdicts.rs` |
-//! | What allows or blocks a switch? | `core/state/rules.rs` |
-//! | What does the leader do next? | `core/state/due.rs` decides, [`leader`] executes |
-//! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/tenure.rs` |
+//! | Where are votes counted? | `core/health/verdict.rs`; whose opinion counts: `core/health/counting.rs` |
+//! | What allows or blocks a switch? | the table of causes in `core/decision/cause.rs`; the rules: `core/decision/checks.rs` |
+//! | What does the leader do next? | `core/decision/due.rs` decides, `leader/delivery.rs` delivers |
+//! | Where is traffic, and when is a switch over? | `core/delivery` |
+//! | Where does an abort or a withdrawal lead? | `core/decision/way_back.rs` |
+//! | Where does the status come from? | `core/status/service.rs` |
+//! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/dispatch.rs` |
 //! | Where is a late write refused? | by the DNS service itself (grades A and B): read `update` in `providers/rfc2136/mod.rs` first. Grade C cannot refuse: `leader/reconcile.rs` corrects the record |
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
-//! | How do nodes of two releases get the same state? | `core/version.rs`: changed rules; `core/sentence.rs`: changed words |
+//! | How do nodes of two releases get the same state? | `core/state/version.rs`: changed rules; `core/decision/sentence.rs`: changed words |
 //! | How does what an earlier release stored or named keep working? | [`upgrade`]; when a running cluster converts its state: `raft/upgrade.rs` |
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
 //! | What is in a backup, and how does a cluster return from one? | `raft/backup.rs`, `core/state/restore.rs` |
-//! | What does a rollout wait for, and when does traffic return? | `core/state/rollouts.rs`; `leader/guards.rs` asks the guards |
-//! | How does only one region get the lease for jobs? | `api/activity.rs` |
-//! | What does the cluster tell people, and how does nothing get lost? | `core/state/news.rs`, `node/notices.rs` |
+//! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
+//! | How does only one region get the lease for jobs? | `core/decision/lease.rs` |
+//! | What does the cluster tell people, and how does nothing get lost? | `core/status/news.rs`, `node/notices.rs` |
 //! | What keeps clients from exhausting a node? | `api/connections.rs`, `api/grpc/open_calls.rs` and `api/reads.rs` |
 //! | When does a leader hand over? | `core/state/handover.rs` decides, `node/handover.rs` and `node/table_checks.rs` check and execute |
-//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `leader/term_clocks.rs` dates a predecessor's heartbeats, `core/state/gates.rs` decides |
+//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `leader/term_clocks.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
 //! | What does a reload replace? | `node/reload.rs` |
 //! | Where does a new provider go? | [`providers`] explains it |
 //!
@@ -57,7 +60,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`core`] | every decision: services, opinions, verdicts, rules, switches, evidence. No I/O, no clock, no randomness |
-//! | [`leader`] | what only the leader does: propose due switches, execute them, reconcile records |
+//! | [`leader`] | what only the leader does: propose due decisions, and deliver them to each record |
 //! | [`raft`] | consensus and storage. No type of openraft or sled leaves it |
 //! | [`probe`] | schedules and runs probes, notices a blind site, reports runs |
 //! | [`providers`] | one folder for each DNS provider or load balancer |
@@ -91,7 +94,10 @@
 //! | opinion | what one site reports of a region: up, down or unknown |
 //! | blind | a site that cannot reach its controls. Its opinions are unknown |
 //! | verdict | what a quorum of sites reports of a region: up, down or undecided |
-//! | switch | one change of a service's active region |
+//! | decision | where a service's traffic should be. It is complete when it is committed, and only the newest one counts |
+//! | placement | the regions that a decision gives traffic. Its *primary* is the active region, and holds the lease for jobs |
+//! | delivery | bringing one record to the decision in effect, and what is known of that |
+//! | switch | a decision as people see it, with its evidence. It is *open* until every nameserver answers it |
 //! | epoch | the number of a switch; each service counts its own |
 //! | incarnation | one life of the cluster. It ends when a person restores the cluster; terms and epochs then begin with a higher number |
 //! | intent | the committed log entry that authorises a switch |
@@ -117,7 +123,7 @@
 //!
 //! Tests, the demo and comments quote them by number.
 //!
-//! 1. The epochs of a service rise by exactly one, and at most one switch of a service is open.
+//! 1. The epochs of a service rise by exactly one, and only the newest decision is delivered.
 //! 2. Every provider write belongs to a committed intent. A quorum confirmed its sender as leader after that commit. A service with
 //!    `mode = "observe"` has no writes.
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
@@ -134,8 +140,15 @@
 //! 12. Live traffic: while the active region is down for a quorum and another one is up, traffic moves. Only a freeze, a maintenance
 //!     window or a configured gate holds a switch without a time limit.
 //! 13. No surprise: a configuration change moves no traffic unless a person confirmed that change.
-//! 14. Fresh decisions: a switch whose reason is gone is withdrawn before anything is sent. A later leader cannot know what was
-//!     sent, so it completes the switch, unless that would lead from a live region to a dead one.
+//! 14. Fresh decisions: an automatic decision whose reason is gone, or that a freeze has overtaken, is withdrawn before anything is
+//!     sent. A later leader cannot know what was sent, so it delivers it, unless that would lead from a live region to a dead one.
+//! 15. No decision moves traffic from a live region to one that is down or absent from the file, unless a person named that region and
+//!     overrode the rule. What counts is where traffic is, not the decision before.
+//! 16. Each record converges to the decision in effect while its own provider works, whatever other records and providers do. What
+//!     people changed, observe mode and a restore that nobody has confirmed are the exceptions.
+//! 17. Nothing reports success that did not happen. While a nameserver answers a dead region for longer than the policy allows, an
+//!     alarm is on. A notice ends only when its condition is known to be over.
+//! 18. No two regions hold the lease for jobs at once. Outside a change of the primary, that region can get it from any majority.
 //!
 //! # Absent on purpose
 //!

@@ -155,7 +155,7 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
         return Vec::new();
     }
     let mut forbidden = Vec::new();
-    if name != "src/core/seal.rs" {
+    if name != "src/core/decision/seal.rs" {
         forbidden.extend(["sha2::", "hex::", "serde_json::"].map(str::to_owned));
     }
     let world = [
@@ -393,7 +393,7 @@ fn each_rule_finds_what_it_looks_for() {
         ),
         (
             the_core_is_pure,
-            "src/core/seal.rs",
+            "src/core/decision/seal.rs",
             "use serde_json::Value;\nuse std::fs::File;",
             1,
         ),
@@ -600,10 +600,13 @@ fn the_core_has_no_import_circle() {
 
     // The rule notices a circle.
     modules
-        .get_mut("text")
+        .get_mut("model::text")
         .unwrap()
         .insert_str(0, "use super::{names::Epoch, record::Record};\n");
-    assert_eq!(import_circle(&modules), ["names", "record", "text"]);
+    assert_eq!(
+        import_circle(&modules),
+        ["model::names", "model::record", "model::text"]
+    );
 }
 
 /// The modules of the core that import each other in a circle.

@@ -195,8 +195,8 @@ mod tests {
         switch(&mut cluster, 20, "west");
         assert_eq!(
             gap(&cluster),
-            Some(100_000..151_000),
-            "east never got a lease"
+            Some(100_000..120_000),
+            "east never got a lease, so west need not wait"
         );
 
         cluster.pass_time(Duration::from_secs(180));

@@ -16,7 +16,7 @@
 //! | `decision` | where traffic should be, why, and whether that is allowed |
 //! | `delivery` | what is known of each record |
 //! | `rollout` | rollouts and practice |
-//! | `status` | what people and programs are told |
+//! | `status` | what the cluster reports to people and programs |
 //! | `state` | the replicated state, and the commands that change it |
 //!
 //! What is absent on purpose: clocks (log time comes with the command) and `HashMap` (hash order differs between nodes). Clippy denies

@@ -17,12 +17,13 @@ impl<L: Log> Leader<L> {
     /// The loop of a service whose records are only read. It ends when they are delivered instead.
     pub(super) async fn keep_adopting(&self, name: &ServiceName, mut pace: Pace) {
         while self.service_is(name, is_adopting) {
-            if !pace.take_read() {
-                if pace.rest(None).await.is_err() {
-                    return;
+            if pace.is_read_due() {
+                if self.adopt(name).await.is_err() {
+                    sleep(UNCONFIRMED_PAUSE).await;
                 }
-            } else if self.adopt(name).await.is_err() {
-                sleep(UNCONFIRMED_PAUSE).await;
+                pace.postpone_read();
+            } else if pace.rest(None).await.is_err() {
+                return;
             }
         }
     }

@@ -136,14 +136,16 @@ impl<L: Log> Leader<L> {
                     pace.postpone_read();
                 }
                 self.write_records(&assignment, &mut attempts.writes).await
-            } else if pace.take_read() {
-                self.check_records(&assignment).await
             } else if assignment.unpublished().next().is_some() && attempts.questions.is_due() {
                 let asked = self
                     .ask_nameservers(&assignment, assignment.unpublished())
                     .await;
                 attempts.questions.put_off(None);
                 asked
+            } else if pace.is_read_due() {
+                let checked = self.check_records(&assignment).await;
+                pace.postpone_read();
+                checked
             } else if pace.rest(attempts.next(&assignment)).await.is_ok() {
                 continue;
             } else {

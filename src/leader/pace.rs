@@ -62,13 +62,8 @@ impl Pace {
         at - Duration::from_millis(u64::try_from(excess).unwrap_or(0))
     }
 
-    /// Whether a regular read is due. If so, the next one is due an interval from now.
-    pub(super) fn take_read(&mut self) -> bool {
-        let is_due = Instant::now() >= self.next_read;
-        if is_due {
-            self.postpone_read();
-        }
-        is_due
+    pub(super) fn is_read_due(&self) -> bool {
+        Instant::now() >= self.next_read
     }
 
     /// Lets a whole interval pass before the next regular read.

@@ -57,7 +57,8 @@ fn every_key_of_the_file_is_in_the_example_with_every_key() {
     let text = read("tests/fixtures/services/every-key.toml");
     let all = "mode provider zone name type ttl values probe dynamodb table region http tcp dns grpc interval timeout host sni key \
                insecure min_cert_validity method status json headers body redirects send expect query service fall confirm rise \
-               quorum steady failback opinion_ttl max_replication_lag gate_unknown max_gate_hold drift reconcile windows";
+               quorum steady failback opinion_ttl max_replication_lag gate_unknown max_gate_hold drift reconcile windows \
+               max_publication ask_nameservers";
     for key in all.split_whitespace() {
         assert!(text.contains(key), "{key}");
     }

@@ -3,6 +3,7 @@
 //! `QUORATE_SABOTAGE` names a rule to break first. The tests must then fail and name the violated invariant.
 #![cfg(feature = "testing")]
 
+mod decisions;
 mod invariants;
 mod observations;
 mod rules;

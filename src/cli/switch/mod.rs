@@ -54,11 +54,11 @@ pub enum Command {
         quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait\n  \
         quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag")]
     Start(Start),
-    /// Ends the open switch and returns to the region that was active before
+    /// Calls off the open switch, and returns to the region that had the traffic
     #[command(
         after_help = "Examples:\n  quoratectl switch abort app --reason 'false alarm' --wait\n\n\
-        No rule blocks an abort. If that region is down, the service is frozen too, so that the cluster does not leave it \
-        again: `quoratectl unfreeze` ends that."
+        If that region is down, this works only while nothing was sent. The service is then frozen, so that the cluster does not \
+        leave the region again: `quoratectl unfreeze` ends that."
     )]
     Abort(Abort),
     /// Rehearses a switch without writing, and says what would stop a real one

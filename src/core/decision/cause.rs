@@ -85,7 +85,7 @@ pub enum Author {
     Plan,
     /// A person, now.
     Person,
-    /// Whoever wrote the records. Quorate follows, also in observe mode.
+    /// The person or system that wrote the records. Quorate follows, also in observe mode.
     Records,
     /// The leader, which keeps traffic where it should be.
     Leader,

@@ -1,11 +1,11 @@
-//! Status: what people and programs are told. Commands, gRPC, page, metrics and notices are wordings of one [`ServiceStatus`].
+//! Status: what the cluster reports to people and programs. Commands, gRPC, page, metrics and notices are wordings of one [`ServiceStatus`].
 //!
 //! | file | contents |
 //! |---|---|
 //! | `service` | the status itself, from verdicts, decision and delivery |
 //! | `protection` | why traffic would not move in an outage |
 //! | `explain`, `forecast` | why a switch comes, or does not come |
-//! | `news`, `notice` | what people should know, and what they were told |
+//! | `news`, `notice` | what people should know, and which notices were sent |
 
 pub(crate) mod explain;
 mod forecast;

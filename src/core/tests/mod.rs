@@ -2,6 +2,7 @@
 
 mod audit;
 mod chaos;
+mod delivery;
 mod forecast;
 mod handover;
 mod mistakes;
