@@ -12,6 +12,7 @@ mod clients;
 mod cloudflare_pools;
 mod confirmation;
 mod delayed;
+mod delivery;
 mod drill;
 mod elections;
 mod evidence;

@@ -298,7 +298,18 @@ fn path(path: &Path) -> &str {
 impl Cluster {
     /// A node for each place, with certificate, configuration and store. None of them runs.
     pub fn prepare(places: Vec<Place>) -> Self {
-        let seat = Seat::take();
+        Self::prepare_on(Seat::take(), places)
+    }
+
+    /// A cluster of one node that leads, for a test that mostly waits. Three of them share the seat of one cluster.
+    pub fn single(place: Place) -> Self {
+        let mut cluster = Self::prepare_on(Seat::take_for_one_node(), vec![place]);
+        cluster.form();
+        cluster.leader();
+        cluster
+    }
+
+    fn prepare_on(seat: Seat, places: Vec<Place>) -> Self {
         let dir = tempfile::Builder::new()
             .prefix("quorate-e2e-")
             .tempdir()

@@ -32,6 +32,8 @@ pub enum Fault {
 struct Shared {
     upstream: SocketAddr,
     faults: Mutex<VecDeque<(bool, Fault)>>,
+    /// What goes wrong with every query, and with every UPDATE.
+    lasting: Mutex<(Option<Fault>, Option<Fault>)>,
     updates: Mutex<usize>,
     caught: Semaphore,
     released: Semaphore,
@@ -57,6 +59,7 @@ impl DnsFaultProxy {
         let shared = Arc::new(Shared {
             upstream,
             faults: Mutex::default(),
+            lasting: Mutex::default(),
             updates: Mutex::default(),
             caught: Semaphore::new(0),
             released: Semaphore::new(0),
@@ -81,6 +84,11 @@ impl DnsFaultProxy {
             .lock()
             .expect("no panic under the lock")
             .push_back((update, fault));
+    }
+
+    /// Makes every query and every UPDATE go wrong from now on. With `None` they work again.
+    pub fn fail_all(&self, queries: Option<Fault>, updates: Option<Fault>) {
+        *self.shared.lasting.lock().expect("no panic under the lock") = (queries, updates);
     }
 
     /// Forgets the faults that nobody met, and says how many there were.
@@ -143,6 +151,8 @@ async fn serve(client: TcpStream, shared: Arc<Shared>) {
                 .and_then(|position| faults.remove(position))
                 .map(|(_, fault)| fault)
         };
+        let (of_queries, of_updates) = *shared.lasting.lock().expect("no panic under the lock");
+        let fault = fault.or(if update { of_updates } else { of_queries });
         let carried_out = match fault {
             None | Some(Fault::Garbage) => true,
             Some(Fault::Empty { applied } | Fault::Drop { applied } | Fault::Hang { applied }) => {

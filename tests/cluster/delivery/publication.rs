@@ -1,0 +1,106 @@
+//! A switch is observed when every nameserver answers it, and never because time has passed (invariant 17).
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::stage::{Dns, PATIENCE, Provider, Secondary, Stage, TTL, address_of};
+use crate::common::cluster::{PROVIDER, ZONE, ovh};
+use crate::common::fake_ovh::FakeOvh;
+
+/// The default of `max_publication`, and the time for which a problem lasts before it is a notice.
+const UNTIL_ALARM: Duration = Duration::from_secs(70);
+
+/// OVH's API, whose changes reach its nameserver late.
+struct SlowOvh {
+    api: FakeOvh,
+    nameserver: Secondary,
+}
+
+impl Provider for SlowOvh {
+    fn name(&self) -> &str {
+        PROVIDER
+    }
+
+    fn settings(&self) -> String {
+        ovh(&self.api).replace(
+            &format!("['{}']", self.api.dns),
+            &format!("['{}']", self.nameserver.address()),
+        )
+    }
+}
+
+/// Checks that neither the cluster nor its notices call the switch to us complete.
+#[track_caller]
+fn check_only_written(stage: &Stage) {
+    stage.pager.check_none_ended("switch");
+    let switches = stage.cluster.switches();
+    assert_eq!(switches[1]["status"], "written", "{switches:?}");
+}
+
+/// Waits for the alarm, has the nameserver answer us, and checks that the switch and the alarm end then.
+#[track_caller]
+fn check_alarm_until_published(stage: &Stage, late: &Secondary) {
+    let nameserver = late.address().to_string();
+    let alarm = stage
+        .pager
+        .wait_for("stuck", &nameserver, UNTIL_ALARM + PATIENCE);
+    let app = stage.status();
+    assert!(app["stalled"].to_string().contains(&nameserver), "{app}");
+    assert_eq!(late.answers(), ["eu"]);
+    check_only_written(stage);
+    stage.pager.check_none_ended("stuck");
+
+    late.publish("us", TTL);
+    stage.settles_on("us");
+    assert_eq!(stage.cluster.switches()[1]["status"], "observed");
+    assert_eq!(stage.status()["stalled"], Value::Null);
+    stage.pager.wait_for_end(&alarm);
+    let switch = stage.pager.wait_for("switch", "eu -> us", PATIENCE);
+    let end = stage.pager.wait_for_end(&switch);
+    assert!(end.text.contains("DNS answers us"), "{end:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
+    let Some((dns, secondary)) = Dns::start_with_secondary().await else {
+        return;
+    };
+    let stage = Stage::start(&[&dns]).await;
+    // The freeze leaves the switch to the operator, who waits for it.
+    stage.run("freeze app --reason migration").ok();
+    stage.kill("eu");
+
+    stage.run("switch start app --to us --wait=40s").refused(6);
+    assert_eq!(dns.answers(), ["us"]);
+    check_alarm_until_published(&stage, &secondary);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_failover_is_not_complete_while_ovh_needs_110_seconds_to_publish() {
+    const PUBLICATION: Duration = Duration::from_secs(110);
+    let Some(nameserver) = Secondary::start() else {
+        return;
+    };
+    let provider = SlowOvh {
+        api: FakeOvh::start(ZONE).await,
+        nameserver,
+    };
+    let stage = Stage::start(&[&provider]).await;
+    stage.kill("eu");
+    stage.wait_for_phase("written");
+    let records = provider.api.published(ZONE);
+    assert!(
+        records.iter().any(|it| it.target == address_of("us")),
+        "{records:?}"
+    );
+
+    let written = Instant::now();
+    while written.elapsed() < PUBLICATION {
+        check_only_written(&stage);
+        std::thread::sleep(Duration::from_secs(2));
+    }
+    check_alarm_until_published(&stage, &provider.nameserver);
+}
