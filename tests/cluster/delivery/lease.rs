@@ -64,11 +64,11 @@ async fn a_practice_returns_while_a_provider_refuses_writes() {
     plan_practice(&stage);
 
     main.wait_longer_for("us", MINUTE + PATIENCE);
-    jobs.wait_for("us");
     main.wait_longer_for("eu", MINUTE + PATIENCE);
     // Whether eu got a lease before the window opened depends on the time of day.
     let holders = jobs.holders();
-    assert_eq!(holders.iter().filter(|it| **it == "us").count(), 1);
+    let turns_of_us = holders.iter().filter(|holder| **holder == "us").count();
+    assert_eq!(turns_of_us, 1, "{holders:?}");
 
     second.recover();
     stage.settles_on("eu");
@@ -160,8 +160,7 @@ async fn a_simulated_switch_does_not_interrupt_the_lease() {
     };
     dns.set("eu");
     let stage = Stage::without_service(&[&dns], Cluster::single).await;
-    let file = format!("mode = 'observe'\n{}", stage.file());
-    stage.cluster.apply(&file);
+    stage.apply(&format!("mode = 'observe'\n{}", stage.file()));
     let jobs = Jobs::start(&stage);
     jobs.wait_for("eu");
 

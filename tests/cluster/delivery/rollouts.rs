@@ -72,12 +72,17 @@ async fn a_freeze_withdraws_a_step_that_was_not_sent() {
 async fn a_freeze_keeps_the_shares_of_the_last_step_that_was_sent() {
     let balancer = Balancer::start().await;
     let stage = Stage::start(&[&balancer]).await;
+    // The first step waits for the balancer, so the pause certainly comes before the second.
+    balancer.go_down();
     stage
-        .run("rollout start app --to us --steps 25,50,100 --every 10s")
+        .run("rollout start app --to us --steps 25,50,100 --every 1s")
         .ok();
     stage.wait_for_epoch(2);
+    stage.run("rollout pause app").ok();
+    balancer.recover();
     stage.settles_on("eu");
     balancer.go_down();
+    stage.run("rollout resume app").ok();
     stage.wait_for_epoch(3);
 
     stage.run("freeze app --reason migration").ok();
