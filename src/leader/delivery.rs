@@ -24,6 +24,8 @@ use crate::core::{
 
 /// The first pause after a write has failed, and the longest.
 const WRITE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));
+/// The longest pause between two writes while a region is dead: users may be waiting there.
+const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(4);
 /// The first pause between two rounds of questions to the nameservers, and the longest.
 const QUESTION_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
@@ -248,6 +250,9 @@ impl<L: Log> Leader<L> {
         }
 
         if let Some(Obstacle { text, retry_after }) = obstacle {
+            if self.service_is(service, has_dead_region) {
+                backoff.shorten_to(URGENT_WRITE_PAUSE);
+            }
             let wait = human_duration(backoff.put_off(retry_after));
             warn!(%service, epoch = %fence.epoch, "switch stalled, next attempt in {wait}: {text}");
         }
@@ -291,13 +296,6 @@ impl<L: Log> Leader<L> {
         }
 
         // A nameserver can fall back to an old zone. That harms users only while a region is dead.
-        let has_dead_region = |service: &ServiceState| {
-            service
-                .config()
-                .regions
-                .iter()
-                .any(|region| !service.is_live(&region.name))
-        };
         if self.service_is(name, has_dead_region) {
             let answered = assignment
                 .written()
@@ -339,4 +337,9 @@ impl<L: Log> Leader<L> {
         });
         Ok(())
     }
+}
+
+fn has_dead_region(service: &ServiceState) -> bool {
+    let mut regions = service.config().regions.iter();
+    regions.any(|region| !service.is_live(&region.name))
 }

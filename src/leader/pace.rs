@@ -119,6 +119,10 @@ impl Backoff {
         Instant::now() >= self.next
     }
 
+    pub(super) fn shorten_to(&mut self, longest: Duration) {
+        self.pause = self.pause.min(longest);
+    }
+
     /// Puts the next attempt off, by `at_least` if that is longer than the pause. Returns by how long.
     pub(super) fn put_off(&mut self, at_least: Option<Duration>) -> Duration {
         let wait = self.pause.max(at_least.unwrap_or_default());

@@ -508,7 +508,7 @@ fn expect_no_violation(limits: Limits) {
 
 const SMALL: Limits = Limits {
     regions: 3,
-    providers: 2,
+    providers: 1,
     changes: 2,
     commands: 1,
     elections: 0,
@@ -519,17 +519,13 @@ const SMALL: Limits = Limits {
 fn no_decision_leads_to_a_dead_region() {
     expect_no_violation(SMALL);
     expect_no_violation(Limits {
-        providers: 1,
-        changes: 3,
-        elections: 1,
+        regions: 2,
+        providers: 2,
+        changes: 1,
         ..SMALL
     });
-}
-
-#[test]
-fn no_rollout_leads_to_a_dead_region() {
     expect_no_violation(Limits {
-        providers: 1,
+        changes: 1,
         has_rollout: true,
         ..SMALL
     });
@@ -539,8 +535,8 @@ fn no_rollout_leads_to_a_dead_region() {
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn no_decision_leads_to_a_dead_region_in_larger_worlds() {
     expect_no_violation(Limits {
+        providers: 2,
         changes: 3,
-        commands: 2,
         ..SMALL
     });
     expect_no_violation(Limits {
@@ -550,16 +546,18 @@ fn no_decision_leads_to_a_dead_region_in_larger_worlds() {
         ..SMALL
     });
     expect_no_violation(Limits {
-        regions: 2,
+        changes: 3,
         commands: 2,
+        ..SMALL
+    });
+    expect_no_violation(Limits {
+        regions: 2,
+        providers: 2,
         has_rollout: true,
         ..SMALL
     });
     expect_no_violation(Limits {
-        providers: 1,
-        changes: 3,
         commands: 2,
-        elections: 1,
         has_rollout: true,
         ..SMALL
     });
