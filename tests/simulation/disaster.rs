@@ -8,8 +8,10 @@ use quorate::core::{Cause, NodeId, Rule, RuleOutcome, ServiceState, Switch};
 use quorate::raft::simulated::{Disk, Replica};
 
 use crate::simulation::clock::{self, TICK};
-use crate::simulation::cluster::{Cluster, NODES, Order, REGIONS, address, node_ip, region_ip};
+use crate::simulation::cluster::{Cluster, NODES, node_ip, region_ip};
+use crate::simulation::operator::Order;
 use crate::simulation::random::Random;
+use crate::simulation::services::{REGIONS, address};
 use crate::simulation::tables::AWS_REGIONS;
 
 const SERVICE: &str = "app";
@@ -77,7 +79,7 @@ impl Run<'_> {
                 .replica
                 .state()
                 .lag_bound(service, &REGIONS[1].parse().unwrap());
-            REGIONS.iter().all(is_up) && lag.bound.is_some()
+            REGIONS[..2].iter().all(is_up) && lag.bound.is_some()
         });
         // Deaths fall at any moment between two heartbeats, probes and samples.
         run.advance(Random::new(seed).between(0, 2_000));
@@ -207,7 +209,7 @@ impl Run<'_> {
         let explained = self
             .replica
             .state()
-            .explain(&self.service().config().name, None)
+            .explain(&self.service().service.name, None)
             .expect("the service");
         let holding = explained
             .rules
@@ -228,7 +230,7 @@ impl Run<'_> {
     fn explanation(&self) -> String {
         self.replica
             .state()
-            .explain(&self.service().config().name, None)
+            .explain(&self.service().service.name, None)
             .expect("the service")
             .conclusion
     }

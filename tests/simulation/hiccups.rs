@@ -5,11 +5,16 @@ use std::{collections::BTreeMap, time::Duration};
 use quorate::{core::Cause, raft::simulated::Replica};
 
 use crate::simulation::clock::{self, TICK};
-use crate::simulation::cluster::{
-    Cluster, NODES, Order, REGIONS, SERVICES, ServiceFile, node_ip, region_ip, service_file,
-};
+use crate::simulation::cluster::{Cluster, NODES, node_ip, region_ip};
 use crate::simulation::invariants;
+use crate::simulation::operator::Order;
 use crate::simulation::random::Random;
+use crate::simulation::services::{self, ServiceFile, SimulatedService};
+
+/// The services that need no table and have no practice.
+const SERVICES: &[SimulatedService] = services::SERVICES.split_at(7).0;
+/// All of them run in these two regions here.
+const REGIONS: &[&str] = services::REGIONS.split_at(2).0;
 
 /// How often each kind of trouble comes.
 const TIMES: usize = 30;
@@ -52,7 +57,11 @@ const TROUBLES: [Trouble; 7] = [
 
 /// Every second service has `confirm`.
 fn text_for(i: usize) -> String {
-    let text = service_file(SERVICES[i].name, ServiceFile::Correct);
+    let service = SimulatedService {
+        regions: REGIONS.len(),
+        ..SERVICES[i]
+    };
+    let text = service.file(ServiceFile::Correct);
     let text = text
         .replace("interval = '1000ms'", "interval = '2s'")
         .replace("opinion_ttl = '4s'\n", "");

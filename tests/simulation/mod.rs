@@ -2,7 +2,7 @@
 //! simulated network, clock, disk and DNS provider.
 //!
 //! ```text
-//!   seed ─▶ faults, orders, mistakes ─▶ turmoil: 3 to 5 nodes, 2 regions with 7 services, an operator ─▶ DNS providers, nameservers
+//!   seed ─▶ faults, orders, mistakes ─▶ turmoil: 3 or 4 nodes, 4 regions with 4 or 5 services, an operator ─▶ DNS providers, nameservers
 //!                                                  every applied entry, every write, every tick ─▶ invariants
 //! ```
 //! The nodes run the product's code over mutual TLS. Simulated are TCP (turmoil), time, the disk of the log
@@ -23,7 +23,7 @@
 //! # Environment
 //! `SIM_SEEDS` is the number of seeds (200). Those of `regressions.txt` come first, unless `SIM_FROM` names another first seed than 0.
 //! `SIM_SEED` runs a single seed, and `SIM_TRACE=1` prints its events, and with `RUST_LOG=quorate=info` also the nodes' logs.
-//! `QUORATE_SABOTAGE` names a rule to break, so that an invariant must fail.
+//! `SIM_ONLY` names one invariant, and the others are not checked. `QUORATE_SABOTAGE` names a rule to break, so that an invariant must fail.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
@@ -36,9 +36,15 @@ mod disaster;
 mod faults;
 mod hiccups;
 mod invariants;
+mod nameservers;
+mod operator;
 mod random;
 mod run;
+mod schedule;
+mod services;
+mod stories;
 mod tables;
+mod traffic;
 mod truth;
 mod world;
 
@@ -51,7 +57,12 @@ use std::time::{Duration, Instant};
 use quorate::{core::Sabotage, runtime::telemetry};
 
 use crate::simulation::faults::KINDS;
+use crate::simulation::invariants::Outage;
 use crate::simulation::run::{Outcome, run};
+
+/// The allocator of `quorated`. It also makes a seed quicker.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Seeds that once found a bug.
 const REGRESSIONS: &str = include_str!("regressions.txt");
@@ -92,7 +103,7 @@ fn run_here(seed: u64) {
         telemetry::init(&telemetry::LogSection::default())
             .expect("RUST_LOG has correct directives");
     }
-    match run(seed) {
+    match run(seed, number("SIM_ONLY")) {
         Ok(outcome) => println!(
             "{OUTCOME}{}",
             serde_json::to_string(&outcome).expect("an outcome serialises")
@@ -252,35 +263,11 @@ fn no_seed_breaks_an_invariant() {
     );
 }
 
-/// Prints for how long users were left on a dead region while another one was alive, as a multiple of the policy's floor.
-///
-/// A region that came back before the policy could notice its outage says nothing. Returns the median and the 99th percentile.
+/// Prints for how long users were left on a dead region while another one was alive. Returns the median and the 99th percentile
+/// of the time that counts.
 fn print_user_view(outcomes: &[Outcome]) -> [f64; 2] {
-    let mut outages = vec![];
-    for outcome in outcomes {
-        let noticeable = outcome
-            .user_view
-            .outages
-            .iter()
-            .filter(|(ms, floor)| ms >= floor);
-        #[expect(clippy::cast_precision_loss, reason = "it is a few seconds")]
-        outages.extend(noticeable.map(|(ms, floor)| (*ms as f64 / *floor as f64, outcome.seed)));
-    }
-    outages.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let Some(last) = outages.len().checked_sub(1) else {
-        return [0.0; 2];
-    };
-    let [p50, p99, max] = [last / 2, last * 99 / 100, last].map(|i| outages[i].0);
-    println!(
-        "{} outages; time on a dead region / floor: p50 {p50:.2}, p99 {p99:.2}, maximum {max:.2}",
-        outages.len()
-    );
-    let worst = outages
-        .iter()
-        .rev()
-        .take(8)
-        .map(|(ratio, seed)| format!("{seed} ({ratio:.1})"));
-    println!("worst seeds: {}", worst.collect::<Vec<_>>().join(", "));
+    print_outages("without exclusions", outcomes, |outage| outage.total);
+    let figures = print_outages("with exclusions", outcomes, |outage| outage.counted);
     let mut excluded: BTreeMap<&str, u64> = BTreeMap::new();
     for (cause, ms) in outcomes
         .iter()
@@ -291,6 +278,36 @@ fn print_user_view(outcomes: &[Outcome]) -> [f64; 2] {
     for (cause, ms) in excluded {
         println!("{:>8} s excluded: {cause}", ms / 1000);
     }
+    figures
+}
+
+/// Prints this time of the outages, as a multiple of the policy's floor. Returns the median and the 99th percentile.
+fn print_outages(title: &str, outcomes: &[Outcome], time: fn(&Outage) -> u64) -> [f64; 2] {
+    let mut outages = vec![];
+    for outcome in outcomes {
+        // A region that came back before the policy could notice its outage says nothing.
+        for outage in &outcome.user_view.outages {
+            if time(outage) >= outage.floor {
+                #[expect(clippy::cast_precision_loss, reason = "it is a few seconds")]
+                outages.push((time(outage) as f64 / outage.floor as f64, outcome.seed));
+            }
+        }
+    }
+    outages.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let Some(last) = outages.len().checked_sub(1) else {
+        return [0.0; 2];
+    };
+    let [p50, p99, max] = [last / 2, last * 99 / 100, last].map(|i| outages[i].0);
+    println!(
+        "{title}: {} outages; time on a dead region / floor: p50 {p50:.2}, p99 {p99:.2}, maximum {max:.2}",
+        outages.len()
+    );
+    let worst = outages
+        .iter()
+        .rev()
+        .take(8)
+        .map(|(ratio, seed)| format!("{seed} ({ratio:.1})"));
+    println!("  worst seeds: {}", worst.collect::<Vec<_>>().join(", "));
     [p50, p99]
 }
 

@@ -26,8 +26,12 @@ impl Random {
         self.next().is_multiple_of(n)
     }
 
+    /// An index of a list with this length.
+    pub fn below(&mut self, length: usize) -> usize {
+        usize::try_from(self.between(0, length as u64)).unwrap()
+    }
+
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
-        let i = usize::try_from(self.between(0, from.len() as u64)).unwrap();
-        &from[i]
+        &from[self.below(from.len())]
     }
 }

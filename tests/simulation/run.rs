@@ -6,23 +6,26 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate::core::{Cause, NodeId, ServiceState, Verdict};
-use quorate::raft::simulated::{Disk, Replica};
+use quorate::core::{Action, NodeId, RegionName, Response, RolloutStatus, ServiceState, Verdict};
+use quorate::raft::simulated::{AppliedEntry, Disk, Replica};
 use serde::{Deserialize, Serialize};
 
 use crate::simulation::clock::{self, TICK};
-use crate::simulation::cluster::{
-    Cluster, FALL, FORGOTTEN, NODES, Order, RECONCILE, REGIONS, SERVICES, SYNC, ServiceFile,
-    control_ip, floor, node_ip, region_ip, service_file,
-};
-use crate::simulation::faults::{Event, Fault, schedule};
+use crate::simulation::cluster::{Cluster, NODES, SYNC, control_ip, node_ip, region_ip};
+use crate::simulation::faults::Fault;
 use crate::simulation::invariants::{self, Invariant, UserView, View};
+use crate::simulation::operator::Order;
 use crate::simulation::random::Random;
+use crate::simulation::schedule::{Event, Schedule};
+use crate::simulation::services::{
+    self, FALL, FORGOTTEN, RECONCILE, REGIONS, STRICT, ServiceFile, SimulatedService, WRITTEN_LATE,
+    floor, region_name, region_number,
+};
+use crate::simulation::stories::Teller;
+use crate::simulation::traffic::Traffic;
 use crate::simulation::truth::{Truth, down_services};
 use crate::simulation::world::OutsideChange;
 
-/// How long there are faults, in ms.
-const FAULTS: u64 = 90_000;
 /// How long the cluster may take to form and to adopt its records, in ms.
 const FORMING: u64 = 60_000;
 /// How long the cluster may take to come to rest after the last fault, in ms: the longest request, the pauses of a leader
@@ -34,8 +37,6 @@ const SLACK: u64 = 5_000;
 const HANDOVER: u64 = 30_000;
 /// How long a late write at a provider of grade C may last: the leader reads each 5 s.
 const CORRECTION: u64 = 8_000;
-/// A service whose provider carries out late writes.
-const WRITTEN_LATE: &str = "forum";
 /// How long a due switch may wait for its log entry while nothing else is wrong, in ms.
 const PROPOSAL: u64 = 500;
 
@@ -80,6 +81,7 @@ impl fmt::Display for Violation {
 
 struct Run<'a> {
     cluster: Cluster<'a>,
+    services: Vec<SimulatedService>,
     /// In ms since the run began.
     now: u64,
     replica: Replica,
@@ -87,6 +89,8 @@ struct Run<'a> {
     invariants: Vec<Box<dyn Invariant>>,
     /// When the entry of a term and index first appeared in a log, which is when its leader stamped it.
     stamped: BTreeMap<(u64, u64), u64>,
+    /// When a node last applied a new entry.
+    last_entry: u64,
     /// The active faults, by their number.
     faults: BTreeMap<usize, Fault>,
     cut_links: BTreeSet<(IpAddr, IpAddr)>,
@@ -101,18 +105,24 @@ struct Run<'a> {
     events: BTreeMap<String, u64>,
 }
 
-/// Runs one seed to its end.
-pub fn run(seed: u64) -> Result<Outcome, Violation> {
+/// Runs one seed to its end. It checks all invariants, or `only` one and the time limits of the run itself.
+pub fn run(seed: u64, only: Option<u64>) -> Result<Outcome, Violation> {
     clock::set(Duration::ZERO);
     let mut random = Random::new(seed);
     let snapshot_every = *random.pick(&[12, 60, 10_000]);
+    let mut invariants = invariants::all();
+    if let Some(only) = only {
+        invariants.retain(|invariant| u64::from(invariant.number()) == only);
+    }
     let mut run = Run {
+        services: services::choose(&mut random),
         cluster: Cluster::start(seed, snapshot_every),
         now: 0,
         replica: Replica::default(),
         truth: Truth::default(),
-        invariants: invariants::all(),
+        invariants,
         stamped: BTreeMap::new(),
+        last_entry: 0,
         faults: BTreeMap::new(),
         cut_links: BTreeSet::new(),
         paused_links: BTreeSet::new(),
@@ -125,10 +135,11 @@ pub fn run(seed: u64) -> Result<Outcome, Violation> {
         events: BTreeMap::new(),
     };
     run.form_cluster()?;
-    run.play(schedule(&mut random, FAULTS))?;
+    run.play(&mut random)?;
     run.recover()?;
     run.write_late()?;
     let detection = run.lose_active_region()?;
+    run.check(|invariant, view| invariant.at_end(view))?;
     let installed = run.cluster.disks.values().map(Disk::installed).sum::<u64>();
     run.events
         .insert("snapshot installed".to_owned(), installed);
@@ -167,20 +178,21 @@ impl Run<'_> {
         if let Err(error) = self.cluster.sim.step() {
             return Err(self.violation(10, format!("a node stopped with an error: {error}")));
         }
-        let faults: BTreeSet<Fault> = self.faults.values().cloned().collect();
-        self.truth.advance(self.now, &faults);
+        self.truth.advance(self.now);
         self.check_entries()?;
         self.check_writes()?;
         for result in self.cluster.take_results() {
-            if let Some(change) = result.membership_change() {
-                self.count(change);
+            if let Some(kind) = result.kind() {
+                self.count(kind);
             }
             let answer = match &result.outcome {
                 Ok(Some(epoch)) => format!("epoch {epoch}"),
                 Ok(None) => "done".to_owned(),
                 Err(status) => format!("refused: {}", status.message()),
             };
-            self.trace(&format!("answer to \"{}\": {answer}", result.order));
+            if !matches!(result.order, Order::Read { .. }) {
+                self.trace(&format!("answer to \"{}\": {answer}", result.order));
+            }
             self.check(|invariant, view| invariant.on_answer(view, &result))?;
         }
         self.check(|invariant, view| invariant.on_tick(view))
@@ -205,23 +217,39 @@ impl Run<'_> {
                     format!("{:?}", entry.response),
                 )
                     .hash(&mut self.fingerprint);
-                if let Some((intent, epoch)) = invariants::authorised(&entry) {
-                    self.switches += 1;
-                    match intent.cause {
-                        Cause::Failback => self.count("automatic failback"),
-                        Cause::Rollout { .. } => self.count("step of a rollout"),
-                        Cause::TakeBack { .. } => self.count("rollout taken back"),
-                        _ => {}
-                    }
-                    let (service, to, cause) = (&intent.service, &intent.to, intent.cause.word());
-                    self.trace(&format!(
-                        "authorised: {service} to {to}, epoch {epoch} ({cause})"
-                    ));
-                }
+                self.last_entry = self.now;
+                self.note_entry(&entry);
                 self.check(|invariant, view| invariant.on_applied(view, &entry))?;
             }
         }
         Ok(())
+    }
+
+    /// Counts and traces what an entry decided or told people.
+    fn note_entry(&mut self, entry: &AppliedEntry) {
+        if let Some((service, switch)) = invariants::decided(self.replica.state(), entry) {
+            let kind = format!("decision: {}", switch.cause.word());
+            let (name, traffic) = (&service.config().name, Traffic::decided(switch));
+            self.trace(&format!(
+                "{kind} of {name} to {traffic}, epoch {} in term {}",
+                switch.epoch, entry.position.term
+            ));
+            self.switches += 1;
+            self.count(&kind);
+        }
+        if entry.response != Response::Done {
+            return;
+        }
+        match &entry.action {
+            Some(Action::NoticeBegins { topic, text }) => {
+                self.count(&format!("notice: {}", topic.word()));
+                self.trace(&format!("notice {} begins: {text}", topic.word()));
+            }
+            Some(Action::NoticeEnds { topic, text }) => {
+                self.trace(&format!("notice {} ends: {text}", topic.word()));
+            }
+            _ => {}
+        }
     }
 
     fn check_writes(&mut self) -> Result<(), Violation> {
@@ -291,6 +319,7 @@ impl Run<'_> {
             disks: &self.cluster.disks,
             truth: &self.truth,
             stamped: &self.stamped,
+            last_entry: self.last_entry,
             world: &self.cluster.world,
         };
         for invariant in &mut self.invariants {
@@ -341,17 +370,13 @@ impl Run<'_> {
             .services()
             .iter()
             .map(|(name, service)| {
-                let active = service
-                    .serving()
-                    .map_or("no region", |region| region.as_str());
+                let active = service.target().map_or("no region", RegionName::as_str);
                 let trouble = service
                     .error()
-                    .as_ref()
                     .map(|text| format!(", stalled: {text:?}"))
                     .unwrap_or_default();
                 let drift = service
                     .drift()
-                    .as_ref()
                     .map(|text| format!(", drift: {text:?}"))
                     .unwrap_or_default();
                 format!(
@@ -367,7 +392,7 @@ impl Run<'_> {
         self.run_until(FORMING, "the cluster has three voters", |run| {
             run.replica.voters().len() == 3
         })?;
-        for name in SERVICES.map(|service| service.name) {
+        for SimulatedService { name, .. } in self.services.clone() {
             let is_known = |run: &Self| run.service(name).is_some();
             while !is_known(self) {
                 self.cluster
@@ -391,38 +416,40 @@ impl Run<'_> {
         )
     }
 
-    /// Whether no switch is open, no service is frozen or drifted, and every region is up for long enough to take over.
+    /// Whether no switch is open or to come, nothing is frozen or drifted, and every region is up for long enough to take over.
     fn is_at_rest(&self) -> bool {
         let state = self.replica.state();
         let is_forgotten = self.truth.has_fault(|fault| *fault == Fault::Forgotten);
-        let mut services = state.services().values();
-        state.services().len() == SERVICES.len()
-            && services.all(|service| {
-                if is_forgotten && service.config().name.as_str() == FORGOTTEN {
-                    return true;
-                }
-                service.serving().is_some()
-                    && service.open().is_none()
-                    && service.running_rollout().is_none()
-                    && service.drift().is_none()
-                    && service
-                        .verdicts()
-                        .values()
-                        .all(|current| current.verdict == Verdict::Up)
-                    && service.verdicts().len() == REGIONS.len()
-                    && REGIONS.iter().all(|region| {
-                        let (now, steady) = (state.log_time(), service.config().policy.steady);
-                        let up_since = service.up_since(&region.parse().unwrap()).unwrap_or(now);
-                        service.recent().failover_at(now, steady, up_since, now) <= now
-                    })
-                    && service.frozen().is_none()
-            })
+        let is_at_rest = |simulated: &SimulatedService| {
+            let Some(service) = self.service(simulated.name) else {
+                return false;
+            };
+            if is_forgotten && simulated.name == FORGOTTEN {
+                return true;
+            }
+            let can_take_over = |region: usize| {
+                let region = region_name(region);
+                let (now, steady) = (state.log_time(), service.config().policy.steady);
+                let up_since = service.up_since(&region).unwrap_or(now);
+                service.verdict(&region) == Verdict::Up
+                    && service.recent().failover_at(now, steady, up_since, now) <= now
+            };
+            service.target().is_some()
+                && service.open().is_none()
+                && service.running_rollout().is_none()
+                && invariants::practice_away(service).is_none()
+                && service.drift().is_none()
+                && service.frozen().is_none()
+                && (0..simulated.regions).all(can_take_over)
+        };
+        state.freeze().is_none() && self.services.iter().all(is_at_rest)
     }
 
-    /// Plays the scheduled faults and orders.
-    fn play(&mut self, events: Vec<(u64, Event)>) -> Result<(), Violation> {
+    /// Plays the faults and orders of this seed.
+    fn play(&mut self, random: &mut Random) -> Result<(), Violation> {
         let begin = self.now;
-        for (at, event) in events {
+        let mut schedule = Schedule::new(random, &self.services);
+        while let Some((at, event)) = schedule.pop() {
             while self.now < begin + at {
                 self.tick()?;
             }
@@ -440,23 +467,61 @@ impl Run<'_> {
                     }
                     self.apply_faults();
                 }
-                Event::Outside(service, change) => {
-                    self.count(&change.to_string());
-                    self.trace(&format!("{change}: {service}"));
-                    self.cluster
-                        .world
-                        .change(self.service(service).expect("nobody removes it"), change);
+                Event::Outside(service, provider, change) => {
+                    self.change_outside(service, provider, change)
                 }
                 Event::Order(node, order) => {
-                    if let Order::Apply(_, file) = &order {
-                        self.count(&file.to_string());
+                    if let Order::Apply(_, file @ ServiceFile::ForgottenName) = &order {
+                        // The cluster never accepts it, so no answer counts it.
+                        self.count(file.kind());
                     }
                     self.trace(&format!("order to node {node}: {order}"));
                     self.cluster.order(node, order);
                 }
+                Event::Story(service, story) => {
+                    self.trace(&format!("story of {}: {story:?}", service.name));
+                    let mut teller = Teller {
+                        schedule: &mut schedule,
+                        random,
+                        service,
+                        begin: at,
+                        active: self.active(service.name),
+                    };
+                    teller.tell(story);
+                }
             }
         }
         Ok(())
+    }
+
+    /// The region that the last decision made the service's primary one.
+    fn active(&self, name: &str) -> usize {
+        let target = self.service(name).and_then(ServiceState::target);
+        region_number(target.expect("all services are adopted"))
+    }
+
+    /// Changes the record of a service at one provider, or all its records.
+    fn change_outside(&mut self, name: &str, provider: Option<&str>, change: OutsideChange) {
+        self.count(change.kind());
+        let place = provider.unwrap_or("all providers");
+        self.trace(&format!("outside Quorate: {change:?} of {name} at {place}"));
+        let service = self.service(name).expect("nobody removes it");
+        let world = &self.cluster.world;
+        for (i, record) in service.config().records.iter().enumerate() {
+            if provider.is_some_and(|provider| provider != record.provider.as_str()) {
+                continue;
+            }
+            match change {
+                OutsideChange::Reset(region) => {
+                    // Terraform does not know a region that the service file lacks.
+                    if let Some((_, rrset)) = service.answers(&region_name(region)).get(i) {
+                        world.overwrite(record, rrset.clone());
+                    }
+                }
+                OutsideChange::AddAddress => world.add_address(record),
+                OutsideChange::DeleteFence => world.delete_fence(record),
+            }
+        }
     }
 
     /// Replaces a fault of the leader by one of the node that leads now.
@@ -477,7 +542,9 @@ impl Run<'_> {
         let nodes = 1..=NODES;
         let (mut cut, mut paused, mut without_power) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut provider_fault, mut refused) = (None, BTreeSet::new());
+        let mut provider_faults = BTreeMap::new();
+        let mut nameserver_faults = BTreeSet::new();
+        let mut refused = BTreeSet::new();
         let (mut loss, mut latency) = (0.0, Duration::from_millis(40));
         for shift in self.cluster.shifts.values() {
             shift.set(0);
@@ -532,8 +599,16 @@ impl Run<'_> {
                             .flat_map(|node| [(node_ip(*node), region), (region, node_ip(*node))]),
                     );
                 }
-                Fault::DatabaseDown(_) | Fault::Forgotten => {}
-                Fault::Provider(fault) => provider_fault = Some(*fault),
+                Fault::DatabaseDown(_)
+                | Fault::Forgotten
+                | Fault::ServiceDown(..)
+                | Fault::ReplicationStalls => {}
+                Fault::Provider(provider, fault) => {
+                    provider_faults.insert(*provider, *fault);
+                }
+                Fault::Nameservers(provider, fault) => {
+                    nameserver_faults.insert((*provider, *fault));
+                }
                 Fault::WrongKey(node) => drop(refused.insert(*node)),
                 Fault::LeaderCutOff | Fault::LeaderPowerLoss | Fault::LeaderWrongKey => {
                     unreachable!("`with_current_leader` replaces them")
@@ -543,7 +618,14 @@ impl Run<'_> {
         self.cluster.world.set_down(down_services(&faults));
         self.cluster
             .world
-            .set_provider_fault(provider_fault, refused);
+            .set_provider_faults(provider_faults, refused);
+        self.cluster.world.set_nameserver_faults(nameserver_faults);
+        if faults.contains(&Fault::ReplicationStalls) {
+            self.cluster.table.stall();
+        } else {
+            self.cluster.table.resume();
+        }
+        self.truth.set_faults(faults);
         self.set_links(cut, paused);
         for a in 1..=NODES {
             for b in a + 1..=NODES {
@@ -596,41 +678,13 @@ impl Run<'_> {
             self.tick()?;
         }
         let end = self.now + RECOVERY;
-        while !self.is_at_rest() && self.now < end {
-            for name in SERVICES.map(|service| service.name) {
-                let Some(service) = self.service(name) else {
-                    continue;
-                };
-                let mut orders = vec![];
-                if service.frozen().is_some() {
-                    orders.push(Order::Unfreeze(name.to_owned()));
-                }
-                // The record has a mistyped address, which no region has any more.
-                if let Some(active) = service
-                    .serving()
-                    .filter(|_| self.cluster.world.has_foreign_values(service))
-                {
-                    let (service, to, overrides) = (
-                        name.to_owned(),
-                        active.to_string(),
-                        vec!["drift".to_owned()],
-                    );
-                    orders.push(Order::Switch {
-                        service,
-                        to,
-                        overrides,
-                        expected: None,
-                    });
-                }
-                if service.source() != service_file(name, ServiceFile::Correct) {
-                    orders.push(Order::Apply(name, ServiceFile::Correct));
-                }
-                for order in orders {
-                    (1..=3).for_each(|node| self.cluster.order(node, order.clone()));
-                }
+        while !self.has_recovered() && self.now < end {
+            for order in self.orders_to_recover() {
+                self.trace(&format!("order: {order}"));
+                (1..=3).for_each(|node| self.cluster.order(node, order.clone()));
             }
             let pause = self.now + 2_000;
-            while self.now < pause && !self.is_at_rest() {
+            while self.now < pause && !self.has_recovered() {
                 self.tick()?;
             }
         }
@@ -652,28 +706,57 @@ impl Run<'_> {
         )
     }
 
+    fn has_recovered(&self) -> bool {
+        self.is_at_rest() && self.orders_to_recover().is_empty()
+    }
+
+    /// What only a person can do to bring the cluster to rest.
+    fn orders_to_recover(&self) -> Vec<Order> {
+        let mut orders = vec![];
+        if self.replica.state().freeze().is_some() {
+            orders.push(Order::Unfreeze(None));
+        }
+        for simulated in &self.services {
+            let name = simulated.name;
+            let service = self.service(name).expect("nobody removes it");
+            if service.frozen().is_some() {
+                orders.push(Order::Unfreeze(Some(name)));
+            }
+            if service
+                .running_rollout()
+                .is_some_and(|rollout| rollout.status == RolloutStatus::Paused)
+            {
+                orders.push(Order::ResumeRollout(name));
+            }
+            if invariants::waits_for_person(&self.cluster.world.lock(), service) {
+                orders.push(Order::Switch {
+                    service: name,
+                    to: self.active(name),
+                    overrides: &["drift"],
+                    expected: Some(service.epoch().0),
+                });
+            }
+            if service.source() != simulated.file(ServiceFile::Correct) {
+                orders.push(Order::Apply(name, ServiceFile::Correct));
+            }
+        }
+        orders
+    }
+
     /// Moves a service, and lets its provider of grade C carry out the write of the epoch before once more.
     fn write_late(&mut self) -> Result<(), Violation> {
         let service = self
             .service(WRITTEN_LATE)
             .expect("nobody removes it")
             .clone();
-        let (from, epoch) = (
-            service.serving().clone().expect("the cluster is at rest"),
-            service.epoch(),
-        );
-        let to = REGIONS
-            .iter()
-            .find(|name| **name != from.as_str())
-            .expect("there are two");
-        let (record, _) = service.answers(&from).remove(0);
+        let epoch = service.epoch();
+        let record = service.config().records[0].clone();
         let before = self.cluster.world.read(&record);
-        let (name, overrides, expected) = (WRITTEN_LATE.to_owned(), vec![], Some(epoch.0));
         let order = Order::Switch {
-            service: name,
-            to: (*to).to_owned(),
-            overrides,
-            expected,
+            service: WRITTEN_LATE,
+            to: 1 - self.active(WRITTEN_LATE),
+            overrides: &[],
+            expected: Some(epoch.0),
         };
         (1..=3).for_each(|node| self.cluster.order(node, order.clone()));
         let has_moved = |run: &Self| {
@@ -689,15 +772,8 @@ impl Run<'_> {
 
     /// Takes a region down for every site. All records must leave it in time (invariant 9).
     fn lose_active_region(&mut self) -> Result<Duration, Violation> {
-        let active = |run: &Self| {
-            run.service("strict")
-                .and_then(|service| service.serving().cloned())
-        };
-        let from = active(self).expect("the cluster is at rest");
-        let region = REGIONS
-            .iter()
-            .position(|name| *name == from.as_str())
-            .expect("it is one of the regions");
+        let region = self.active(STRICT);
+        let from = region_name(region);
         self.faults.insert(usize::MAX, Fault::RegionDown(region));
         // Sometimes the leader cannot write, and must hand over first.
         let hands_over = self.read_random.one_in(4);
@@ -714,8 +790,9 @@ impl Run<'_> {
         let has_switched = |run: &Self| {
             let mut services = run.replica.state().services().values();
             services.all(|service| {
+                let observed = service.switches().find(|switch| switch.observed.is_some());
                 service.config().name.as_str() == FORGOTTEN
-                    || service.serving().is_some_and(|region| *region != from)
+                    || observed.is_some_and(|switch| switch.to != from)
             })
         };
         let mut due_since = BTreeMap::new();
@@ -757,12 +834,9 @@ impl Run<'_> {
                 }
             })?;
         // Terraform sets a record back to the dead region, which Quorate corrects once.
-        self.cluster.world.change(
-            self.service("strict").expect("nobody removes it"),
-            OutsideChange::Reset(region),
-        );
+        self.change_outside(STRICT, None, OutsideChange::Reset(region));
         let is_corrected = |run: &Self| {
-            let service = run.service("strict").expect("nobody removes it");
+            let service = run.service(STRICT).expect("nobody removes it");
             let answers = service
                 .target()
                 .map(|active| service.answers(active))

@@ -47,6 +47,11 @@ impl GlobalTable {
         self.lock().stalled.get_or_insert_with(Instant::now);
     }
 
+    /// Replication catches up.
+    pub fn resume(&self) {
+        self.lock().stalled = None;
+    }
+
     pub fn kill_west(&self) {
         self.stall();
         self.lock().is_west_dead = true;

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::core::NodeId;
 
-use crate::simulation::cluster::{FORGOTTEN, NODES, REGIONS, SERVICES};
+use crate::simulation::cluster::NODES;
 use crate::simulation::faults::Fault;
+use crate::simulation::services::{FORGOTTEN, REGIONS, SERVICES, SimulatedService};
 
 /// The ground truth at one time, with the part of the past that the invariants need. Times are in ms.
 #[derive(Debug, Default)]
@@ -14,6 +15,10 @@ pub struct Truth {
     now: u64,
     /// The active faults.
     faults: BTreeSet<Fault>,
+    /// The services that they stop, and in which region.
+    stopped: BTreeSet<(&'static str, usize)>,
+    /// When the last stall of replication began, and until when it has lasted.
+    replication_stall: Option<(u64, u64)>,
     /// When a site last failed to reach a region.
     failed: BTreeMap<(NodeId, usize), u64>,
     /// When a service was last down in a region.
@@ -25,14 +30,28 @@ pub struct Truth {
 }
 
 impl Truth {
-    /// Moves the time to `now`. These faults were active since the last call.
-    pub fn advance(&mut self, now: u64, faults: &BTreeSet<Fault>) {
-        self.now = now;
-        if self.faults != *faults {
-            self.faults.clone_from(faults);
+    /// These faults are active from now on.
+    pub fn set_faults(&mut self, faults: BTreeSet<Fault>) {
+        if faults.contains(&Fault::ReplicationStalls)
+            && !self.faults.contains(&Fault::ReplicationStalls)
+        {
+            self.replication_stall = Some((self.now, self.now));
         }
-        for service in down_services(faults) {
-            self.down.insert(service, now);
+        self.stopped = down_services(&faults);
+        self.faults = faults;
+    }
+
+    /// Moves the time to `now`.
+    pub fn advance(&mut self, now: u64) {
+        self.now = now;
+        let faults = &self.faults;
+        for service in &self.stopped {
+            self.down.insert(*service, now);
+        }
+        if faults.contains(&Fault::ReplicationStalls)
+            && let Some((_, until)) = &mut self.replication_stall
+        {
+            *until = now;
         }
         for node in 1..=NODES {
             track_since(
@@ -84,10 +103,18 @@ impl Truth {
         self.faults.iter().any(is_meant)
     }
 
-    pub fn provider_fault(&self) -> Option<&Fault> {
-        self.faults
-            .iter()
-            .rfind(|fault| matches!(fault, Fault::Provider(_)))
+    pub fn replication_stall(&self) -> Option<(u64, u64)> {
+        self.replication_stall
+    }
+
+    /// Whether a fault delays the log, even if a majority is connected.
+    pub fn is_log_slow(&self) -> bool {
+        self.has_fault(|fault| {
+            matches!(
+                fault,
+                Fault::SlowDisk(..) | Fault::Latency | Fault::PacketLoss
+            )
+        })
     }
 
     /// Whether the service works in the region, and the network lets this site reach it.
@@ -151,11 +178,9 @@ fn stops(fault: &Fault, service: &str, region: usize) -> bool {
     match fault {
         Fault::Forgotten => service == FORGOTTEN,
         Fault::DatabaseDown(regions) => {
-            let needs_database = SERVICES
-                .iter()
-                .any(|known| known.name == service && known.needs_database);
-            needs_database && regions.contains(&region)
+            regions.contains(&region) && SimulatedService::named(service).needs_database
         }
+        Fault::ServiceDown(name, down) => *name == service && *down == region,
         _ => false,
     }
 }

@@ -9,15 +9,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{Epoch, NameserverLine, NodeId, Record, RrSet, ServiceState};
-use quorate::leader::Nameservers;
+use quorate::core::{Epoch, Fence, NodeId, Record, RecordType, RecordValue, RrSet};
 use quorate::providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
 use tokio::{sync::oneshot, time::timeout};
 
-use crate::simulation::{cluster::REGIONS, random::Random};
+use crate::simulation::nameservers::{NameserverFault, Publication};
+use crate::simulation::random::Random;
+use crate::simulation::services::SECOND_ADDRESS;
+use crate::simulation::traffic::Content;
 
+/// The names of the providers, which are their grades.
+pub const PROVIDERS: [&str; 3] = ["a", "b", "c"];
 /// How long a node waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// The longest delay of a request of grade C.
@@ -36,6 +40,24 @@ pub enum ProviderFault {
     TooManyRequests,
     /// It answers 500, sometimes although it carried out the write.
     ServerErrors,
+    /// It accepts no connection.
+    Down,
+    /// It can be read, and answers 403 to every write.
+    RefusesWrites,
+}
+
+impl ProviderFault {
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::Slow => "slow provider",
+            Self::DelayedWrites => "provider delays writes",
+            Self::NoAnswers => "provider without answers",
+            Self::TooManyRequests => "provider answers 429",
+            Self::ServerErrors => "provider answers 500",
+            Self::Down => "provider down",
+            Self::RefusesWrites => "provider refuses writes",
+        }
+    }
 }
 
 /// A write that arrived at its provider. Times are in ms of the simulation.
@@ -46,28 +68,60 @@ pub struct ArrivedWrite {
     pub sender: NodeId,
     pub grade: Grade,
     pub change: ConditionalWrite,
-    /// Whether no earlier write of this epoch may have been carried out when it was sent.
+    /// Whether every earlier write of this epoch, to any record of the service, had been refused when it was sent.
     pub is_first: bool,
     /// Whether the provider carried it out.
     pub is_applied: bool,
 }
 
-/// What somebody does to the record of a service without Quorate.
+/// What somebody does to a record without Quorate.
 #[derive(Debug, Clone, Copy)]
 pub enum OutsideChange {
     /// Terraform writes the values of a region, because its files say so.
     Reset(usize),
+    /// A person adds the address of another machine, which no service file has.
+    AddAddress,
     /// A person deletes a TXT record that nobody seems to need.
     DeleteFence,
 }
 
-impl fmt::Display for OutsideChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl OutsideChange {
+    pub fn kind(self) -> &'static str {
+        match self {
             Self::Reset(_) => "record reset",
+            Self::AddAddress => "second address added",
             Self::DeleteFence => "fence deleted",
-        })
+        }
     }
+}
+
+/// A record at its provider.
+#[derive(Default)]
+pub struct StoredRecord {
+    pub content: Option<Content>,
+    fence: Option<Fence>,
+    /// When somebody else wrote it, unless Quorate wrote it since.
+    pub changed_outside: Option<u64>,
+    pub publication: Publication,
+}
+
+impl StoredRecord {
+    fn set(&mut self, rrset: RrSet, now: u64) {
+        let content = Content::new(rrset);
+        self.publication.push(now, content.clone());
+        self.content = Some(content);
+    }
+
+    pub fn holds(&self, rrset: &RrSet) -> bool {
+        self.content
+            .as_ref()
+            .is_some_and(|content| content.rrset == *rrset)
+    }
+}
+
+/// The name of the service that has this record.
+pub fn service_of(record: &Record) -> &str {
+    record.name.as_str().split('.').next().unwrap_or_default()
 }
 
 struct Pending {
@@ -96,18 +150,16 @@ pub struct Inner {
     now: u64,
     /// The services that say that they are down, and in which region.
     down: BTreeSet<(&'static str, usize)>,
-    fault: Option<ProviderFault>,
+    faults: BTreeMap<&'static str, ProviderFault>,
+    nameserver_faults: BTreeSet<(&'static str, NameserverFault)>,
     /// The nodes with a wrong key.
     refused: BTreeSet<NodeId>,
-    /// The epochs of the writes that may have been carried out, by the name of their fence.
+    /// The epochs of the writes that may have been carried out, by service.
     sent: BTreeSet<(String, Epoch)>,
     random: Option<Random>,
     pending: Vec<Pending>,
-    records: BTreeMap<Record, RrSet>,
-    /// The records that somebody else wrote last, not Quorate.
-    reset: BTreeSet<Record>,
-    /// By the name of the fence, which all records of one name share.
-    fences: BTreeMap<String, quorate::core::Fence>,
+    /// By provider and service.
+    records: BTreeMap<String, BTreeMap<String, StoredRecord>>,
     /// The writes that the invariants have not checked yet.
     pub arrived: VecDeque<ArrivedWrite>,
     requests: u64,
@@ -141,47 +193,63 @@ impl World {
     }
 
     /// Lets the providers misbehave, and refuse the nodes with a wrong key.
-    pub fn set_provider_fault(&self, fault: Option<ProviderFault>, refused: BTreeSet<NodeId>) {
+    pub fn set_provider_faults(
+        &self,
+        faults: BTreeMap<&'static str, ProviderFault>,
+        refused: BTreeSet<NodeId>,
+    ) {
         let mut world = self.lock();
-        (world.fault, world.refused) = (fault, refused);
+        world.faults = faults;
+        world.refused = refused;
     }
 
-    /// Changes the records of a service without Quorate.
-    pub fn change(&self, service: &ServiceState, change: OutsideChange) {
+    /// Lets the nameservers of these providers misbehave.
+    pub fn set_nameserver_faults(&self, faults: BTreeSet<(&'static str, NameserverFault)>) {
+        self.lock().nameserver_faults = faults;
+    }
+
+    /// Somebody writes a record without Quorate, and leaves its fence as it is.
+    pub fn overwrite(&self, record: &Record, rrset: RrSet) {
         let mut world = self.lock();
-        match change {
-            OutsideChange::Reset(region) => {
-                world
-                    .records
-                    .extend(service.answers(&REGIONS[region].parse().expect("a name")));
-                world.reset.extend(service.config().records.iter().cloned());
-            }
-            OutsideChange::DeleteFence => {
-                world.fences.retain(|name, _| {
-                    service
-                        .config()
-                        .records
-                        .iter()
-                        .all(|record| record.fence_name().to_string() != *name)
-                });
-            }
+        let now = world.now;
+        let stored = world.record_mut(record);
+        if !stored.holds(&rrset) {
+            stored.set(rrset, now);
+            stored.changed_outside = Some(now);
         }
+    }
+
+    /// Somebody adds [`SECOND_ADDRESS`] to a record, unless a rollout divides it.
+    pub fn add_address(&self, record: &Record) {
+        let Some(mut rrset) = self.read(record).rrset else {
+            return;
+        };
+        if rrset.parts().len() == 1 {
+            let address = RecordValue::parse(RecordType::A, SECOND_ADDRESS).expect("an address");
+            rrset.values.insert(address);
+            self.overwrite(record, rrset);
+        }
+    }
+
+    pub fn delete_fence(&self, record: &Record) {
+        self.lock().record_mut(record).fence = None;
     }
 
     /// A write that left the record like this arrives now, long after it was sent.
     pub fn write_late(&self, record: &Record, left: Reading) {
-        let mut world = self.lock();
-        world
-            .records
-            .extend(left.rrset.map(|rrset| (record.clone(), rrset)));
-        world.reset.remove(record);
-        if let FenceReading::Present(fence) = left.fence {
-            world.fences.insert(record.fence_name().to_string(), fence);
-        }
+        let (Some(rrset), FenceReading::Present(fence)) = (left.rrset, left.fence) else {
+            panic!("every write leaves values and a fence");
+        };
+        self.lock().write(record, rrset, fence);
     }
 
-    /// The provider of this grade, for one node.
-    pub fn provider(&self, node: NodeId, grade: Grade) -> Arc<dyn Provider> {
+    /// One of the [`PROVIDERS`], for one node.
+    pub fn provider(&self, node: NodeId, name: &str) -> Arc<dyn Provider> {
+        let grade = match name {
+            "a" => Grade::A,
+            "b" => Grade::B,
+            _ => Grade::C,
+        };
         Arc::new(SimulatedProvider {
             world: self.clone(),
             node,
@@ -204,39 +272,74 @@ impl World {
         for pending in due {
             self.lock().arrive(pending);
         }
+        self.lock().publish();
     }
 
     /// The current record and fence at the provider.
     pub fn read(&self, record: &Record) -> Reading {
         self.lock().read(record)
     }
-
-    /// Whether the cluster waits for a person, because somebody else wrote values that no region has now.
-    pub fn has_foreign_values(&self, service: &ServiceState) -> bool {
-        let world = self.lock();
-        let is_foreign = |record| {
-            world.reset.contains(record)
-                && service
-                    .answering_region(record, &world.records[record])
-                    .is_none()
-        };
-        // During a switch, the leader reports them as the reason why it is stalled, not as drift.
-        let advises_override = service
-            .error()
-            .as_ref()
-            .is_some_and(|why| why.to_string().contains("--override drift"));
-        service.has_foreign_values()
-            || advises_override && service.config().records.iter().any(is_foreign)
-    }
 }
 
 impl Inner {
+    /// `None` until the record is written for the first time.
+    pub fn record(&self, record: &Record) -> Option<&StoredRecord> {
+        self.records
+            .get(record.provider.as_str())?
+            .get(service_of(record))
+    }
+
+    fn record_mut(&mut self, record: &Record) -> &mut StoredRecord {
+        let zone = self.records.entry(record.provider.to_string()).or_default();
+        zone.entry(service_of(record).to_owned()).or_default()
+    }
+
+    /// Whether the provider holds exactly this.
+    pub fn holds(&self, record: &Record, rrset: &RrSet) -> bool {
+        self.record(record)
+            .is_some_and(|stored| stored.holds(rrset))
+    }
+
+    /// The fault of the record's provider.
+    pub fn provider_fault(&self, record: &Record) -> Option<ProviderFault> {
+        self.faults.get(record.provider.as_str()).copied()
+    }
+
+    /// Whether a write of this epoch may have been carried out, or may still be.
+    pub fn was_sent(&self, service: &str, epoch: Epoch) -> bool {
+        self.sent.contains(&(service.to_owned(), epoch))
+    }
+
+    fn publish(&mut self) {
+        for (provider, zone) in &mut self.records {
+            for stored in zone.values_mut() {
+                let faults = self
+                    .nameserver_faults
+                    .iter()
+                    .filter(|(name, _)| name == provider);
+                stored
+                    .publication
+                    .advance(self.now, faults.map(|(_, fault)| *fault));
+            }
+        }
+    }
+
     fn read(&self, record: &Record) -> Reading {
-        let fence = self.fences.get(&record.fence_name().to_string()).cloned();
+        let stored = self.record(record);
+        let content = stored.and_then(|stored| stored.content.as_ref());
+        let fence = stored.and_then(|stored| stored.fence.clone());
         Reading {
-            rrset: self.records.get(record).cloned(),
+            rrset: content.map(|content| content.rrset.clone()),
             fence: fence.map_or(FenceReading::Absent, FenceReading::Present),
         }
+    }
+
+    fn write(&mut self, record: &Record, rrset: RrSet, fence: Fence) {
+        let now = self.now;
+        let stored = self.record_mut(record);
+        stored.set(rrset, now);
+        stored.fence = Some(fence);
+        stored.changed_outside = None;
     }
 
     fn arrive(&mut self, pending: Pending) {
@@ -267,12 +370,9 @@ impl Inner {
                         .is_none_or(|condition| *condition == current);
                 let is_applied = refusal.is_none() && condition_holds;
                 if is_applied {
-                    self.records
-                        .insert(change.record.clone(), change.rrset.clone());
-                    self.reset.remove(&change.record);
-                    self.fences
-                        .insert(change.record.fence_name().to_string(), change.fence.clone());
+                    self.write(&change.record, change.rrset.clone(), change.fence.clone());
                 }
+                let fault = self.provider_fault(&change.record);
                 let arrived_at = self.now;
                 let arrived = ArrivedWrite {
                     sent_at,
@@ -294,7 +394,7 @@ impl Inner {
                     None => Ok(Receipt(format!("request {}", self.requests))),
                 };
                 self.arrived.push_back(arrived);
-                if !(has_false_answer && self.fault == Some(ProviderFault::NoAnswers)) {
+                if !(has_false_answer && fault == Some(ProviderFault::NoAnswers)) {
                     let _ = answer.send(result);
                 }
             }
@@ -302,15 +402,33 @@ impl Inner {
     }
 
     fn send(&mut self, sender: NodeId, grade: Grade, request: Request) {
+        let fault = self.provider_fault(match &request {
+            Request::Read(record, _) => record,
+            Request::Write(change, _) => &change.record,
+        });
         let random = self.random.get_or_insert_with(|| Random::new(0));
         let is_write = matches!(request, Request::Write(..));
         let longest = u64::try_from(LONGEST.as_millis()).unwrap();
-        let (delay, has_false_answer, refusal) = match self.fault {
+        let (delay, has_false_answer, refusal) = match fault {
             _ if self.refused.contains(&sender) => {
                 let (message, hint) = ("wrong key".to_owned(), "correct it".to_owned());
                 (20, false, Some(ProviderError::Permanent { message, hint }))
             }
-            None => (random.between(5, 60), false, None),
+            Some(ProviderFault::RefusesWrites) if is_write => {
+                let error = ProviderError::Permanent {
+                    message: "403".to_owned(),
+                    hint: "grant the permission".to_owned(),
+                };
+                (20, false, Some(error))
+            }
+            None | Some(ProviderFault::RefusesWrites) => (random.between(5, 60), false, None),
+            Some(ProviderFault::Down) => {
+                let error = ProviderError::Transient {
+                    message: "no connection".to_owned(),
+                    retry_after: None,
+                };
+                (20, false, Some(error))
+            }
             Some(ProviderFault::Slow) if grade == Grade::C => {
                 (random.between(50, longest - 100), false, None)
             }
@@ -346,8 +464,12 @@ impl Inner {
         };
         let is_first = match &request {
             Request::Write(change, _) => {
-                let write = (change.record.fence_name().to_string(), change.fence.epoch);
-                let is_first = !self.sent.contains(&write);
+                let write = (service_of(&change.record).to_owned(), change.fence.epoch);
+                // Until a refusal arrives, the sender cannot know that its write does nothing.
+                let is_under_way = self.pending.iter().any(|pending| {
+                    matches!(&pending.request, Request::Write(other, _) if other.record.name == change.record.name)
+                });
+                let is_first = !is_under_way && !self.sent.contains(&write);
                 if refusal.is_none() {
                     self.sent.insert(write);
                 }
@@ -424,22 +546,5 @@ impl Provider for SimulatedProvider {
             .await
             .map_err(|_| unknown())?
             .map_err(|_| unknown())?
-    }
-}
-
-/// Nameservers that answer with the current records of the providers.
-pub struct SimulatedNameservers(pub World);
-
-#[async_trait]
-impl Nameservers for SimulatedNameservers {
-    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
-        let agrees = || self.0.read(record).rrset.as_ref() == Some(wanted);
-        let (agrees, answer) = (agrees(), format!("{:?}", self.0.read(record).rrset));
-        vec![NameserverLine {
-            record: record.to_string(),
-            server: "ns.test".to_owned(),
-            answer,
-            agrees,
-        }]
     }
 }

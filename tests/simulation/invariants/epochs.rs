@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate::core::{Cause, Epoch, ServiceName};
 use quorate::raft::simulated::AppliedEntry;
 
-use super::{CheckResult, Invariant, View, authorised, opened};
+use super::{CheckResult, Invariant, View, authorised, decided};
 
 #[derive(Default)]
 pub struct Epochs(BTreeMap<ServiceName, Epoch>);
@@ -16,7 +16,8 @@ impl Invariant for Epochs {
     }
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
-        if let Some((service, epoch)) = opened(view, entry) {
+        if let Some((service, switch)) = decided(view.state(), entry) {
+            let (service, epoch) = (&service.config().name, switch.epoch);
             let last = self.0.insert(service.clone(), epoch).unwrap_or_default();
             let is_adoption =
                 authorised(entry).is_some_and(|(intent, _)| intent.cause == Cause::Adopt);

@@ -1,31 +1,32 @@
-//! Invariant 14: a switch whose reason is gone is withdrawn before anything is sent.
+//! Invariant 14: an automatic decision whose reason is gone is withdrawn before anything is sent, and a freeze allows no new one.
 //!
-//! Only the leader that authorised a switch knows whether a write was sent. Its successor must complete the switch.
+//! Only the leader that made a decision knows whether a write was sent. Its successor must complete the switch. So this looks at
+//! the automatic decisions of one leader since the last one that all providers held.
 
 use std::collections::BTreeMap;
 
-use quorate::core::{Cause, Epoch, RegionName, ServiceName, Verdict};
+use quorate::core::{Cause, Epoch, ServiceName, ServiceState, Switch, Verdict};
 use quorate::raft::simulated::AppliedEntry;
 
-use super::{CheckResult, Invariant, View, automatic};
-use crate::simulation::world::ArrivedWrite;
+use super::{CheckResult, Invariant, View, decided};
+use crate::simulation::services::region_name;
+use crate::simulation::traffic::{Content, Traffic};
+use crate::simulation::world::{ArrivedWrite, service_of};
 
 /// The inaccuracy of the times in ms. Entries are seen only at the end of a tick.
 const TOLERANCE: u64 = 20;
 
-/// The last failover of a service.
-struct Failover {
+/// An automatic decision that should not be sent any more.
+struct Obsolete {
     epoch: Epoch,
-    term: u64,
-    from: RegionName,
-    /// Since when its region is up again, or the service frozen.
-    obsolete_since: Option<u64>,
+    /// Where traffic should stay.
+    held: Traffic,
+    since: u64,
+    why: &'static str,
 }
 
 #[derive(Default)]
-pub struct FreshDecisions {
-    failovers: BTreeMap<ServiceName, Failover>,
-}
+pub struct FreshDecisions(BTreeMap<ServiceName, Obsolete>);
 
 impl Invariant for FreshDecisions {
     fn number(&self) -> u8 {
@@ -33,56 +34,126 @@ impl Invariant for FreshDecisions {
     }
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
-        if let Some((intent, epoch)) = automatic(entry).filter(|(intent, _)| intent.cause == Cause::Failover)
-            && let service = &view.state().services()[&intent.service]
-            // One that only stops a move to a region that died leads back to where the traffic still is.
-            && service.serving() != Some(&intent.to)
-            && let Some(from) = service.open().and_then(|open| open.from.clone())
+        if let Some((service, switch)) = decided(view.state(), entry)
+            && is_automatic(&switch.cause)
+            && view.is_frozen(service)
         {
-            let failover = Failover {
-                epoch,
-                term: entry.position.term,
-                from,
-                obsolete_since: None,
-            };
-            self.failovers.insert(intent.service.clone(), failover);
+            let (name, cause) = (&service.config().name, switch.cause.word());
+            return Err(format!(
+                "{name}: epoch {} ({cause}) was decided during a freeze",
+                switch.epoch
+            ));
         }
-        for (name, failover) in &mut self.failovers {
-            let Some(service) = view.state().services().get(name) else {
+        for (name, service) in view.state().services() {
+            let Some((held, why)) = why_obsolete(view, service) else {
+                self.0.remove(name);
                 continue;
             };
-            let is_frozen = service.frozen().is_some() || view.state().freeze().is_some();
-            if service.verdict(&failover.from) == Verdict::Up || is_frozen {
-                failover.obsolete_since.get_or_insert(view.now);
-            } else {
-                failover.obsolete_since = None;
+            if self
+                .0
+                .get(name)
+                .is_none_or(|known| known.epoch != service.epoch())
+            {
+                let obsolete = Obsolete {
+                    epoch: service.epoch(),
+                    held,
+                    since: view.now,
+                    why,
+                };
+                self.0.insert(name.clone(), obsolete);
             }
         }
         Ok(())
     }
 
-    fn on_write(&mut self, view: &View<'_>, write: &ArrivedWrite) -> CheckResult {
-        let (epoch, term) = (write.change.fence.epoch, view.state().position().term);
-        for (name, failover) in self.failovers.iter().filter(|_| write.is_first) {
-            let is_its_write = write
-                .change
-                .record
-                .name
-                .to_string()
-                .starts_with(&format!("{name}."));
-            if is_its_write
-                && (failover.epoch, failover.term) == (epoch, term)
-                && let Some(since) = failover
-                    .obsolete_since
-                    .filter(|since| since + TOLERANCE < write.sent_at)
-            {
-                let from = &failover.from;
-                return Err(format!(
-                    "{name}: the first write of epoch {epoch} was sent at {} ms, but {from} is up or the service frozen since {since} ms",
-                    write.sent_at
-                ));
-            }
+    fn on_write(&mut self, _: &View<'_>, write: &ArrivedWrite) -> CheckResult {
+        let name: ServiceName = service_of(&write.change.record)
+            .parse()
+            .expect("it is a name");
+        let Some(Obsolete {
+            epoch,
+            held,
+            since,
+            why,
+        }) = self.0.get(&name)
+        else {
+            return Ok(());
+        };
+        let sent = Content::new(write.change.rrset.clone()).traffic;
+        if write.is_first
+            && write.change.fence.epoch == *epoch
+            && since + TOLERANCE < write.sent_at
+            && sent != *held
+        {
+            return Err(format!(
+                "{name}: the first write of epoch {epoch} was sent at {} ms and moves {held} to {sent}, but {why} since {since} ms",
+                write.sent_at
+            ));
         }
         Ok(())
     }
+}
+
+/// Whether no person asked for exactly this switch at this time.
+fn is_automatic(cause: &Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Failover
+            | Cause::Failback
+            | Cause::Rollout { .. }
+            | Cause::TakeBack { .. }
+            | Cause::Practice { .. }
+    )
+}
+
+/// Where traffic is, and why the open switch must not move it.
+fn why_obsolete(view: &View<'_>, service: &ServiceState) -> Option<(Traffic, &'static str)> {
+    let open = service.open().filter(|open| is_automatic(&open.cause))?;
+    let held = undisturbed_traffic(view, service, open)?;
+    if view.is_frozen(service) {
+        return Some((held, "the service is frozen"));
+    }
+    let verdict = |region| service.verdict(&region_name(region));
+    if !held.regions().all(|region| verdict(region) == Verdict::Up) {
+        return None;
+    }
+    if open.cause == Cause::Failover {
+        return Some((held, "the region that has the traffic is up"));
+    }
+    let leads_to_dead_region = Traffic::decided(open)
+        .regions()
+        .any(|region| verdict(region) == Verdict::Down);
+    leads_to_dead_region.then_some((held, "the new region is down"))
+}
+
+/// What all records hold, if the leader can know that: it made every decision since the last written one, and sent none before
+/// the open one.
+fn undisturbed_traffic(view: &View<'_>, service: &ServiceState, open: &Switch) -> Option<Traffic> {
+    let world = view.world.lock();
+    let term = view.state().position().term;
+    if open.written.is_some() || open.authorised.term != term {
+        return None;
+    }
+    let is_unsent = |switch: &&Switch| {
+        switch.written.is_none()
+            && switch.authorised.term == term
+            && (is_automatic(&switch.cause) || switch.cause == Cause::Withdraw)
+            && !world.was_sent(service.config().name.as_str(), switch.epoch)
+    };
+    let last_written = service
+        .switches()
+        .skip(1)
+        .find(|switch| !is_unsent(switch))?;
+    last_written.written?;
+
+    let traffic = Traffic::decided(last_written);
+    let is_in_file = traffic
+        .regions()
+        .all(|region| service.config().region(&region_name(region)).is_some());
+    let is_untouched = service.config().records.iter().all(|record| {
+        world
+            .record(record)
+            .is_some_and(|stored| stored.changed_outside.is_none())
+    });
+    (is_in_file && is_untouched).then_some(traffic)
 }

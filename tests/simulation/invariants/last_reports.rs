@@ -6,7 +6,7 @@ use quorate::core::{Action, LogTime, NodeId};
 use quorate::raft::simulated::AppliedEntry;
 
 use super::View;
-use crate::simulation::cluster::OPINION_TTL;
+use crate::simulation::services::OPINION_TTL;
 
 #[derive(Default)]
 pub struct LastReports {

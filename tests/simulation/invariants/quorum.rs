@@ -9,7 +9,7 @@ use quorate::core::{Cause, Opinion};
 use quorate::raft::simulated::AppliedEntry;
 
 use super::{CheckResult, Invariant, View, automatic, last_reports::LastReports};
-use crate::simulation::cluster::{MISTYPED, REGIONS};
+use crate::simulation::services::{MISTYPED, region_number};
 
 /// How long after a failure, in ms, an opinion about it may still count: its time to live, the successes that end it, and
 /// the delay of reports.
@@ -87,10 +87,7 @@ impl Invariant for Quorum {
         }) {
             return Ok(());
         }
-        let region = REGIONS
-            .iter()
-            .position(|name| *name == from.as_str())
-            .expect("it is one of the regions");
+        let region = region_number(from);
         let validity = VALIDITY + view.now - view.stamped(entry);
         let has_failed = |node| {
             view.truth

@@ -3,7 +3,7 @@
 //! So the answer of any node must contain at least what some node had already applied.
 
 use super::{CheckResult, Invariant, View};
-use crate::simulation::cluster::{Order, OrderResult};
+use crate::simulation::operator::{Order, OrderResult};
 
 pub struct Reads;
 

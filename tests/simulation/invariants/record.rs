@@ -3,7 +3,7 @@
 use quorate::core::Part;
 
 use super::{CheckResult, Invariant, View};
-use crate::simulation::cluster::{MISTYPED, address};
+use crate::simulation::services::{MISTYPED, REGIONS, address};
 use crate::simulation::world::ArrivedWrite;
 
 pub struct Values;
@@ -23,7 +23,7 @@ impl Invariant for Values {
                 .map(ToString::to_string)
                 .collect::<Vec<_>>()
                 .join(" ");
-            [&address(0), &address(1), MISTYPED].contains(&values.as_str())
+            values == MISTYPED || (0..REGIONS.len()).any(|region| values == address(region))
         };
         if parts
             .iter()

@@ -8,7 +8,7 @@ use quorate::core::{Cause, RegionName, ServiceName};
 use quorate::raft::simulated::AppliedEntry;
 
 use super::{CheckResult, Invariant, View, automatic};
-use crate::simulation::cluster::STEADY;
+use crate::simulation::services::STEADY;
 
 /// The inaccuracy of the times in ms. Entries are seen only at the end of a tick.
 const TOLERANCE: u64 = 20;

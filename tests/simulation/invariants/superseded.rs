@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::core::{Cause, Epoch, Record};
+use quorate::core::{Cause, Epoch};
 use quorate::providers::{FenceReading, Grade};
 use quorate::raft::simulated::AppliedEntry;
 
@@ -13,7 +13,7 @@ use super::{CheckResult, Invariant, View, authorised};
 use crate::simulation::world::ArrivedWrite;
 
 #[derive(Default)]
-pub struct Superseded(BTreeMap<Record, Epoch>);
+pub struct Superseded(BTreeMap<String, Epoch>);
 
 impl Invariant for Superseded {
     fn number(&self) -> u8 {
@@ -25,7 +25,7 @@ impl Invariant for Superseded {
             return Ok(());
         }
         let epoch = write.change.fence.epoch;
-        let last = self.0.entry(write.change.record.clone()).or_default();
+        let last = self.0.entry(write.change.record.to_string()).or_default();
         if write.grade != Grade::C && epoch < *last {
             return Err(format!(
                 "{}: a write of epoch {epoch} replaced one of epoch {last}",
@@ -58,7 +58,7 @@ impl Invariant for Superseded {
 
     fn at_rest(&mut self, view: &View<'_>) -> CheckResult {
         for (name, service) in view.state().services() {
-            let Some(active) = service.serving() else {
+            let Some(active) = service.target() else {
                 continue;
             };
             for (record, rrset) in service.divided_answers(active, service.share()) {

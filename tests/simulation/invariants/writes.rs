@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quorate::core::{Epoch, NodeId};
 use quorate::raft::simulated::AppliedEntry;
 
-use super::{CheckResult, Invariant, View, opened};
+use super::{CheckResult, Invariant, View, decided};
 use crate::simulation::world::ArrivedWrite;
 
 #[derive(Default)]
@@ -26,9 +26,9 @@ impl Invariant for Writes {
 
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         self.terms.entry(entry.position.term).or_insert(view.now);
-        if let Some((service, epoch)) = opened(view, entry) {
+        if let Some((service, switch)) = decided(view.state(), entry) {
             self.authorised
-                .entry((service.to_string(), epoch))
+                .entry((service.config().name.to_string(), switch.epoch))
                 .or_insert(view.now);
         }
         Ok(())
