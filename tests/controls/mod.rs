@@ -69,6 +69,10 @@ fn in_simulation(rule: Sabotage) -> &'static [u8] {
         Sabotage::NoHandover => &[9, 12],
         Sabotage::OpenSwitchBlocks | Sabotage::OneByOne => &[12],
         Sabotage::KeepResets | Sabotage::DeadServicesHold => &[9, 12],
+        Sabotage::UndoByHistory => &[15],
+        Sabotage::RecordsWait => &[16],
+        Sabotage::ObservedByTimeout | Sabotage::ElectionsResolve => &[17],
+        Sabotage::LeaseWaitsForDns | Sabotage::NoLeaseWait => &[18],
         rule => in_model(rule),
     }
 }

@@ -209,7 +209,7 @@ impl Run<'_> {
         let explained = self
             .replica
             .state()
-            .explain(&self.service().service.name, None)
+            .explain(&self.service().config().name, None)
             .expect("the service");
         let holding = explained
             .rules
@@ -230,7 +230,7 @@ impl Run<'_> {
     fn explanation(&self) -> String {
         self.replica
             .state()
-            .explain(&self.service().service.name, None)
+            .explain(&self.service().config().name, None)
             .expect("the service")
             .conclusion
     }

@@ -369,10 +369,11 @@ fn fault(random: &mut Random, services: &[SimulatedService]) -> (Fault, u64) {
             let down = Fault::ServiceDown(service.name, random.below(service.regions));
             (down, random.between(2_000, 20_000))
         }
-        _ => (
-            Fault::Nameservers(*random.pick(&PROVIDERS), nameserver_fault(random)),
-            random.between(3_000, 30_000),
-        ),
+        _ => {
+            let provider = *random.pick(&PROVIDERS);
+            let fault = Fault::Nameservers(provider, nameserver_fault(random));
+            (fault, random.between(3_000, 30_000))
+        }
     }
 }
 

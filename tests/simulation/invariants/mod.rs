@@ -251,8 +251,7 @@ pub fn waits_for_person(world: &Inner, service: &ServiceState) -> bool {
 pub fn has_asked_for_override(service: &ServiceState) -> bool {
     // During a switch, the leader reports such values as the reason why it is stalled, not as drift.
     let stalled = service.error();
-    service.has_foreign_values()
-        || stalled.is_some_and(|why| why.to_string().contains("--override drift"))
+    service.has_foreign_values() || stalled.is_some_and(|why| why.contains("--override drift"))
 }
 
 /// Whether Quorate has corrected a reset to this region during its outage, and has reported the next one.
