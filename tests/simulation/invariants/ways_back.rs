@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate::core::{Cause, Epoch, RegionName, ServiceName, ServiceState, Switch, Verdict, millis};
+use quorate::core::{
+    Cause, Epoch, RegionName, ServiceName, ServiceState, Switch, SwitchStatus, Verdict, millis,
+};
 use quorate::raft::simulated::AppliedEntry;
 
 use super::{CheckResult, Invariant, View, decided};
@@ -22,8 +24,9 @@ const DOUBT: u64 = 5_000;
 pub struct WaysBack {
     /// The old and the new region of the rollouts that were running before the entry.
     rollouts: BTreeMap<ServiceName, (RegionName, RegionName)>,
-    /// For how long each practice has been away while it could have returned, in ms.
-    away: BTreeMap<(ServiceName, Epoch), u64>,
+    /// For how long each practice has been away while it could have returned, in ms. Its stay begins again when traffic
+    /// arrives, so each status of its switch has a time of its own.
+    away: BTreeMap<ServiceName, (Epoch, SwitchStatus, u64)>,
 }
 
 impl WaysBack {
@@ -103,7 +106,13 @@ impl Invariant for WaysBack {
             if is_held || !view.can_log() || service.verdict(home) != Verdict::Up {
                 continue;
             }
-            let away = self.away.entry((name.clone(), epoch)).or_default();
+            let last = service.switches().next().expect("it has practised");
+            let new = (last.epoch, last.status(), 0);
+            let timed = self.away.entry(name.clone()).or_insert(new);
+            if timed.0 != last.epoch || timed.1 != last.status() {
+                *timed = new;
+            }
+            let (_, _, away) = timed;
             *away += TICK;
             if *away > STAY + millis(MAX_PUBLICATION) + SLACK {
                 return Err(format!(
