@@ -75,7 +75,7 @@ impl Story {
             ]);
         }
         if service.providers.len() > 1 {
-            stories.extend([Self::ResetBesideOutage, Self::ResetBesideOutage]);
+            stories.extend([Self::ResetBesideOutage; 3]);
         }
         *random.pick(&stories)
     }
@@ -178,7 +178,7 @@ impl Teller<'_> {
                 let failing = self.random.below(2);
                 let providers = self.service.providers;
                 let outage = Fault::Provider(providers[failing], ProviderFault::Down);
-                let begins = *self.random.pick(&[0, 7]);
+                let begins = *self.random.pick(&[0, 0, 7]);
                 self.fault(begins, 55, outage);
                 self.down(active, 1, 55);
                 self.outside(
