@@ -1,9 +1,13 @@
 (ns quorate.checkers
   "Every checker with the invariant that it judges. Numbers and sentences are those of the crate's front page."
-  (:require [quorate.checkers.bound :as bound]
+  (:require [quorate.checkers.aborts :as aborts]
+            [quorate.checkers.bound :as bound]
+            [quorate.checkers.delivery :as delivery]
             [quorate.checkers.durable :as durable]
             [quorate.checkers.epochs :as epochs]
+            [quorate.checkers.lease :as lease]
             [quorate.checkers.linear :as linear]
+            [quorate.checkers.live :as live]
             [quorate.checkers.observations :as observations]
             [quorate.checkers.outages :as outages]
             [quorate.checkers.quorum :as quorum]
@@ -11,6 +15,7 @@
             [quorate.checkers.resume :as resume]
             [quorate.checkers.silence :as silence]
             [quorate.checkers.states :as states]
+            [quorate.checkers.success :as success]
             [quorate.checkers.superseded :as superseded]
             [quorate.checkers.writes :as writes]))
 
@@ -27,6 +32,11 @@
    [9 "bound" bound/check "When a region is really down, DNS switches within the bound that the policy implies."]
    [10 "resume" resume/check "A leader lost during a switch costs time, never a second epoch or a half-written record."]
    [11 "outages" outages/check "One outage causes one switch, and no automatic switch returns to a region too soon."]
+   [15 "live" live/check "No decision moves traffic from a live region to one that is down, unless a person named it."]
+   [16 "delivery" delivery/check "Each record converges to the decision while its own provider works."]
+   [17 "success" success/check "Nothing reports success that did not happen, and a late nameserver raises an alarm."]
+   [:lease "lease" lease/check "No two regions hold the lease at once."]
+   [:aborts "aborts" aborts/check "A second abort changes nothing."]
    [:linearizability "linear" linear/check "Reads and switches of a service are linearizable."]
    [:observations "observations" observations/check "Acknowledged reports are never lost."]])
 

@@ -17,6 +17,19 @@
 
 (defn services [history] (:services (setup history)))
 
+(defn records
+  "By provider: the grade of the service's record there. A service with one record need not name its provider, which is then nil."
+  [history service]
+  (let [{:keys [records grade]} (get (services history) service)]
+    (or records {nil grade})))
+
+(defn record-name [service provider] (if provider (str service " at " provider) service))
+
+(defn region-with
+  "The region that has exactly these values."
+  [history service values]
+  (some (fn [[region own]] (when (= (set own) (set values)) region)) (get-in (services history) [service :values])))
+
 (defn ms->ns [ms] (* 1000000 (or ms 0)))
 
 (defn ms "Nanoseconds in milliseconds, whole ones." [ns] (quot ns 1000000))
@@ -26,6 +39,8 @@
 (defn oks [history f] (filter #(and (= :ok (:type %)) (= f (:f %))) history))
 
 (defn infos [history process f] (filter #(and (= process (:process %)) (= f (:f %))) history))
+
+(defn evidence "The evidence that was read, each switch's once." [history] (distinct (map :value (oks history :evidence))))
 
 (defn final
   "The last :ok of f for this service."
@@ -84,6 +99,21 @@
   [history service]
   (filter #(and (accepted? %) (= service (get-in % [:value :service]))) (writes history)))
 
+(defn record-writes
+  "The writes of one record."
+  [history service provider]
+  (filter #(and (= service (get-in % [:value :service])) (= provider (get-in % [:value :provider]))) (writes history)))
+
+(defn ahead-of-fence?
+  "Whether a write has the values of a later switch than its fence. At grade C that happens when the publication of a fence fails:
+  the next publication, which is that of the next values, takes it along."
+  [history switches {{:keys [service provider epoch values]} :value}]
+  (let [region (region-with history service values)]
+    (boolean (and (= :C (get (records history service) provider))
+                  epoch
+                  (not= region (:to (get switches epoch)))
+                  (some #(= region (:to (val %))) (subseq switches > epoch))))))
+
 (defn first-accepted
   "By epoch: when its first write was accepted."
   [history service]
@@ -92,7 +122,30 @@
               (if (contains? times epoch) times (assoc times epoch (:time write)))))
           {} (accepted history service)))
 
+;; --- When a switch was decided ---------------------------------------------------------------------------------------------
+
+(defn first-seen
+  "By epoch: when a list or a write first showed it. It was decided before."
+  [history service]
+  (let [listed (for [{:keys [time value]} (lists history service), {:keys [epoch]} (:switches value)] [epoch time])
+        written (for [{:keys [time value]} (writes history) :when (and (= service (:service value)) (:epoch value))]
+                  [(:epoch value) (or (:arrived value) time)])]
+    (reduce (fn [times [epoch time]] (update times epoch (fnil min time) time)) (sorted-map) (concat listed written))))
+
+(defn last-unseen
+  "A function from an epoch to when somebody last asked for a list that did not have it yet, or 0. It was decided after."
+  [history service]
+  (let [asked (vec (for [{:keys [f time completed]} (pairs history)
+                         :when (and (= :switches f) (= :ok (:type completed)) (= service (get-in completed [:value :service])))]
+                     [time (reduce max 0 (map :epoch (get-in completed [:value :switches])))]))]
+    (memoize (fn [epoch] (reduce max 0 (for [[time newest] asked :when (< newest epoch)] time))))))
+
 ;; --- Spans of ground truth -----------------------------------------------------------------------------------------------
+
+(defn truths
+  "What the nemesis wrote, and the last operation. Spans are the same in it as in the whole history, and much faster to find."
+  [history]
+  (conj (filterv #(= :nemesis (:process %)) history) {:time (end history)}))
 
 (defn spans
   "Folds events into spans [from to] during which `on?` held; one that is open ends at `until`."
@@ -124,9 +177,9 @@
             states)))
 
 (defn fault-spans
-  "When any fault of the cluster or the provider was under way, as [from to]."
-  [history]
-  (let [faults (infos history :nemesis :fault)]
+  "When a fault was under way, as [from to]. `counts?` gets the fault's value and says whether to take it."
+  [history counts?]
+  (let [faults (filter (comp counts? :value) (infos history :nemesis :fault))]
     (mapcat (fn [[_ events]] (spans events #(= :start (get-in % [:value :phase])) (end history)))
             (group-by #(get-in % [:value :id]) faults))))
 
@@ -139,6 +192,20 @@
                 (conj (pop done) [last-from (max last-to to)])
                 (conj done [from to]))))
           [] (sort spans)))
+
+(defn prolonged "The spans, each longer by so many milliseconds." [spans by-ms]
+  (map (fn [[from to]] [from (+ to (ms->ns by-ms))]) spans))
+
+(defn provider-fault? [{:keys [kind]}] (.startsWith (name kind) "provider-"))
+
+(defn hindered
+  "When a record could not be written, merged: during a fault of the cluster or of its own provider, and for :retry-ms after the
+  latter, because the leader pauses between attempts. A fault that names a :provider concerns only that one."
+  [history service provider]
+  (let [own? #(contains? (hash-set nil provider) (:provider %))]
+    (merged (concat (fault-spans history own?)
+                    (prolonged (fault-spans history #(and (own? %) (provider-fault? %)))
+                               (get-in (services history) [service :retry-ms]))))))
 
 (defn overlap "How much of [from to] these merged spans cover." [merged from to]
   (reduce + 0 (map (fn [[a b]] (max 0 (- (min b to) (max a from)))) merged)))

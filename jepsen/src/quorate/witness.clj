@@ -49,7 +49,9 @@
           (let [answer (try (forward upstream message) (catch java.io.IOException _ nil))
                 code (when answer (wire/rcode (vec answer)))]
             (note! witness message from arrived (cond (nil? code) :undelivered (zero? code) :accepted :else :refused) code)
-            (when-not (= :drop-answer kind) answer)))))))
+            ;; :fall-silent carries out one UPDATE, and fails from then on.
+            (swap! fault #(if (= :fall-silent (:kind %)) {:kind :error} %))
+            (when-not (#{:drop-answer :fall-silent} kind) answer)))))))
 
 (defn- serve [{:keys [fault upstream node-of] :as witness} ^Socket client]
   (with-open [client client]

@@ -5,6 +5,7 @@
             [jepsen.quorate.ctl :as ctl]
             [jepsen.quorate.db :as quorate]
             [jepsen.quorate.fleet :as fleet]
+            [jepsen.quorate.lease :as lease]
             [jepsen.quorate.workload.observations :as observations]
             [jepsen.quorate.world :as world]
             [jepsen.util :as util]))
@@ -41,6 +42,7 @@
       :switches (ctl/complete op (call "switch" "list" service "--limit" "60")
                               (fn [json] (assoc value :switches (mapv one-switch (:switches json)))))
       :evidence (ctl/complete op (call "switch" "show" service (str epoch)) #(evidence service %))
+      :lease (lease/ask test node op)
       :hash (ctl/complete op (call "member" "list")
                           (fn [json] {:node (:answered_by json) :applied (:applied_index json) :hash (:state_hash json)}))
       :members (ctl/complete op (ctl/call test (fleet/nodes test) "--timeout" "3s" "member" "list")

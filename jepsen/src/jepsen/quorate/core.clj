@@ -26,7 +26,7 @@
                 :membership membership/workload})
 
 (def default-nemeses {:register [:partition :kill :pause :provider]
-                      :failover [:region :region :region :kill :partition :provider]
+                      :failover [:region :region :region :kill :pause :partition :provider]
                       :observations [:partition :kill :pause]
                       :membership [:membership :membership :kill :partition]})
 

@@ -11,6 +11,7 @@
             [jepsen.db :as db]
             [jepsen.quorate.ctl :as ctl]
             [jepsen.quorate.fleet :as fleet]
+            [jepsen.quorate.lease :as lease]
             [jepsen.quorate.remote :as remote]
             [jepsen.quorate.world :as world]))
 
@@ -24,7 +25,7 @@
         home (dir node)
         address (ctl/endpoint test node)]
     (str "[node]\ncluster = '" world/cluster "'\nid = " (fleet/number test node) "\nsite = '" (world/site node) "'\ndata = '" home "/data'\n"
-         "listen = '" address "'\nadvertise = '" address "'\nhttp = 'off'\n"
+         "listen = '" address "'\nadvertise = '" address "'\nhttp = '" (lease/endpoint test node) "'\n"
          "[probes]\nallow = ['0.0.0.0/0']\n"
          "[tls]\nca = '" home "/ca.crt'\ncertificate = '" home "/node.crt'\nkey = '" home "/node.key'\n"
          "[timing]\nround_trip = '200ms'\nreport = '500ms'\n"

@@ -12,11 +12,9 @@
             [jepsen.quorate.ctl :as ctl]
             [jepsen.quorate.fleet :as fleet]
             [jepsen.quorate.nemesis.members :as members]
-            [jepsen.quorate.net :as net]
-            [jepsen.quorate.truths :refer [fault! state! truth!]]
-            [jepsen.quorate.world :as world]
+            [jepsen.quorate.nemesis.regions :as regions]
+            [jepsen.quorate.truths :refer [fault! state!]]
             [jepsen.random :as rand]
-            [quorate.regions :as regions]
             [quorate.witness :as witness]))
 
 ;; --- Partitions ------------------------------------------------------------------------------------------------------------
@@ -141,57 +139,6 @@
   nemesis/Reflection
   (fs [_] (set (conj (keys provider-faults) :provider-heal))))
 
-;; --- Regions ---------------------------------------------------------------------------------------------------------------
-
-(defn- active [test service]
-  (some->> (world/record @(:world test) service) :values (world/region-of service)))
-
-(defn- region! [test service region dead-for outage? kind]
-  (truth! test :region {:service service :region region :dead-for (vec dead-for) :outage outage? :kind kind}))
-
-(defn- flap! [test service region server]
-  (dotimes [_ 4]
-    (region! test service region (range 1 100) false :region-flaps)
-    (regions/set-health! server :closed)
-    (Thread/sleep 1200)
-    (regions/set-health! server :up)
-    (region! test service region [] false :region-flaps)
-    (Thread/sleep 1500)))
-
-(defn- cut-off! [test region-port nodes]
-  (c/on-nodes test nodes (fn [_ _] (net/cut-port! (:ip @(:world test)) region-port))))
-
-(defrecord Regions [sick]
-  nemesis/Nemesis
-  (setup! [this _test] this)
-  (invoke! [_ test op]
-    (let [service "app"
-          world @(:world test)]
-      (if (= :region-heal (:f op))
-        (when-let [[region nodes] @sick]
-          (regions/set-health! (get-in world [:regions [service region]]) :up)
-          (when (seq nodes) (c/on-nodes test nodes (fn [_ _] (net/mend!))))
-          (region! test service region [] false :region-heal)
-          (reset! sick nil))
-        (when-let [region (active test service)]
-          (let [server (get-in world [:regions [service region]])
-                nodes (case (:f op)
-                        :region-half-reachable [(rand/nth (fleet/voters test))]
-                        :region-mostly-unreachable (take (inc (quot (count (fleet/voters test)) 2)) (rand/shuffle (fleet/voters test)))
-                        [])]
-            (reset! sick [region nodes])
-            (case (:f op)
-              :region-dies (do (region! test service region (range 1 100) true (:f op)) (regions/set-health! server :closed))
-              :region-hangs (do (region! test service region (range 1 100) true (:f op)) (regions/set-health! server :hang))
-              :region-flaps (flap! test service region server)
-              (:region-half-reachable :region-mostly-unreachable)
-              (do (region! test service region (map #(fleet/number test %) nodes) (= :region-mostly-unreachable (:f op)) (:f op))
-                  (cut-off! test (:port server) nodes))))))
-      (assoc op :value @sick)))
-  (teardown! [_ _test])
-  nemesis/Reflection
-  (fs [_] #{:region-dies :region-hangs :region-flaps :region-half-reachable :region-mostly-unreachable :region-heal}))
-
 ;; --- Schedules -------------------------------------------------------------------------------------------------------------
 
 (def packages
@@ -201,9 +148,7 @@
    :pause {:nemesis #(->Processes (atom nil)) :begin [:pause] :end :resume}
    :clock {:nemesis clocks :begin [:bump] :end :reset}
    :provider {:nemesis #(->Providers (atom nil)) :begin (vec (keys provider-faults)) :end :provider-heal}
-   :region {:nemesis #(->Regions (atom nil))
-            :begin [:region-dies :region-hangs :region-flaps :region-half-reachable :region-mostly-unreachable]
-            :end :region-heal}
+   :region {:nemesis regions/nemesis :begin regions/faults :end :region-heal}
    :membership {:nemesis members/->Members :begin [:member-add :member-remove :member-replace] :end :member-settle}})
 
 (defn- op-of [f]
@@ -211,13 +156,26 @@
     (fn [test _] {:type :info :f :bump :value {(rand/nth (fleet/voters test)) (* 1000 (- (rand/long 480) 240))}})
     {:type :info :f f}))
 
+(defn- fault
+  "The operations of one random fault of a package, with `meanwhile` between its beginning and its end."
+  [name meanwhile]
+  (let [{:keys [begin end]} (get packages name)]
+    (concat [(op-of (rand/nth begin))] meanwhile [{:type :info :f end}])))
+
+(defn- during-outage
+  "Every other outage meets a fault of another package, at a random moment of its detection or its switch."
+  [names]
+  (let [others (vec (remove #{:region :membership} names))]
+    (if (and (seq others) (zero? (rand/long 2)))
+      (concat [(gen/sleep (/ (rand/long 40) 10))] (fault (rand/nth others) [(gen/sleep 5)]) [(gen/sleep 20)])
+      [(gen/sleep 15)])))
+
 (defn schedule
   "Endless operations: waits, begins a fault of a random package, and ends it some seconds later."
   [names]
   (mapcat (fn [name]
-            (let [{:keys [begin end]} (get packages name)
-                  hold (if (= :region name) 15 5)]
-              [(gen/sleep (+ 7 (rand/long 5))) (op-of (rand/nth begin)) (gen/sleep hold) {:type :info :f end}]))
+            (cons (gen/sleep (+ 7 (rand/long 5)))
+                  (fault name (if (= :region name) (during-outage names) [(gen/sleep 5)]))))
           (repeatedly #(rand/nth names))))
 
 (defn finish "Ends all faults." [names]

@@ -1,5 +1,6 @@
 (ns jepsen.quorate.net
-  "Partitions with nftables, on either remote: a table `jepsen` on the node that must not receive."
+  "Partitions with nftables, on either remote: a table on the node that must not receive. Cuts to a region have a table of
+  their own, so that a partition and an outage can end apart."
   (:require [clojure.string :as str]
             [jepsen.control :as c]
             [jepsen.net.proto :as p]))
@@ -8,27 +9,30 @@
 
 (defn- nft! [& words] (apply c/exec :nft words))
 
-(defn- table! []
-  (nft! :add :table :inet :jepsen)
-  (nft! :add :chain :inet :jepsen :input (c/lit "'{ type filter hook input priority 0; }'"))
-  (nft! :add :chain :inet :jepsen :output (c/lit "'{ type filter hook output priority 0; }'")))
+(defn- table! [table]
+  (nft! :add :table :inet table)
+  (nft! :add :chain :inet table :input (c/lit "'{ type filter hook input priority 0; }'"))
+  (nft! :add :chain :inet table :output (c/lit "'{ type filter hook output priority 0; }'")))
 
 (defn snub!
   "Drops everything that the current node receives from these addresses."
   [addresses]
   (when (seq addresses)
-    (table!)
+    (table! :jepsen)
     (nft! :add :rule :inet :jepsen :input :ip :saddr (c/lit (str "'{ " (str/join ", " addresses) " }'")) :drop)))
 
 (defn cut-port!
   "Drops everything that the current node sends to a port of an address."
   [address port]
-  (table!)
-  (nft! :add :rule :inet :jepsen :output :ip :daddr address :tcp :dport port :drop))
+  (table! :jepsen-regions)
+  (nft! :add :rule :inet :jepsen-regions :output :ip :daddr address :tcp :dport port :drop))
 
-(defn mend! "Removes all cuts of the current node." []
-  (table!)
-  (nft! :delete :table :inet :jepsen))
+(defn- clear! [table]
+  (table! table)
+  (nft! :delete :table :inet table))
+
+(defn mend-ports! "Undoes every `cut-port!` of the current node." []
+  (clear! :jepsen-regions))
 
 (defn nftables
   "A Net for partitions. It cannot delay or lose packets, because the kernel may lack netem."
@@ -38,7 +42,7 @@
     (drop! [_ test src dest]
       (c/on-nodes test [dest] (fn [test _] (snub! [(address test src)]))))
     (heal! [_ test]
-      (c/on-nodes test (fn [_ _] (mend!))))
+      (c/on-nodes test (fn [_ _] (clear! :jepsen))))
     (slow! [_ _test] (throw (UnsupportedOperationException. "slow!")))
     (slow! [_ _test _opts] (throw (UnsupportedOperationException. "slow!")))
     (flaky! [_ _test] (throw (UnsupportedOperationException. "flaky!")))

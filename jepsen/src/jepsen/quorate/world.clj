@@ -16,7 +16,7 @@
 
 (def services
   "By name: the regions in order of preference, each with its value. `app` fails over, and operators switch `reg`."
-  {"app" [["west" "192.0.2.10"] ["east" "192.0.2.20"]]
+  {"app" [["west" "192.0.2.10"] ["east" "192.0.2.20"] ["far" "192.0.2.25"]]
    "reg" [["north" "192.0.2.30"] ["south" "192.0.2.40"]]})
 
 (def policy {:interval-ms 1000 :timeout-ms 600 :fall 3 :rise 2 :steady-ms 100 :ttl-ms 5000 :reconcile-ms 5000})
@@ -38,6 +38,7 @@
                           [name {:grade :A :values (into {} (for [[region value] regions] [region [value]]))
                                  :steady-ms steady-ms :ttl-ms ttl-ms :reconcile-ms reconcile-ms :window-ms 60000
                                  :least-dead-ms (- (* (dec fall) interval-ms) 500) :bound-ms (+ (* 2 floor) 3000)
+                                 :delivery-ms 10000
                                  :register (when (= "reg" name) [1 (ffirst regions)])}]))}))
 
 (defn truth!

@@ -37,17 +37,17 @@
      :switched (when (and left (<= (:time left) (+ ended (h/ms->ns (get-in (h/services history) [service :bound-ms])))))
                  (:time left))}))
 
-(defn excluded "The spans that do not count, merged." [history]
-  (let [grace (h/ms->ns (:grace-ms (h/setup history)))]
-    (h/merged (map (fn [[from to]] [from (+ to grace)]) (h/fault-spans history)))))
+(defn- excluded "The spans that do not count for a service, merged." [history service]
+  (let [spans (mapcat #(h/hindered history service %) (keys (h/records history service)))]
+    (h/merged (h/prolonged spans (:grace-ms (h/setup history))))))
 
 (defn check [history]
-  (let [excluded (excluded history)]
+  (let [excluded-for (memoize #(excluded history %))]
     (h/verdict
      9 (for [{:keys [service region from to switched]} (outages history)
              :let [bound (h/ms->ns (get-in (h/services history) [service :bound-ms]))
                    until (or switched to)
-                   took (- until from (h/overlap excluded from until))]
+                   took (- until from (h/overlap (excluded-for service) from until))]
              :when (> took bound)]
          (str service ": " region " died at " (h/ms from) " ms, and the record "
               (if switched "left it only after " "had not left it after ") (h/ms took) " ms without a fault; the bound is "

@@ -6,10 +6,10 @@
   that was not dead for a quorum of sites is a false switch."
   (:require [quorate.history :as h]))
 
-(defn- sites [region opinion]
+(defn sites "The sites that had this opinion, by the evidence of a region." [region opinion]
   (set (keep #(when (= opinion (:opinion %)) (:site %)) (:votes region))))
 
-(defn- by-evidence [{{:keys [service epoch cause term from to electorate regions]} :value}]
+(defn- by-evidence [{:keys [service epoch cause term from to electorate regions]}]
   (when (#{:failover :failback} cause)
     (let [total (count (set (vals electorate)))
           majority (inc (quot total 2))
@@ -33,18 +33,19 @@
   "The failovers that no outage explains, as {:service :epoch :from :at}."
   [history]
   (for [[service {:keys [window-ms least-dead-ms]}] (h/services history)
-        :let [times (h/first-accepted history service)]
-        {{:keys [epoch cause from electorate]} :value :as op} (h/oks history :evidence)
-        :when (and (= service (get-in op [:value :service])) (= :failover cause) (get times epoch))
+        :let [times (h/first-seen history service)
+              truths (h/truths history)]
+        {:keys [epoch cause from electorate] of :service} (h/evidence history)
+        :when (and (= service of) (= :failover cause) (get times epoch))
         :let [at (get times epoch)
               nodes (keys electorate)
               needed (inc (quot (count (set (vals electorate))) 2))
-              dead (h/dead-spans history service from nodes needed)]
+              dead (h/dead-spans truths service from nodes needed)]
         :when (not (h/meets? dead (- at (h/ms->ns window-ms)) at (h/ms->ns least-dead-ms)))]
     {:service service :epoch epoch :from from :at at}))
 
 (defn check [history]
-  (h/verdict 3 (concat (mapcat by-evidence (h/oks history :evidence))
+  (h/verdict 3 (concat (mapcat by-evidence (h/evidence history))
                        (for [{:keys [service epoch from at]} (false-switches history)]
                          (str service ": a false switch: epoch " epoch " left " from " at " (h/ms at)
                               " ms, which was not dead for a quorum of sites")))))

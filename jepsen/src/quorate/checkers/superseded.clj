@@ -36,23 +36,25 @@
       (str service ": at " (h/ms (:time write)) " ms the values were not those of epoch " highest)
       (str service ": a write of epoch " epoch " landed over epoch " highest))))
 
+(defn- lasting
+  "At grade C: the late writes that were not undone in time."
+  [history service provider]
+  (let [faults (h/hindered history service provider)
+        allowed (h/ms->ns (+ (get-in (h/services history) [service :reconcile-ms]) (:slack-ms (h/setup history))))]
+    (for [{:keys [write undone] :as step} (steps (filter h/visible? (h/record-writes history service provider))
+                                                 (consistent? history service))
+          :let [from (:time write)
+                to (if undone (:time undone) (h/end history))
+                lasted (- to from (h/overlap faults from to))]
+          :when (> lasted allowed)]
+      (str (landed (h/record-name service provider) step) " and lasted " (h/ms lasted) " ms without a fault, but at most "
+           (h/ms allowed) " ms are allowed"))))
+
 (defn check [history]
-  (let [faults (h/merged (h/fault-spans history))
-        {:keys [slack-ms]} (h/setup history)]
-    (h/verdict
-     6 (mapcat
-        (fn [[service {:keys [grade reconcile-ms]}]]
-          (if (#{:A :B} grade)
-            (map #(landed service %) (steps (h/accepted history service) (constantly true)))
-            (keep
-             (fn [{:keys [write undone] :as step}]
-               (let [from (:time write)
-                     to (if undone (:time undone) (h/end history))
-                     lasted (- to from (h/overlap faults from to))
-                     allowed (h/ms->ns (+ reconcile-ms slack-ms))]
-                 (when (> lasted allowed)
-                   (str (landed service step) " and lasted " (h/ms lasted) " ms without a fault, but at most "
-                        (h/ms allowed) " ms are allowed"))))
-             (steps (filter #(and (h/visible? %) (= service (get-in % [:value :service]))) (h/writes history))
-                    (consistent? history service)))))
-        (h/services history)))))
+  (h/verdict 6 (for [service (keys (h/services history))
+                     [provider grade] (h/records history service)
+                     why (if (= :C grade)
+                           (lasting history service provider)
+                           (map #(landed (h/record-name service provider) %)
+                                (steps (filter h/accepted? (h/record-writes history service provider)) (constantly true))))]
+                 why)))

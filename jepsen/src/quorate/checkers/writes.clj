@@ -6,7 +6,7 @@
   than a leader's lease cannot have been a confirmed leader."
   (:require [quorate.history :as h]))
 
-(defn- intents [history switches-of {{:keys [service epoch values outcome]} :value}]
+(defn- intents [history switches-of {{:keys [service epoch values outcome]} :value :as write}]
   (let [{:keys [cluster]} (h/setup history)
         switches (switches-of service)
         switch (get switches epoch)
@@ -22,6 +22,7 @@
       (and (nil? switch) (or (> epoch (apply max (keys switches))) (h/listed? history service epoch)))
       [(str service ": a write names epoch " epoch ", but there is no such intent")]
       (nil? switch) []
+      (h/ahead-of-fence? history switches write) []
       ;; A refused write must carry the values of its own intent, too.
       (not= wanted (set values))
       [(str service ": a write of epoch " epoch " sets " (vec values) ", but its intent says " (vec wanted))]
