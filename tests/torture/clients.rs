@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::torture::ctl::Answer;
 use crate::torture::edn::{Edn, key, map, vector};
 use crate::torture::history::{History, Type};
-use crate::torture::services::{self, REG, Service};
+use crate::torture::services::{self, REG, Service, WIDE};
 use crate::torture::world::World;
 
 /// A client of the history. After an unknown outcome it goes on as another process.
@@ -160,7 +160,7 @@ pub fn register(world: &World, newest: &AtomicU64, seed: u64) {
 pub struct Observer<'w> {
     world: &'w World,
     client: Client,
-    /// Failovers whose evidence was read.
+    /// Switches whose evidence was read.
     read_evidence: BTreeSet<(&'static str, u64)>,
 }
 
@@ -179,15 +179,16 @@ impl<'w> Observer<'w> {
             for service in services::ALL {
                 self.switches(service);
             }
+            self.status("verdict", &WIDE);
             self.hashes();
             self.world.rest(Duration::from_millis(1500));
         }
     }
 
-    /// Reads the newest switches of a service, and the evidence of new failovers. Returns whether both could be read.
+    /// Reads the newest switches of a service, and the evidence of new ones that no person chose. Returns whether both could be read.
     pub fn switches(&mut self, service: &'static Service) -> bool {
         let world = self.world;
-        let mut failovers = vec![];
+        let mut to_explain = vec![];
         let answer = self.client.perform(
             "switches",
             map([("service", service.name.into())]),
@@ -204,9 +205,9 @@ impl<'w> Observer<'w> {
             },
             |json| {
                 let switches = json["switches"].as_array()?;
-                failovers = switches
+                to_explain = switches
                     .iter()
-                    .filter(|of| of["cause"] == "failover")
+                    .filter(|of| of["cause"] != "manual" && of["cause"] != "adopt")
                     .filter_map(|of| of["epoch"].as_u64())
                     .collect();
                 let switches: Option<Vec<Edn>> = switches.iter().map(switch).collect();
@@ -217,7 +218,7 @@ impl<'w> Observer<'w> {
             },
         );
         let mut all = answer.exit == 0;
-        for epoch in failovers {
+        for epoch in to_explain {
             if !self.read_evidence.contains(&(service.name, epoch))
                 && !self.evidence(service, epoch)
             {
@@ -285,17 +286,19 @@ impl<'w> Observer<'w> {
         }
     }
 
-    /// Reads the final status of a service; returns whether it serves.
-    pub fn status(&mut self, service: &'static Service) -> bool {
+    /// Reads the status of a service. The checkers take the operation `status` for the final one, and `verdict` for any other.
+    pub fn status(&mut self, f: &'static str, service: &'static Service) {
         let world = self.world;
-        let mut serves = false;
         self.client.perform(
-            "status",
+            f,
             map([("service", service.name.into())]),
-            || world.fleet.any(&["verdict", "get", service.name]),
+            || {
+                world
+                    .fleet
+                    .any(&["--timeout", "5s", "verdict", "get", service.name])
+            },
             |json| {
                 let of = &json["verdict"];
-                serves = of["phase"] == "serving";
                 Some(map([
                     ("service", service.name.into()),
                     ("phase", key(of["phase"].as_str()?)),
@@ -306,7 +309,6 @@ impl<'w> Observer<'w> {
                 ]))
             },
         );
-        serves
     }
 
     /// Reads the final members.

@@ -28,6 +28,7 @@ pub const TIMING: &str = "[timing]\nround_trip = '200ms'\nreport = '500ms'\n";
 /// How long a leader may act after its last confirmation.
 pub const LEASE_MS: u64 = 2_000;
 const PORT: u16 = 7700;
+const HTTP_PORT: u16 = 7701;
 
 /// One node.
 struct Node {
@@ -177,10 +178,11 @@ impl Fleet {
 
     fn configuration(&self, id: u64, slot: u8, home: &Path, disk: &Disk) -> String {
         let (site, address) = (SITES[usize::from(slot) - 1], self.slot_address(slot));
+        let http = SocketAddr::new(address.ip(), HTTP_PORT);
         let (pki, data) = (self.dir.path().join("pki"), disk.path().join("data"));
         format!(
             "[node]\ncluster = '{CLUSTER}'\nid = {id}\nsite = '{site}'\ndata = '{}'\nlisten = '{address}'\n\
-             advertise = '{address}'\nhttp = 'off'\n[probes]\nallow = ['0.0.0.0/0']\n\
+             advertise = '{address}'\nhttp = '{http}'\n[probes]\nallow = ['0.0.0.0/0']\n\
              [tls]\nca = '{pki}/ca.crt'\ncertificate = '{pki}/node-{id}.crt'\n\
              key = '{pki}/node-{id}.key'\n{}# {}\n",
             data.display(),
@@ -347,6 +349,15 @@ impl Fleet {
     /// All nodes, members or not.
     pub fn ids(&self) -> Vec<u64> {
         self.lock().nodes.keys().copied().collect()
+    }
+
+    /// The HTTP ports of all nodes.
+    pub fn http_addresses(&self) -> Vec<SocketAddr> {
+        let inner = self.lock();
+        let nodes = inner.nodes.values();
+        nodes
+            .map(|node| (self.net.site(node.slot), HTTP_PORT).into())
+            .collect()
     }
 
     fn addresses(&self) -> Vec<String> {

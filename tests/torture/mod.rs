@@ -1,8 +1,8 @@
 //! Torture: a cluster under faults, judged by checkers that do not trust it.
 //!
 //! Each `quorated` is a real process with a network namespace and a disk of its own. Nodes are killed, paused, partitioned and
-//! replaced, lose power, run out of disk, and have their clocks stepped. Providers and regions fail, too, while clients read and
-//! switch. The history has Jepsen's form. The Clojure checkers of `jepsen/` judge all of it, and stateright the register.
+//! replaced, lose power, run out of disk, and have their clocks stepped. Providers and regions fail, too, while clients read,
+//! switch and ask for leases. The history has Jepsen's form. The Clojure checkers of `jepsen/` judge all of it, and stateright the register.
 //!
 //! `tests/torture/long --seconds N --seed N` runs it; `TORTURE_SECONDS` and `TORTURE_SEED` do the same for `cargo test`. A seed
 //! repeats the faults and their order, but not the exact milliseconds.
@@ -13,10 +13,14 @@ mod disk;
 mod edn;
 mod fleet;
 mod history;
+mod incidents;
+mod leases;
 mod linear;
 mod members;
+mod nameserver;
 mod nemesis;
 mod outages;
+mod ovh;
 mod partition;
 mod peers;
 mod reports;

@@ -11,7 +11,7 @@ use crate::torture::services::{FALL, INTERVAL, STEADY, Service};
 use crate::torture::world::{Outage, World};
 
 /// All nodes, also later ones.
-const EVERYBODY: std::ops::Range<u64> = 1..100;
+pub const EVERYBODY: std::ops::Range<u64> = 1..100;
 /// How long a region stays dead if the record does not leave it.
 const PATIENCE: Duration = Duration::from_secs(90);
 
@@ -19,6 +19,8 @@ const PATIENCE: Duration = Duration::from_secs(90);
 pub enum Kind {
     /// Connections are reset.
     Die,
+    /// It dies, and so does the next region as soon as the record has it. Only with three regions or more.
+    TwoDie,
     /// Connections are accepted, but never answered.
     Hang,
     /// Most sites do not reach it.
@@ -30,8 +32,9 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Die,
+        Self::TwoDie,
         Self::Hang,
         Self::MostlyUnreachable,
         Self::HalfReachable,
@@ -41,6 +44,7 @@ impl Kind {
     pub fn word(self) -> &'static str {
         match self {
             Self::Die => "region-dies",
+            Self::TwoDie => "two-regions-die",
             Self::Hang => "region-hangs",
             Self::MostlyUnreachable => "region-mostly-unreachable",
             Self::HalfReachable => "region-half-reachable",
@@ -57,7 +61,7 @@ pub struct Outages<'w> {
     cut: Cut,
     random: StdRng,
     bag: Vec<Kind>,
-    /// Since when both regions are up.
+    /// Since when all regions are up.
     up_since: Option<Instant>,
 }
 
@@ -84,6 +88,9 @@ impl<'w> Outages<'w> {
                 .rest(Duration::from_millis(self.random.random_range(0..2500)));
             if self.bag.is_empty() {
                 self.bag = Kind::ALL.into();
+                if self.service.regions.len() < 3 {
+                    self.bag.retain(|kind| *kind != Kind::TwoDie);
+                }
                 self.bag.shuffle(&mut self.random);
             }
             if let Some(kind) = self.bag.pop().filter(|_| !self.world.is_over()) {
@@ -92,7 +99,7 @@ impl<'w> Outages<'w> {
         }
     }
 
-    /// The active region, if an outage there must lead to a switch at once: both regions are up for longer than `steady` can ask.
+    /// The active region, if an outage there must lead to a switch at once: all regions are up for longer than `steady` can ask.
     fn switchable_region(&mut self) -> Option<usize> {
         let name = self.service.name;
         let app = self.world.verdict(name)?;
@@ -143,9 +150,11 @@ impl<'w> Outages<'w> {
                     Health::BlackHole
                 });
                 self.until_switched(kind, active);
+                self.linger();
                 region.set(Health::Up);
                 self.note(active, [], false, kind);
             }
+            Kind::TwoDie => self.kill_two(active),
             Kind::Flap => {
                 for _ in 0..4 {
                     // Too short for `fall` failures in a row.
@@ -185,6 +194,7 @@ impl<'w> Outages<'w> {
                 }
                 if outage {
                     self.until_switched(kind, active);
+                    self.linger();
                 } else {
                     self.world.rest(INTERVAL * (FALL + 3));
                 }
@@ -200,8 +210,31 @@ impl<'w> Outages<'w> {
             .nemesis("region-fault", Edn::Vector(vec![key(kind.word())]));
     }
 
-    /// Waits until the record has left the region, and a little longer.
-    fn until_switched(&mut self, kind: Kind, active: usize) {
+    fn kill_two(&mut self, first: usize) {
+        let kind = Kind::TwoDie;
+        let regions = &self.world.regions[self.service.name];
+        let mut dead = vec![];
+        let mut active = Some(first);
+        while let Some(region) = active
+            && dead.len() < 2
+            && !dead.contains(&region)
+        {
+            self.note(region, EVERYBODY, true, kind);
+            regions[region].set(Health::Closed);
+            dead.push(region);
+            self.until_switched(kind, region);
+            let record = self.world.witness.record(self.service.name);
+            active = record.and_then(|record| self.service.region_of(&record.values));
+        }
+        self.linger();
+        for region in dead {
+            regions[region].set(Health::Up);
+            self.note(region, [], false, kind);
+        }
+    }
+
+    /// Waits until the record has left the region.
+    fn until_switched(&self, kind: Kind, active: usize) {
         let began = Instant::now();
         let left = || {
             let record = self.world.witness.record(self.service.name)?;
@@ -225,6 +258,10 @@ impl<'w> Outages<'w> {
                 .expect("no panic under the lock")
                 .push(outage);
         }
+    }
+
+    /// Lets an outage last a little longer than its switch.
+    fn linger(&mut self) {
         self.world
             .rest(Duration::from_millis(self.random.random_range(0..1500)));
     }

@@ -9,13 +9,14 @@ use crate::common::clojure;
 use crate::torture::clients::{self, Observer};
 use crate::torture::fleet::TIMING;
 use crate::torture::history::Op;
+use crate::torture::incidents::{Hindrance, Incidents};
 use crate::torture::linear::{self, Register};
 use crate::torture::nemesis::Nemesis;
 use crate::torture::outages::Outages;
 use crate::torture::services::{self, APP, REG, SHOP};
 use crate::torture::summary::{self, Summary};
 use crate::torture::world::World;
-use crate::torture::{exclusive, reports};
+use crate::torture::{exclusive, leases, reports};
 
 /// How long requests of an isolated or silent node may still be running.
 const SLACK: Duration = Duration::from_secs(3);
@@ -61,6 +62,8 @@ fn torture(world: &Arc<World>, seed: u64, length: Duration) -> Summary {
         }
         scope.spawn(|| Outages::new(world, &APP, 0, seed.wrapping_add(1)).run());
         scope.spawn(|| Outages::new(world, &SHOP, 1, seed.wrapping_add(2)).run());
+        scope.spawn(|| Incidents::new(world, seed.wrapping_add(3)).run());
+        scope.spawn(|| leases::ask_until_over(world, seed.wrapping_add(4)));
         scope.spawn(|| Observer::new(world).run());
         scope.spawn(|| watch(world));
         nemesis.run(until);
@@ -96,15 +99,15 @@ fn watch(world: &World) {
     let mut seen = std::collections::BTreeMap::new();
     while !world.is_over() {
         world.witness.poll_ovh();
-        for service in services::ALL {
-            let Some(values) = world.witness.ask(service.name) else {
+        for (service, provider) in services::records() {
+            let Some(values) = world.witness.ask(service, provider) else {
                 continue;
             };
-            if seen.get(service.name) != Some(&values) {
+            if seen.get(&(service.name, provider)) != Some(&values) {
                 world
                     .history
                     .witness("answer", answer(service.name, &values));
-                seen.insert(service.name, values);
+                seen.insert((service.name, provider), values);
             }
         }
         std::thread::sleep(Duration::from_millis(40));
@@ -139,11 +142,14 @@ pub fn end(world: &World) {
     }
     world.witness.poll_ovh();
     for service in services::ALL {
-        observer.status(service);
-        let values = world.witness.ask(service.name).unwrap_or_default();
-        let epoch: Edn = world.witness.ask_epoch(service.name).into();
+        observer.status("status", service);
+    }
+    for (service, provider) in services::records() {
+        let values = world.witness.ask(service, provider).unwrap_or_default();
+        let epoch: Edn = world.witness.ask_epoch(service, provider).into();
         let value = map([
             ("service", service.name.into()),
+            ("provider", provider.name().into()),
             ("values", vector(values.iter().map(String::as_str))),
             ("epoch", epoch),
         ]);
@@ -226,9 +232,17 @@ fn summarise(
             "region-mostly-unreachable",
             "region-half-reachable",
             "region-flaps",
+            "two-regions-die",
         ];
         if let Some(kind) = known.into_iter().find(|kind| value.contains(kind)) {
             *faults.entry(kind).or_default() += 1;
+        }
+    }
+    for op in ops.iter().filter(|op| op.f == "incident") {
+        let value = op.value.to_string();
+        let words = Hindrance::ALL.map(Hindrance::word);
+        if let Some(word) = words.into_iter().find(|word| value.contains(word)) {
+            *faults.entry(word).or_default() += 1;
         }
     }
     let epochs = services::ALL

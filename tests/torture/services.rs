@@ -1,14 +1,19 @@
 //! The services under torture, and what the checkers must know about them.
 //!
-//! | service | provider | faults |
-//! |---|---|---|
-//! | `app` | RFC 2136, grade A | its active region dies again and again |
-//! | `shop` | OVH, grade C | the same |
-//! | `reg` | RFC 2136 | none: operators switch it, and it serves as the register |
+//! | service | regions | providers | faults |
+//! |---|---|---|---|
+//! | `app` | 3 | RFC 2136, grade A | its active region dies again and again, sometimes the next one too |
+//! | `shop` | 2 | OVH, grade C | its active region dies again and again |
+//! | `reg` | 2 | RFC 2136 | none: operators switch it, and it serves as the register |
+//! | `wide` | 4 | RFC 2136 and OVH | [`incidents`](super::incidents) |
+//!
+//! The providers of `wide` are its own, so that their long outages excuse no delay of the other services.
 
-use std::{net::SocketAddr, time::Duration};
+use std::fmt::Write as _;
+use std::time::Duration;
 
 use quorate::demo::region::Region;
+use quorate::providers::CALL_TIMEOUT;
 
 use crate::torture::edn::{Edn, key, map, vector};
 use crate::torture::fleet::{CLUSTER, LEASE_MS, SITES};
@@ -25,33 +30,89 @@ pub const STEADY: Duration = Duration::from_millis(100);
 /// The fastest possible detection: all but the first of `fall` intervals, and the timeout of the last probe.
 pub const FLOOR: Duration = Duration::from_millis(2 * 1000 + 600);
 
-/// One service: its name, its regions with their values, and its policy.
+/// The `max_publication` of a service with a late nameserver.
+const MAX_PUBLICATION: Duration = Duration::from_secs(4);
+/// How long after a decision a record must be written, or the alarm about a late nameserver be on. Faults do not count.
+pub const DEADLINE: Duration = Duration::from_secs(10);
+/// The longest pause of the leader between two attempts to write.
+const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+
+/// A provider, by its name in the nodes' configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Provider {
+    Dns,
+    Ovh,
+    WideDns,
+    WideOvh,
+}
+
+impl Provider {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Dns => "dns",
+            Self::Ovh => "ovh",
+            Self::WideDns => "wide-dns",
+            Self::WideOvh => "wide-ovh",
+        }
+    }
+
+    fn grade(self) -> &'static str {
+        match self {
+            Self::Dns | Self::WideDns => "A",
+            Self::Ovh | Self::WideOvh => "C",
+        }
+    }
+}
+
+/// One service.
 pub struct Service {
     pub name: &'static str,
-    pub grade: &'static str,
-    pub provider: &'static str,
-    pub regions: [(&'static str, &'static str); 2],
+    /// It has one record at each.
+    pub providers: &'static [Provider],
+    /// Names and values, in order of preference.
+    pub regions: &'static [(&'static str, &'static str)],
 }
 
 pub const APP: Service = Service {
     name: "app",
-    grade: "A",
-    provider: "main",
-    regions: [("west", "192.0.2.10"), ("east", "192.0.2.20")],
+    providers: &[Provider::Dns],
+    regions: &[
+        ("west", "192.0.2.10"),
+        ("east", "192.0.2.20"),
+        ("far", "192.0.2.25"),
+    ],
 };
 pub const SHOP: Service = Service {
     name: "shop",
-    grade: "C",
-    provider: "ovh",
-    regions: [("west", "192.0.2.50"), ("east", "192.0.2.60")],
+    providers: &[Provider::Ovh],
+    regions: &[("west", "192.0.2.50"), ("east", "192.0.2.60")],
 };
 pub const REG: Service = Service {
     name: "reg",
-    grade: "A",
-    provider: "main",
-    regions: [("north", "192.0.2.30"), ("south", "192.0.2.40")],
+    providers: &[Provider::Dns],
+    regions: &[("north", "192.0.2.30"), ("south", "192.0.2.40")],
 };
-pub const ALL: [&Service; 3] = [&APP, &SHOP, &REG];
+pub const WIDE: Service = Service {
+    name: "wide",
+    providers: &[Provider::WideDns, Provider::WideOvh],
+    regions: &[
+        ("eu", "192.0.2.71"),
+        ("us", "192.0.2.72"),
+        ("ap", "192.0.2.73"),
+        ("sa", "192.0.2.74"),
+    ],
+};
+pub const ALL: [&Service; 4] = [&APP, &SHOP, &REG, &WIDE];
+
+/// Every record, as its service and its provider.
+pub fn records() -> impl Iterator<Item = (&'static Service, Provider)> {
+    ALL.into_iter().flat_map(|service| {
+        service
+            .providers
+            .iter()
+            .map(move |provider| (service, *provider))
+    })
+}
 
 impl Service {
     /// The region that has these values.
@@ -61,37 +122,67 @@ impl Service {
             .position(|(_, value)| values == [*value])
     }
 
+    /// The region of this name.
+    pub fn region_named(&self, wanted: &str) -> Option<usize> {
+        self.regions.iter().position(|(name, _)| *name == wanted)
+    }
+
     /// The service file, with regions at these addresses.
-    pub fn file(&self, regions: &[Region; 2]) -> String {
-        let region = |(name, value): (&str, &str), at: SocketAddr| {
-            format!(
-                "[[region]]\nname = '{name}'\nvalues = {{ A = ['{value}'] }}\nprobe = {{ http = 'http://{at}/health', \
+    pub fn file(&self, servers: &[Region]) -> String {
+        let name = self.name;
+        let mut text = format!("name = '{name}'\n");
+        for provider in self.providers {
+            let _ = write!(
+                text,
+                "[[record]]\nprovider = '{}'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 60\n",
+                provider.name()
+            );
+        }
+        for ((region, value), server) in self.regions.iter().zip(servers) {
+            let _ = write!(
+                text,
+                "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}\nprobe = {{ http = 'http://{}/health', \
                  interval = '{}ms', timeout = '{}ms', json = {{ '/status' = 'UP' }} }}\n",
+                server.address(),
                 INTERVAL.as_millis(),
                 TIMEOUT.as_millis()
-            )
-        };
-        format!(
-            "name = '{name}'\n[[record]]\nprovider = '{}'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 60\n{}{}\
-             [policy]\nfall = {FALL}\nrise = 2\nsteady = '{}ms'\nreconcile = '{}s'\nopinion_ttl = '{}s'\n",
-            self.provider,
-            region(self.regions[0], regions[0].address()),
-            region(self.regions[1], regions[1].address()),
+            );
+        }
+        let _ = write!(
+            text,
+            "[policy]\nfall = {FALL}\nrise = 2\nsteady = '{}ms'\nreconcile = '{}s'\nopinion_ttl = '{}s'\n",
             STEADY.as_millis(),
             RECONCILE.as_secs(),
             TTL.as_secs(),
-            name = self.name,
-        )
+        );
+        if name == WIDE.name {
+            let _ = writeln!(text, "max_publication = '{}s'", MAX_PUBLICATION.as_secs());
+        }
+        text
     }
 
     fn setup(&self, register: Option<(u64, &str)>) -> (Edn, Edn) {
         let ms = |span: Duration| Edn::Int(u64::try_from(span.as_millis()).expect("a short span"));
         let values = self
             .regions
-            .map(|(name, value)| (Edn::from(name), vector([value])));
+            .iter()
+            .map(|(name, value)| (Edn::from(*name), vector([*value])));
+        let records = self
+            .providers
+            .iter()
+            .map(|provider| (provider.name().into(), key(provider.grade())));
+        // The nemesis lets a fault count until the services are stalled no more, except for `wide`, which has incidents of its own.
+        // A call to OVH that hangs outlasts the fault without stalling anything.
+        let retry = if self.name == WIDE.name {
+            LONGEST_PAUSE + CALL_TIMEOUT
+        } else if self.providers.contains(&Provider::Ovh) {
+            CALL_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
         let settings = map([
-            ("grade", key(self.grade)),
-            ("values", Edn::Map(values.into())),
+            ("records", Edn::Map(records.collect())),
+            ("values", Edn::Map(values.collect())),
             ("steady-ms", ms(STEADY)),
             ("ttl-ms", ms(TTL)),
             ("reconcile-ms", ms(RECONCILE)),
@@ -102,6 +193,9 @@ impl Service {
                 ms((INTERVAL * (FALL - 1)).saturating_sub(Duration::from_millis(500))),
             ),
             ("bound-ms", ms(FLOOR * 2 + Duration::from_secs(3))),
+            ("delivery-ms", ms(DEADLINE)),
+            ("retry-ms", ms(retry)),
+            ("alarm-ms", ms(DEADLINE)),
             (
                 "register",
                 register.map_or(Edn::Nil, |(epoch, to)| {

@@ -133,6 +133,10 @@ pub fn windows(ops: &[Op]) -> Vec<(u64, u64)> {
                 .find(|(key, _)| key.to_string() == name)
                 .map(|(_, value)| value.to_string())
         };
+        // The outage of a single provider delays only `wide`, whose detection is not measured.
+        if of(":provider").is_some() {
+            continue;
+        }
         let (Some(id), Some(phase)) = (of(":id"), of(":phase")) else {
             continue;
         };

@@ -1,7 +1,7 @@
 //! The witness: providers outside the cluster that record every change request with its time and its answer.
 //!
-//! Grade A is BIND behind a proxy that reads each UPDATE and its answer. Grade C is the fake of OVH, which notes each publication
-//! and its sender. Both misbehave when the nemesis says so.
+//! Grade A is BIND behind a proxy that reads each UPDATE and its answer. Grade C is [`Ovh`]. All misbehave together when the
+//! nemesis says so, and each can have an outage of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -15,10 +15,12 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, watch};
 
 use crate::common::dns_frame;
 use crate::common::dns_server::DnsServer;
-use crate::common::fake_ovh::{FakeOvh, Fault as OvhFault};
 use crate::torture::edn::{Edn, key, map, vector};
 use crate::torture::fleet::{CLUSTER, Fleet};
-use crate::torture::history::{History, Process, Type};
+use crate::torture::history::History;
+use crate::torture::nameserver::LateNameserver;
+use crate::torture::ovh::Ovh;
+use crate::torture::services::{APP, Provider, REG, SHOP, Service, WIDE};
 
 pub const ZONE: &str = "example.test";
 
@@ -47,6 +49,13 @@ struct Change {
     values: Vec<String>,
 }
 
+/// Who calls the DNS server, and as which provider.
+#[derive(Clone, Copy)]
+struct Caller {
+    ip: IpAddr,
+    provider: Provider,
+}
+
 /// The present record of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordState {
@@ -58,52 +67,70 @@ pub struct RecordState {
 pub struct Witness {
     /// The address that nodes use as DNS server.
     pub proxy: SocketAddr,
+    /// The same server as [`Provider::WideDns`].
+    pub wide_proxy: SocketAddr,
     pub bind: DnsServer,
-    pub ovh: FakeOvh,
+    /// The second nameserver of [`Provider::WideDns`].
+    pub late: Arc<LateNameserver>,
+    pub ovh: Ovh,
+    pub wide_ovh: Ovh,
     history: Arc<History>,
     fleet: OnceLock<Arc<Fleet>>,
     faults: watch::Sender<Fault>,
     /// The nodes whose questions wait, and the service that each asked about.
     held_questions: Mutex<BTreeSet<(Option<u64>, String)>>,
+    /// The providers that have an outage of their own.
+    down: Mutex<BTreeSet<Provider>>,
+    /// The records at BIND, by service.
     records: Mutex<BTreeMap<String, RecordState>>,
-    /// How many of OVH's publications were recorded.
-    ovh_recorded: Mutex<usize>,
     /// One UPDATE at a time, so that the history has the order of execution.
     turn: AsyncMutex<()>,
     released: Notify,
     caught: Notify,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Witness {
-    /// Starts both on `ip`; `None` if BIND is missing and tests may be skipped.
+    /// Starts all on `ip`; `None` if BIND is missing and tests may be skipped.
     pub async fn start(ip: Ipv4Addr, history: Arc<History>) -> Option<Arc<Self>> {
-        let bind = DnsServer::bind_on(ip, ZONE, &["app", "reg"])?;
-        let ovh = FakeOvh::start_on(ip, ZONE).await;
+        let bind = DnsServer::bind_on(ip, ZONE, &[APP.name, REG.name, WIDE.name])?;
         let listener = TcpListener::bind((ip, 0)).await.expect("a port");
+        let wide_listener = TcpListener::bind((ip, 0)).await.expect("a port");
         let witness = Arc::new(Self {
             proxy: listener.local_addr().expect("its address"),
+            wide_proxy: wide_listener.local_addr().expect("its address"),
+            late: LateNameserver::start(ip, bind.address(), WIDE.name, Arc::clone(&history)).await,
             bind,
-            ovh,
+            ovh: Ovh::start(ip, SHOP.name, Provider::Ovh).await,
+            wide_ovh: Ovh::start(ip, WIDE.name, Provider::WideOvh).await,
             history,
             fleet: OnceLock::new(),
             faults: watch::Sender::new(Fault::None),
             held_questions: Mutex::default(),
             records: Mutex::default(),
-            ovh_recorded: Mutex::default(),
+            down: Mutex::default(),
             turn: AsyncMutex::new(()),
             released: Notify::new(),
             caught: Notify::new(),
         });
-        let accepting = Arc::clone(&witness);
-        tokio::spawn(async move {
-            while let Ok((client, peer)) = listener.accept().await {
-                tokio::spawn(Arc::clone(&accepting).serve(client, peer.ip()));
-            }
-        });
+        for (listener, provider) in [
+            (listener, Provider::Dns),
+            (wide_listener, Provider::WideDns),
+        ] {
+            let accepting = Arc::clone(&witness);
+            tokio::spawn(async move {
+                while let Ok((client, peer)) = listener.accept().await {
+                    let from = Caller {
+                        ip: peer.ip(),
+                        provider,
+                    };
+                    tokio::spawn(Arc::clone(&accepting).serve(client, from));
+                }
+            });
+        }
         Some(witness)
     }
 
@@ -120,25 +147,22 @@ impl Witness {
     pub fn set(&self, fault: Fault) {
         lock(&self.held_questions).clear();
         self.faults.send_replace(fault);
-        self.ovh.clear_faults();
-        let ovh = match fault {
-            Fault::None | Fault::Hold | Fault::HoldQuestions => return,
-            // The fake has no clock of its own: a call that hangs for ever is what a long delay looks like.
-            Fault::Delay(_) => OvhFault::Hang,
-            Fault::DropAnswer => OvhFault::Drop { applied: true },
-            Fault::Busy => OvhFault::Error {
-                status: 429,
-                code: "TOO_MANY_REQUESTS",
-                retry_after: Some(1),
-            },
-            Fault::Error => OvhFault::Error {
-                status: 500,
-                code: "INTERNAL_SERVER_ERROR",
-                retry_after: None,
-            },
-        };
-        for _ in 0..40 {
-            self.ovh.fail_next("*", "/domain/zone", ovh.clone());
+        self.pass_faults_to_ovh();
+    }
+
+    /// Begins or ends an outage of one provider: it answers every call with an error.
+    pub fn set_down(&self, provider: Provider, is_down: bool) {
+        if is_down {
+            lock(&self.down).insert(provider);
+        } else {
+            lock(&self.down).remove(&provider);
+        }
+        self.pass_faults_to_ovh();
+    }
+
+    fn pass_faults_to_ovh(&self) {
+        for ovh in [&self.ovh, &self.wide_ovh] {
+            ovh.follow(|| self.fault(ovh.provider));
         }
     }
 
@@ -152,12 +176,15 @@ impl Witness {
         self.released.notify_one();
     }
 
-    /// The present record of a service.
+    /// The present record of a service at its first provider.
     pub fn record(&self, service: &str) -> Option<RecordState> {
+        if service == SHOP.name {
+            return self.ovh.record();
+        }
         lock(&self.records).get(service).cloned()
     }
 
-    async fn serve(self: Arc<Self>, mut client: TcpStream, from: IpAddr) {
+    async fn serve(self: Arc<Self>, mut client: TcpStream, from: Caller) {
         while let Some(message) = dns_frame::read(&mut client).await {
             let update = dns_frame::is_update(&message);
             let answer = if update {
@@ -168,10 +195,10 @@ impl Witness {
                     .ok()
                     .flatten()
             } else {
-                if self.fault() == Fault::HoldQuestions {
-                    self.hold_question(&message, from).await;
+                if self.fault(from.provider) == Fault::HoldQuestions {
+                    self.hold_question(&message, from.ip).await;
                 }
-                match self.fault() {
+                match self.fault(from.provider) {
                     Fault::Busy => None,
                     Fault::Error => Some(refusal(&message, ResponseCode::ServFail)),
                     _ => dns_frame::deliver(self.bind.address(), &message).await,
@@ -201,14 +228,17 @@ impl Witness {
         lock(&self.held_questions).contains(&(Some(node), service.to_owned()))
     }
 
-    fn fault(&self) -> Fault {
+    fn fault(&self, provider: Provider) -> Fault {
+        if lock(&self.down).contains(&provider) {
+            return Fault::Error;
+        }
         *self.faults.borrow()
     }
 
     /// Executes an UPDATE as the present fault allows, and returns the answer, if there is one.
-    async fn update(&self, message: &[u8], from: IpAddr) -> Option<Vec<u8>> {
+    async fn update(&self, message: &[u8], from: Caller) -> Option<Vec<u8>> {
         let arrived = Instant::now();
-        let fault = self.fault();
+        let fault = self.fault(from.provider);
         match fault {
             Fault::Busy => {
                 self.note(message, from, arrived, "undelivered", None);
@@ -244,7 +274,7 @@ impl Witness {
     fn note(
         &self,
         message: &[u8],
-        from: IpAddr,
+        from: Caller,
         arrived: Instant,
         outcome: &'static str,
         rcode: Option<u64>,
@@ -260,7 +290,8 @@ impl Witness {
             } = change;
             let value = write(
                 &service,
-                self.sender(from),
+                from.provider,
+                self.sender(from.ip),
                 epoch,
                 &values,
                 outcome,
@@ -283,76 +314,37 @@ impl Witness {
 
     /// Records what OVH published since the last call.
     pub fn poll_ovh(&self) {
-        let mut recorded = lock(&self.ovh_recorded);
-        let (sets, by) = (self.ovh.publications(), self.ovh.publishers());
-        for (set, (at, from)) in sets.iter().zip(by).skip(*recorded) {
-            *recorded += 1;
-            let of = |kind: &str, name: &str| -> Vec<String> {
-                let found = set
-                    .iter()
-                    .filter(|record| record.field_type == kind && record.sub_domain == name);
-                found
-                    .map(|record| record.target.trim_matches('"').to_owned())
-                    .collect()
-            };
-            let (values, fences) = (of("A", "shop"), of("TXT", "_quorate.shop"));
-            let epoch = fences.first().and_then(|fence| epoch_of(fence));
-            let mut records = lock(&self.records);
-            let before = records.get("shop").map(|of| (of.values.clone(), of.epoch));
-            if before.as_ref() == Some(&(values.clone(), epoch)) {
-                continue;
-            }
-            // OVH publishes the values first, and the fence later.
-            let is_partial =
-                before.is_some_and(|(of, fence)| of != values && fence == epoch) || epoch.is_none();
-            let outcome = if is_partial { "partial" } else { "accepted" };
-            let value = write("shop", self.sender(from), epoch, &values, outcome, None);
-            self.history.add(
-                self.history.time(at),
-                Process::Witness,
-                Type::Info,
-                "write",
-                value,
-            );
-            records.insert(
-                "shop".to_owned(),
-                RecordState {
-                    values,
-                    epoch,
-                    since: at,
-                },
-            );
+        for ovh in [&self.ovh, &self.wide_ovh] {
+            ovh.note_publications(&self.history, |ip| self.sender(ip));
         }
     }
 
-    /// What a nameserver answers for a service's record; `None` without an answer.
-    pub fn ask(&self, service: &str) -> Option<Vec<String>> {
-        let server = if service == "shop" {
-            self.ovh.dns
-        } else {
-            self.bind.address()
-        };
-        ask(server, &format!("{service}.{ZONE}."), RecordType::A)
+    fn nameserver(&self, provider: Provider) -> SocketAddr {
+        match provider {
+            Provider::Dns | Provider::WideDns => self.bind.address(),
+            Provider::Ovh => self.ovh.fake.dns,
+            Provider::WideOvh => self.wide_ovh.fake.dns,
+        }
     }
 
-    /// The epoch in the fence that a nameserver answers.
-    pub fn ask_epoch(&self, service: &str) -> Option<u64> {
-        let server = if service == "shop" {
-            self.ovh.dns
-        } else {
-            self.bind.address()
-        };
-        let fences = ask(
-            server,
-            &format!("_quorate.{service}.{ZONE}."),
-            RecordType::TXT,
-        )?;
+    /// What a provider's nameserver answers for a service's record; `None` without an answer.
+    pub fn ask(&self, service: &Service, provider: Provider) -> Option<Vec<String>> {
+        let name = format!("{}.{ZONE}.", service.name);
+        ask(self.nameserver(provider), &name, RecordType::A)
+    }
+
+    /// The epoch in the fence that a provider's nameserver answers.
+    pub fn ask_epoch(&self, service: &Service, provider: Provider) -> Option<u64> {
+        let name = format!("_quorate.{}.{ZONE}.", service.name);
+        let fences = ask(self.nameserver(provider), &name, RecordType::TXT)?;
         fences.first().and_then(|fence| epoch_of(fence))
     }
 }
 
-fn write(
+/// The value of a `:write`.
+pub fn write(
     service: &str,
+    provider: Provider,
     from: Option<u64>,
     epoch: Option<u64>,
     values: &[String],
@@ -361,6 +353,7 @@ fn write(
 ) -> Edn {
     map([
         ("service", service.into()),
+        ("provider", provider.name().into()),
         ("from", from.into()),
         ("epoch", epoch.into()),
         ("values", vector(values.iter().map(String::as_str))),
@@ -380,7 +373,7 @@ fn with(value: Edn, name: &str, more: Edn) -> Edn {
 }
 
 /// The epoch of a fence of this cluster.
-fn epoch_of(fence: &str) -> Option<u64> {
+pub fn epoch_of(fence: &str) -> Option<u64> {
     let rest = fence.strip_prefix("v=1 cluster=")?.strip_prefix(CLUSTER)?;
     rest.strip_prefix(" epoch=")?.parse().ok()
 }

@@ -13,11 +13,12 @@ use crate::common::dns_server::KEY_NAME;
 use crate::common::netns::Net;
 use crate::torture::fleet::Fleet;
 use crate::torture::history::{History, Process, Type};
-use crate::torture::services::{self, Service};
+use crate::torture::services::{self, Provider, Service};
 use crate::torture::witness::Witness;
 
 /// Where each site finds OVH's API: the client speaks plain HTTP to loopback only.
 const OVH_PORT: u16 = 8089;
+const WIDE_OVH_PORT: u16 = 8090;
 
 /// One outage, and when the record left the region.
 #[derive(Debug, Clone)]
@@ -32,7 +33,7 @@ pub struct World {
     // The nodes go first, the network last.
     pub fleet: Arc<Fleet>,
     pub witness: Arc<Witness>,
-    pub regions: BTreeMap<&'static str, [Region; 2]>,
+    pub regions: BTreeMap<&'static str, Vec<Region>>,
     pub controls: [Region; 3],
     pub history: Arc<History>,
     pub over: AtomicBool,
@@ -43,7 +44,7 @@ pub struct World {
 }
 
 impl World {
-    /// Starts three nodes, two providers and three services, each adopted in its first region. `None` if this machine cannot do
+    /// Starts three nodes, the providers and the services, each adopted in its first region. `None` if this machine cannot do
     /// it and tests may be skipped.
     pub async fn start(
         slack: Duration,
@@ -57,8 +58,11 @@ impl World {
         let region = async |name| Region::start(name, gateway).await.expect("a region");
         let mut regions = BTreeMap::new();
         for service in services::ALL {
-            let [(first, _), (second, _)] = service.regions;
-            regions.insert(service.name, [region(first).await, region(second).await]);
+            let mut servers = vec![];
+            for (name, _) in service.regions {
+                servers.push(region(*name).await);
+            }
+            regions.insert(service.name, servers);
         }
         let controls = [
             region("one").await,
@@ -66,7 +70,8 @@ impl World {
             region("three").await,
         ];
         for site in 1..=5 {
-            net.lead_loopback(site, OVH_PORT, witness.ovh.http);
+            net.lead_loopback(site, OVH_PORT, witness.ovh.fake.http);
+            net.lead_loopback(site, WIDE_OVH_PORT, witness.wide_ovh.fake.http);
         }
         let common = timing.to_owned() + &configuration(&witness, &controls);
         let (runtime, starting) = (tokio::runtime::Handle::current(), Arc::clone(&history));
@@ -179,14 +184,33 @@ impl World {
 }
 
 fn configuration(witness: &Witness, controls: &[Region; 3]) -> String {
-    let (proxy, bind) = (witness.proxy, witness.bind.address());
-    let mut text = format!(
-        "[provider.main]\ntype = 'rfc2136'\nserver = '{proxy}'\nnameservers = ['{bind}']\n\
-         key = {{ name = '{KEY_NAME}', algorithm = 'hmac-sha256', secret_env = 'TORTURE_TSIG' }}\n\
-         [provider.ovh]\ntype = 'ovh'\nbase_url = 'http://127.0.0.1:{OVH_PORT}/1.0'\nnameservers = ['{}']\napplication_key_env = 'TORTURE_AK'\n\
-         application_secret_env = 'TORTURE_AS'\nconsumer_key_env = 'TORTURE_CK'\n",
-        witness.ovh.dns
-    );
+    let bind = witness.bind.address();
+    let late = witness.late.address;
+    let mut text = String::new();
+    for (provider, server, nameservers) in [
+        (Provider::Dns, witness.proxy, format!("'{bind}'")),
+        (
+            Provider::WideDns,
+            witness.wide_proxy,
+            format!("'{bind}', '{late}'"),
+        ),
+    ] {
+        let _ = write!(
+            text,
+            "[provider.{}]\ntype = 'rfc2136'\nserver = '{server}'\nnameservers = [{nameservers}]\n\
+             key = {{ name = '{KEY_NAME}', algorithm = 'hmac-sha256', secret_env = 'TORTURE_TSIG' }}\n",
+            provider.name()
+        );
+    }
+    for (ovh, port) in [(&witness.ovh, OVH_PORT), (&witness.wide_ovh, WIDE_OVH_PORT)] {
+        let _ = write!(
+            text,
+            "[provider.{}]\ntype = 'ovh'\nbase_url = 'http://127.0.0.1:{port}/1.0'\nnameservers = ['{}']\n\
+             application_key_env = 'TORTURE_AK'\napplication_secret_env = 'TORTURE_AS'\nconsumer_key_env = 'TORTURE_CK'\n",
+            ovh.provider.name(),
+            ovh.fake.dns
+        );
+    }
     for control in controls {
         let _ = write!(
             text,

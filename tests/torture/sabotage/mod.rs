@@ -1,6 +1,8 @@
 //! Breaks rules on purpose. The checkers must name the violated invariant, and must find nothing in the same scenario with all rules
 //! intact.
 
+mod incidents;
+
 use std::{sync::Arc, time::Duration};
 
 use nix::sys::signal::Signal;
@@ -23,35 +25,46 @@ type Scenario = fn(&World);
 
 /// Runs a scenario with all rules intact, and then with `rule` broken, which must violate the `expected` invariants.
 async fn detects(rule: Sabotage, timing: &str, scenario: Scenario, expected: &[&str]) {
-    let _running = exclusive().await;
-    for sabotage in [None, Some(rule)] {
-        let environment =
-            sabotage.map(|rule| ("QUORATE_SABOTAGE".to_owned(), rule.as_str().to_owned()));
-        let Some(world) = World::start(SLACK, timing, environment.into_iter().collect()).await
-        else {
-            return;
-        };
-        let violations =
-            tokio::task::block_in_place(|| run_scenario(&world, scenario, rule as u64));
-        println!("{rule:?} {sabotage:?}: {violations:#?}");
-        if sabotage.is_none() {
-            assert!(
-                violations.is_empty(),
-                "no rule is broken, but the checkers found: {violations:#?}"
-            );
-            continue;
-        }
-        for invariant in expected {
-            let named = format!("{invariant}: ");
-            let found = violations
-                .iter()
-                .any(|why| why.trim_start_matches(':').starts_with(&named));
-            assert!(
-                found,
-                "breaking {rule:?} must violate {invariant}, but the checkers found: {violations:#?}"
-            );
-        }
+    let Some(violations) = violations(None, timing, scenario).await else {
+        return;
+    };
+    assert!(
+        violations.is_empty(),
+        "no rule is broken, but the checkers found: {violations:#?}"
+    );
+    detects_broken(rule, timing, scenario, expected).await;
+}
+
+/// Only the second half of [`detects`], for scenarios that every run of the torture has with all rules intact.
+async fn detects_broken(rule: Sabotage, timing: &str, scenario: Scenario, expected: &[&str]) {
+    let Some(violations) = violations(Some(rule), timing, scenario).await else {
+        return;
+    };
+    for invariant in expected {
+        let named = format!("{invariant}: ");
+        let found = violations
+            .iter()
+            .any(|why| why.trim_start_matches(':').starts_with(&named));
+        assert!(
+            found,
+            "breaking {rule:?} must violate {invariant}, but the checkers found: {violations:#?}"
+        );
     }
+}
+
+/// What the checkers find in a scenario; `None` if this machine cannot run it.
+async fn violations(
+    broken: Option<Sabotage>,
+    timing: &str,
+    scenario: Scenario,
+) -> Option<Vec<String>> {
+    let _running = exclusive().await;
+    let environment = broken.map(|rule| ("QUORATE_SABOTAGE".to_owned(), rule.as_str().to_owned()));
+    let world = World::start(SLACK, timing, environment.into_iter().collect()).await?;
+    let number = broken.map_or(0, |rule| rule as u64 + 1);
+    let violations = tokio::task::block_in_place(|| run_scenario(&world, scenario, number));
+    println!("{broken:?}: {violations:#?}");
+    Some(violations)
 }
 
 fn run_scenario(world: &Arc<World>, scenario: Scenario, number: u64) -> Vec<String> {

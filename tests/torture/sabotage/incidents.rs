@@ -1,0 +1,111 @@
+//! Broken rules that show in an incident of the service `wide`.
+
+use std::time::{Duration, Instant};
+
+use quorate::core::Sabotage;
+
+use super::detects_broken;
+use crate::torture::clients::Observer;
+use crate::torture::fleet::TIMING;
+use crate::torture::incidents::{Hindrance, Incidents, Step};
+use crate::torture::services::{DEADLINE, WIDE};
+use crate::torture::world::World;
+use crate::torture::{LONG, leases, until};
+
+/// Waits until the cluster has decided this epoch.
+fn decided(world: &World, epoch: u64) {
+    until("the cluster decides", LONG, || {
+        (world.verdict(WIDE.name)?["epoch"].as_u64()? >= epoch).then_some(())
+    });
+}
+
+fn written(world: &World, epoch: u64) {
+    until("the first record is written", LONG, || {
+        (world.witness.record(WIDE.name)?.epoch? >= epoch).then_some(())
+    });
+}
+
+/// eu dies and us gets the traffic. us dies while the providers are down, and returns before anything was sent.
+fn the_second_region_returns(world: &World) {
+    let mut incident = Incidents::new(world, 0);
+    // The late nameserver keeps the first switch open.
+    incident.hinder(Hindrance::LateNameserver, true);
+    incident.take(Step::ActiveRegionDies);
+    written(world, 2);
+    incident.hinder(Hindrance::BothDown, true);
+    incident.take(Step::ActiveRegionDies);
+    decided(world, 3);
+    incident.revive(1);
+    decided(world, 4);
+    incident.hinder(Hindrance::BothDown, false);
+    written(world, 4);
+    incident.hinder(Hindrance::LateNameserver, false);
+    incident.clean_up();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn a_way_back_to_a_dead_region_is_noticed() {
+    detects_broken(
+        Sabotage::UndoByHistory,
+        TIMING,
+        the_second_region_returns,
+        &["15"],
+    )
+    .await;
+}
+
+/// The active region dies, and a nameserver stays behind for longer than the policy allows.
+fn a_nameserver_stays_behind(world: &World) {
+    let mut incident = Incidents::new(world, 0);
+    let mut observer = Observer::new(world);
+    incident.hinder(Hindrance::LateNameserver, true);
+    incident.take(Step::ActiveRegionDies);
+    decided(world, 2);
+    until("the switch is listed", LONG, || {
+        observer.switches(&WIDE).then_some(())
+    });
+
+    let end = Instant::now() + DEADLINE + Duration::from_secs(1);
+    while Instant::now() < end {
+        world.rest(Duration::from_secs(1));
+        observer.switches(&WIDE);
+        observer.status("verdict", &WIDE);
+    }
+    incident.hinder(Hindrance::LateNameserver, false);
+    incident.clean_up();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn success_by_a_timeout_is_noticed() {
+    detects_broken(
+        Sabotage::ObservedByTimeout,
+        TIMING,
+        a_nameserver_stays_behind,
+        &["17"],
+    )
+    .await;
+}
+
+/// eu gets the lease and dies, and us asks until it gets it.
+fn the_holder_dies(world: &World) {
+    let worker = world.history.new_client();
+    let node = world.fleet.http_addresses()[0];
+    let get_lease = |region| {
+        until("the region gets the lease", LONG, || {
+            leases::ask(world, worker, node, &WIDE, region).then_some(())
+        });
+    };
+    let mut incident = Incidents::new(world, 0);
+    get_lease("eu");
+    incident.take(Step::ActiveRegionDies);
+    get_lease("us");
+    incident.clean_up();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: tests/run.sh --long runs it"]
+async fn two_holders_of_the_lease_are_noticed() {
+    detects_broken(Sabotage::NoLeaseWait, TIMING, the_holder_dies, &["lease"]).await;
+}
