@@ -1,6 +1,7 @@
 (ns quorate.checkers.outages
   "Invariant 11: an automatic switch never returns to a region that an automatic failover left less than `steady` ago, doubled for
-  each automatic switch of the last hour (40 times at most). One outage causes one failover."
+  each automatic switch of the last hour (4 times at most for a failover, 40 for a failback). One outage causes one
+  failover."
   (:require [quorate.history :as h]
             [quorate.checkers.bound :as bound]))
 
@@ -8,11 +9,11 @@
 
 (defn- too-soon [history service {:keys [steady-ms]}]
   (let [automatic (filter #(#{:failover :failback} (:cause %)) (vals (h/switches history service)))]
-    (for [{:keys [epoch to authorised-ms]} automatic
+    (for [{:keys [epoch to cause authorised-ms]} automatic
           :let [earlier (filter #(< (:epoch %) epoch) automatic)
                 left (last (filter #(and (= :failover (:cause %)) (= to (:from %))) earlier))
                 last-hour (count (filter #(< (- authorised-ms (:authorised-ms %)) hour-ms) earlier))
-                wait (* steady-ms (min 40 (bit-shift-left 1 (min last-hour 6))))]
+                wait (* steady-ms (min (if (= :failover cause) 4 40) (bit-shift-left 1 (min last-hour 6))))]
           :when (and left (< (- authorised-ms (:authorised-ms left)) wait))]
       (str service ": epoch " epoch " returned to " to " " (- authorised-ms (:authorised-ms left)) " ms after epoch " (:epoch left)
            " had left it, but had to wait for " wait " ms"))))
