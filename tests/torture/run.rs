@@ -13,7 +13,7 @@ use crate::torture::incidents::{Hindrance, Incidents};
 use crate::torture::linear::{self, Register};
 use crate::torture::nemesis::Nemesis;
 use crate::torture::outages::Outages;
-use crate::torture::services::{self, APP, REG, SHOP};
+use crate::torture::services::{self, APP, REG, SHOP, Service};
 use crate::torture::summary::{self, Summary};
 use crate::torture::world::World;
 use crate::torture::{exclusive, leases, reports};
@@ -122,24 +122,47 @@ fn answer(service: &str, values: &[String]) -> crate::torture::edn::Edn {
     ])
 }
 
+/// The epoch of a service that has no reason for another decision.
+fn epoch_at_rest(world: &World, service: &Service) -> Option<u64> {
+    let of = world.verdict(service.name)?;
+    let all_up = of["regions"]
+        .as_array()?
+        .iter()
+        .all(|region| region["verdict"] == "up");
+    let serves = of["phase"] == "serving" && of["stalled"].is_null();
+    if all_up && serves && of["rollout"]["status"] != "running" {
+        of["epoch"].as_u64()
+    } else {
+        None
+    }
+}
+
+/// Waits until the lists of switches are final, or for a minute: the checkers say whether the services serve.
+fn wait_until_nothing_moves(world: &World, observer: &mut Observer) {
+    let epochs = || services::ALL.map(|service| epoch_at_rest(world, service));
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let before = epochs();
+        // A probe that failed just before its region returned can still cause a failover.
+        std::thread::sleep(services::TIMEOUT + services::INTERVAL);
+        let is_at_rest = !before.contains(&None) && before == epochs();
+        let is_late = Instant::now() >= deadline;
+        if is_at_rest || is_late {
+            let unread = services::ALL
+                .into_iter()
+                .filter(|service| !observer.switches(service));
+            if unread.count() == 0 || is_late {
+                return;
+            }
+        }
+    }
+}
+
 /// Records the final state, once the cluster has recovered.
 pub fn end(world: &World) {
     use crate::torture::edn::{Edn, map, vector};
     let mut observer = Observer::new(world);
-    let all_serve = |observer: &mut Observer| {
-        services::ALL.into_iter().all(|service| {
-            world
-                .verdict(service.name)
-                .is_some_and(|of| of["phase"] == "serving" && of["stalled"].is_null())
-        }) && services::ALL
-            .into_iter()
-            .all(|service| observer.switches(service))
-    };
-    // The checkers say whether they serve.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !all_serve(&mut observer) && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(500));
-    }
+    wait_until_nothing_moves(world, &mut observer);
     world.witness.poll_ovh();
     for service in services::ALL {
         observer.status("status", service);
