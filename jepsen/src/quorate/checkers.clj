@@ -35,7 +35,7 @@
    [15 "live" live/check "No decision moves traffic from a live region to one that is down, unless a person named it."]
    [16 "delivery" delivery/check "Each record converges to the decision while its own provider works."]
    [17 "success" success/check "Nothing reports success that did not happen, and a late nameserver raises an alarm."]
-   [:lease "lease" lease/check "No two regions hold the lease at once."]
+   [18 "lease" lease/check "No two regions hold the lease at once."]
    [:aborts "aborts" aborts/check "A second abort changes nothing."]
    [:linearizability "linear" linear/check "Reads and switches of a service are linearizable."]
    [:observations "observations" observations/check "Acknowledged reports are never lost."]])

@@ -107,5 +107,5 @@ fn the_holder_dies(world: &World) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn two_holders_of_the_lease_are_noticed() {
-    detects_broken(Sabotage::NoLeaseWait, TIMING, the_holder_dies, &["lease"]).await;
+    detects_broken(Sabotage::NoLeaseWait, TIMING, the_holder_dies, &["18"]).await;
 }

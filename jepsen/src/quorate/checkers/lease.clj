@@ -1,5 +1,5 @@
 (ns quorate.checkers.lease
-  "No two regions hold the lease of a service at once.
+  "Invariant 18: no two regions hold the lease of a service at once.
 
   A worker holds a lease from the answer until :expires-ms after its question. A slow machine only makes that shorter."
   (:require [quorate.history :as h]))
@@ -22,6 +22,6 @@
 
 (defn check [history]
   (let [by-service (for [service (keys (h/services history))] [service (leases history service)])]
-    (assoc (h/verdict :lease (mapcat #(apply overlaps %) by-service))
+    (assoc (h/verdict 18 (mapcat #(apply overlaps %) by-service))
            :granted (reduce + (map (comp count second) by-service))
            :changes-of-holder (reduce + (for [[_ leases] by-service] (count (rest (dedupe (map :region leases)))))))))
