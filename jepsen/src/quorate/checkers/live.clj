@@ -12,35 +12,36 @@
   (let [votes (first (filter #(= region (:region %)) regions))]
     (> (count (quorum/sites votes opinion)) (quot (count (set (vals electorate))) 2))))
 
-(defn- moves
-  "Each write that took a record from one region to another, as {:epoch :from :to :time}."
-  [history service provider]
+(defn- left-region
+  "The region that a decision takes a record from: that of the last complete write of an earlier epoch. nil if it stays.
+
+  The decision need not be written itself: a later one may replace it first, and that is luck."
+  [history switches writes {:keys [service epoch to]}]
   (let [region #(h/region-with history service (get-in % [:value :values]))
-        switches (h/switches history service)
-        writes (filterv h/visible? (h/record-writes history service provider))]
-    (for [at (range 1 (count writes))
-          :let [before (writes (dec at))
-                after (writes at)]
-          :when (not= (region before) (region after))
-          ;; At grade C the fence follows the values, so it is the next complete write that names their decision.
-          :let [epoch (get-in (first (filter h/accepted? (subvec writes at))) [:value :epoch])
-                candidates (when epoch
-                             (filter #(= (region after) (:to (get switches %)))
-                                     (range (inc (or (get-in before [:value :epoch]) 0)) (inc epoch))))]
-          ;; Values without a fence may be those of an earlier decision for the same region, made while it was up.
-          :when (and epoch (= epoch (last candidates)) (or (h/accepted? after) (= 1 (count candidates))))]
-      {:epoch epoch :from (region before) :to (region after) :time (:time after)})))
+        complete? #(and (h/accepted? %) (not (h/ahead-of-fence? history switches %)))
+        earlier (take-while #(< (or (get-in % [:value :epoch]) 0) epoch) writes)
+        [unfenced [complete]] (split-with (complement complete?) (reverse earlier))]
+    ;; At grade C the values come before their fence, so the record may have been there already.
+    (when (and complete (not-any? #(= to (region %)) (cons complete unfenced)))
+      (region complete))))
+
+(defn- moves
+  "The evidence of each decision that moves a record, with the :record and the region that it has :left."
+  [history]
+  (for [service (keys (h/services history))
+        :let [switches (h/switches history service)]
+        [provider _] (h/records history service)
+        :let [writes (filterv h/visible? (h/record-writes history service provider))]
+        {:keys [cause from to] :as evidence} (h/evidence history)
+        :when (and (= service (:service evidence)) (not= :manual cause) (not= from to))
+        :let [left (left-region history switches writes evidence)]
+        :when left]
+    (assoc evidence :record (h/record-name service provider) :left left)))
 
 (defn check [history]
-  (let [evidence (into {} (map (juxt (juxt :service :epoch) identity)) (h/evidence history))
-        judged (for [[service _] (h/services history)
-                     [provider _] (h/records history service)
-                     move (moves history service provider)
-                     :let [known (get evidence [service (:epoch move)])]
-                     :when (and known (not= :manual (:cause known)))]
-                 (assoc move :record (h/record-name service provider) :known known))]
-    (assoc (h/verdict 15 (for [{:keys [record epoch from to time known]} judged
-                               :when (and (agreed? known from :up) (agreed? known to :down))]
-                           (str record ": at " (h/ms time) " ms epoch " epoch " (" (name (:cause known)) ") moved traffic from "
-                                from ", which was up, to " to ", which was down")))
-           :moves (count judged))))
+  (let [moves (moves history)]
+    (assoc (h/verdict 15 (for [{:keys [record epoch cause left to] :as evidence} moves
+                               :when (and (agreed? evidence left :up) (agreed? evidence to :down))]
+                           (str record ": epoch " epoch " (" (name cause) ") moves traffic from " left ", which was up, to " to
+                                ", which was down")))
+           :moves (count moves))))

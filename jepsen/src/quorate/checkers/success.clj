@@ -30,12 +30,11 @@
   (filterv #(= service (get-in % [:value :service])) (h/infos history :witness :late-answer)))
 
 (defn- behind?
-  "Whether the late nameserver answered other regions than this one for all of [from to]."
+  "Whether the late nameserver never answered this region in [from to]."
   [history service answers region from to]
   (let [[before since] (split-with #(<= (:time %) from) answers)
         given (concat (take-last 1 before) (take-while #(<= (:time %) to) since))]
-    (and (seq before)
-         (not-any? #(= region (h/region-with history service (get-in % [:value :values]))) given))))
+    (not-any? #(= region (h/region-with history service (get-in % [:value :values]))) given)))
 
 (defn- unobserved [history service answers unseen]
   (let [switches (h/switches history service)]
