@@ -222,7 +222,7 @@ impl<'w> Incidents<'w> {
         }
     }
 
-    pub fn revive(&mut self, region: usize) {
+    fn revive(&mut self, region: usize) {
         self.dead.remove(&region);
         self.world.regions[WIDE.name][region].set(Health::Up);
         self.note(region, []);

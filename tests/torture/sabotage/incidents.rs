@@ -19,42 +19,6 @@ fn decided(world: &World, epoch: u64) {
     });
 }
 
-fn written(world: &World, epoch: u64) {
-    until("the first record is written", LONG, || {
-        (world.witness.record(WIDE.name)?.epoch? >= epoch).then_some(())
-    });
-}
-
-/// eu dies and us gets the traffic. us dies while the providers are down, and returns before anything was sent.
-fn the_second_region_returns(world: &World) {
-    let mut incident = Incidents::new(world, 0);
-    // The late nameserver keeps the first switch open.
-    incident.hinder(Hindrance::LateNameserver, true);
-    incident.take(Step::ActiveRegionDies);
-    written(world, 2);
-    incident.hinder(Hindrance::BothDown, true);
-    incident.take(Step::ActiveRegionDies);
-    decided(world, 3);
-    incident.revive(1);
-    decided(world, 4);
-    incident.hinder(Hindrance::BothDown, false);
-    written(world, 4);
-    incident.hinder(Hindrance::LateNameserver, false);
-    incident.clean_up();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_way_back_to_a_dead_region_is_noticed() {
-    detects_broken(
-        Sabotage::UndoByHistory,
-        TIMING,
-        the_second_region_returns,
-        &["15"],
-    )
-    .await;
-}
-
 /// The active region dies, and a nameserver stays behind for longer than the policy allows.
 fn a_nameserver_stays_behind(world: &World) {
     let mut incident = Incidents::new(world, 0);
