@@ -540,7 +540,7 @@ impl InspectContext {
                     .collect(),
             ));
         }
-        let mut services = services.0.iter().map(|state| state.config());
+        let mut services = services.0.iter().map(ServiceState::config);
         let candidate = services
             .find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
         if let Some((service, region)) = candidate {

@@ -227,7 +227,12 @@ impl RecordInspection<'_> {
             .as_ref()
             .map_or_else(|| "nothing".to_owned(), ToString::to_string);
         let writes_atomically = self.inspector.writes_atomically(self.record);
-        let may_replace = service.config().policy.drift == DriftPolicy::Correct
+        // The rehearsal treats the active region as dead.
+        let active_and_found = service.target().zip(reading.rrset.as_ref());
+        let has_dead_value =
+            active_and_found.is_some_and(|(active, found)| service.has_value_of(active, found));
+        let may_replace = has_dead_value
+            || service.config().policy.drift == DriftPolicy::Correct
             || may_replace(
                 service,
                 self.record,

@@ -18,8 +18,8 @@ use super::tenure::WriteOutcomes;
 use super::write::{Interruption, Obstacle, Order};
 use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
 use crate::core::{
-    Action, DomainName, Epoch, Fence, Progress, ProviderName, Record, RecordReport, Response,
-    RrSet, Sabotage, ServiceName, ServiceState, human_duration,
+    Action, DomainName, Epoch, Fence, NameserverLine, Progress, ProviderName, Record, RecordReport,
+    Response, RrSet, Sabotage, ServiceName, ServiceState, State, human_duration,
 };
 
 /// The first pause after a write has failed, and the longest.
@@ -50,6 +50,8 @@ pub(super) struct Assignment<'a> {
     pub service: &'a ServiceName,
     pub fence: Fence,
     pub records: Vec<AssignedRecord>,
+    /// Whether its switch is not observed yet.
+    pub is_open: bool,
     /// What this leader has sent for the decision, at any place.
     pub outcomes: Arc<WriteOutcomes>,
 }
@@ -60,6 +62,8 @@ pub(super) struct AssignedRecord {
     pub progress: Progress,
     /// Whether somebody else has changed it since the provider held the decision.
     pub is_changed: bool,
+    /// Whether a nameserver answers something else.
+    pub is_contradicted: bool,
 }
 
 impl Assignment<'_> {
@@ -84,9 +88,11 @@ impl Assignment<'_> {
             .filter(|record| record.progress >= Progress::Held)
     }
 
-    fn unpublished(&self) -> impl Iterator<Item = &AssignedRecord> {
-        self.written()
-            .filter(|record| record.progress == Progress::Held && !record.is_changed)
+    /// The records to ask the nameservers about. An answer must not grow old while the switch waits for other records.
+    fn in_question(&self) -> impl Iterator<Item = &AssignedRecord> {
+        self.written().filter(|record| {
+            !record.is_changed && (self.is_open || record.progress == Progress::Held)
+        })
     }
 }
 
@@ -95,6 +101,7 @@ struct Attempts {
     epoch: Epoch,
     writes: Backoff,
     questions: Backoff,
+    was_answered: bool,
 }
 
 impl Attempts {
@@ -103,6 +110,24 @@ impl Attempts {
             epoch,
             writes: Backoff::new(WRITE_PAUSES.0, WRITE_PAUSES.1),
             questions: Backoff::new(QUESTION_PAUSES.0, QUESTION_PAUSES.1),
+            was_answered: false,
+        }
+    }
+
+    /// Looks again at once when nameservers that had answered the decision are in doubt.
+    fn follow_answers(&mut self, assignment: &Assignment<'_>, clock: &mut Pace) {
+        let records = &assignment.records;
+        if records
+            .iter()
+            .all(|record| record.progress == Progress::Answered)
+        {
+            self.was_answered = true;
+        } else if std::mem::take(&mut self.was_answered) {
+            self.questions = Backoff::new(QUESTION_PAUSES.0, QUESTION_PAUSES.1);
+            // Most likely somebody has changed the record.
+            if records.iter().any(|record| record.is_contradicted) {
+                clock.read_now();
+            }
         }
     }
 
@@ -110,7 +135,7 @@ impl Attempts {
     fn next(&self, assignment: &Assignment<'_>) -> Option<Instant> {
         let write = assignment.unwritten().next().map(|_| self.writes.next());
         let question = assignment
-            .unpublished()
+            .in_question()
             .next()
             .map(|_| self.questions.next());
         write.into_iter().chain(question).min()
@@ -123,7 +148,7 @@ impl<L: Log> Leader<L> {
         &self,
         service: &ServiceName,
         place: &Place,
-        mut pace: Pace,
+        mut clock: Pace,
     ) {
         let mut attempts = Attempts::new(Epoch::default());
         while let Some(assignment) = self.assignment(service, place) {
@@ -131,24 +156,25 @@ impl<L: Log> Leader<L> {
                 attempts = Attempts::new(assignment.fence.epoch);
                 self.log_switch(service, place);
             }
+            attempts.follow_answers(&assignment, &mut clock);
 
             // One step at a time, each from the newest state. Writes come first: users wait for them.
             let step = if assignment.unwritten().next().is_some() && attempts.writes.is_due() {
                 if assignment.written().next().is_none() {
-                    pace.postpone_read();
+                    clock.postpone_read();
                 }
                 self.write_records(&assignment, &mut attempts.writes).await
-            } else if assignment.unpublished().next().is_some() && attempts.questions.is_due() {
+            } else if assignment.in_question().next().is_some() && attempts.questions.is_due() {
                 let asked = self
-                    .ask_nameservers(&assignment, assignment.unpublished())
+                    .ask_nameservers(&assignment, assignment.in_question())
                     .await;
                 attempts.questions.put_off(None);
                 asked
-            } else if pace.is_read_due() {
+            } else if clock.is_read_due() {
                 let checked = self.check_records(&assignment).await;
-                pace.postpone_read();
+                clock.postpone_read();
                 checked
-            } else if pace.rest(attempts.next(&assignment)).await.is_ok() {
+            } else if clock.rest(attempts.next(&assignment)).await.is_ok() {
                 continue;
             } else {
                 return;
@@ -175,6 +201,7 @@ impl<L: Log> Leader<L> {
                         rrset,
                         progress: known.progress(),
                         is_changed: known.change().is_some(),
+                        is_contradicted: known.answers().iter().any(NameserverLine::contradicts),
                     });
                 }
             }
@@ -182,6 +209,7 @@ impl<L: Log> Leader<L> {
                 service: name,
                 fence: self.fence(service),
                 records,
+                is_open: service.open().is_some(),
                 outcomes: self.tenure.writes(name, service.epoch()),
             })
         })?
@@ -239,12 +267,9 @@ impl<L: Log> Leader<L> {
                 Ok(()) => RecordReport::Held {
                     receipt: outcomes.receipt(record),
                 },
-                Err(failed) => {
-                    let is_unsent =
-                        self.has_authorised_open_switch(service) && outcomes.declare_unsent(record);
-                    let why = obstacle.insert(failed).text.clone();
-                    RecordReport::Failed { why, is_unsent }
-                }
+                Err(failed) => RecordReport::Failed {
+                    why: obstacle.insert(failed).text.clone(),
+                },
             };
             reports.push((record.clone(), report));
         }
@@ -255,16 +280,41 @@ impl<L: Log> Leader<L> {
             }
             let wait = human_duration(backoff.put_off(retry_after));
             warn!(%service, epoch = %fence.epoch, "switch stalled, next attempt in {wait}: {text}");
+            // In the same entry, and before the reports of records that are held.
+            let place = Place::of(&assignment.records[0].record);
+            reports.splice(0..0, self.declare_unsent(service, fence.epoch, &place));
         }
         self.report_records(assignment, reports).await
     }
 
-    fn has_authorised_open_switch(&self, name: &ServiceName) -> bool {
-        self.service_is(name, |service| {
-            service
+    /// The reports that nothing was sent to the records of a place, as far as this leader can vouch for that. An abort may rely on
+    /// them. Only the loop of that place may call this, so that they enter the log before its next write.
+    pub(super) fn declare_unsent(
+        &self,
+        name: &ServiceName,
+        epoch: Epoch,
+        place: &Place,
+    ) -> Vec<(Record, RecordReport)> {
+        let mut reports = vec![];
+        self.with_service(name, |_, service| {
+            let is_own = service
                 .open()
-                .is_some_and(|open| self.tenure.has_authorised(open))
-        })
+                .is_some_and(|open| open.epoch == epoch && self.tenure.has_authorised(open));
+            if !is_own {
+                return;
+            }
+            let outcomes = self.tenure.writes(name, epoch);
+            for known in service.delivery().records() {
+                let record = known.record();
+                if Place::of(record) == *place
+                    && known.progress() == Progress::Pending
+                    && outcomes.declare_unsent(record)
+                {
+                    reports.push((record.clone(), RecordReport::Unsent));
+                }
+            }
+        });
+        reports
     }
 
     /// Reads the records that the provider has held, and answers what others made of them.
@@ -287,8 +337,7 @@ impl<L: Log> Leader<L> {
         self.report_records(assignment, reports).await?;
 
         if has_change {
-            let answer =
-                self.with_service(name, |state, service| state.answer_outside_change(service));
+            let answer = self.with_service(name, State::answer_outside_change);
             if let Some(Ok(intent)) = answer.flatten() {
                 self.propose_decision(intent).await?;
             }

@@ -126,10 +126,10 @@ impl<L: Log> Leader<L> {
             if !loops.running.insert((name.clone(), job.clone())) {
                 continue;
             }
-            let pace = Pace::new(cues.subscribe(), first_read, self.tenure.started);
+            let clock = Pace::new(cues.subscribe(), first_read, self.tenure.started);
             loops
                 .tasks
-                .spawn(self.clone().run_loop(name.clone(), job, pace));
+                .spawn(self.clone().run_loop(name.clone(), job, clock));
         }
     }
 
@@ -137,11 +137,11 @@ impl<L: Log> Leader<L> {
         self: Arc<Self>,
         name: ServiceName,
         job: Job,
-        pace: Pace,
+        clock: Pace,
     ) -> (ServiceName, Job) {
         match &job {
-            Job::Adopt => self.keep_adopting(&name, pace).await,
-            Job::Deliver(place) => self.keep_delivering(&name, place, pace).await,
+            Job::Adopt => self.keep_adopting(&name, clock).await,
+            Job::Deliver(place) => self.keep_delivering(&name, place, clock).await,
         }
         (name, job)
     }

@@ -184,7 +184,7 @@ impl<L: Log> Leader<L> {
             () = cancel.cancelled() => return,
         };
         // A provisional state belongs to an earlier release, and only that release may act on it.
-        if !confirmed || log.with_state(|state| state.is_provisional()) {
+        if !confirmed || log.with_state(State::is_provisional) {
             return;
         }
         tenure.take_if(|earlier| earlier.term != term);

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, Log};
-use crate::core::{Epoch, ServiceState, Verdict};
+use crate::core::{Epoch, Phase, ServiceState, Verdict};
 use crate::providers::Grade;
 
 /// How often the leader reads the records of a service that it has not adopted yet.
@@ -22,6 +22,7 @@ const READ_SLOT_MS: u128 = 250;
 pub(super) struct Cue {
     epoch: Epoch,
     revision: u64,
+    phase: Phase,
     has_drift: bool,
     /// Whether the records are only read.
     pub is_adopting: bool,
@@ -64,6 +65,10 @@ impl Pace {
 
     pub(super) fn is_read_due(&self) -> bool {
         Instant::now() >= self.next_read
+    }
+
+    pub(super) fn read_now(&mut self) {
+        self.next_read = Instant::now();
     }
 
     /// Lets a whole interval pass before the next regular read.
@@ -137,6 +142,7 @@ impl<L: Log> Leader<L> {
         Cue {
             epoch: service.epoch(),
             revision: service.revision(),
+            phase: service.phase(),
             has_drift: service.has_drift(),
             is_adopting: is_adopting(service),
             read_interval: self.read_interval(service),

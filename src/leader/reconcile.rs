@@ -107,10 +107,7 @@ impl<L: Log> Leader<L> {
 }
 
 fn failed(obstacle: Obstacle) -> RecordReport {
-    RecordReport::Failed {
-        why: obstacle.text,
-        is_unsent: false,
-    }
+    RecordReport::Failed { why: obstacle.text }
 }
 
 fn outside_change(
@@ -120,11 +117,7 @@ fn outside_change(
     what: &str,
 ) -> OutsideChange {
     let found = reading.rrset.as_ref();
-    let region = found.and_then(|found| {
-        service
-            .answering_region(record, found)
-            .or_else(|| service.dead_region_in(found))
-    });
+    let region = found.and_then(|found| service.region_set_in(record, found));
     OutsideChange {
         what: clip(what, TEXT_LIMIT),
         region: region.cloned(),

@@ -27,7 +27,10 @@ pub(super) fn log_report(service: &ServiceState, record: &Record, report: &Recor
         RecordReport::Held { .. } if before.change().is_some() => {
             info!(service = %name, "drift resolved: {record} is in sync again");
         }
-        RecordReport::Held { .. } | RecordReport::Sending | RecordReport::Answers(_) => {}
+        RecordReport::Held { .. }
+        | RecordReport::Unsent
+        | RecordReport::Sending
+        | RecordReport::Answers(_) => {}
     }
 }
 

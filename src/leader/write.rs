@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::timeout;
 use tracing::{debug, info};
 
+use super::delivery::Place;
 use super::pace::is_adopting;
 use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
@@ -17,6 +19,8 @@ use crate::providers::{ConditionalWrite, Grade, Provider, ProviderError, Reading
 
 /// How often a decision is written to one record before the leader reports a problem and pauses.
 pub(super) const WRITE_ATTEMPTS: u32 = 3;
+/// A read that takes this long is slow enough for two more log entries not to matter.
+const SLOW_READ: Duration = Duration::from_secs(1);
 /// The longest text about one record in the log.
 pub(super) const TEXT_LIMIT: usize = 500;
 
@@ -213,8 +217,12 @@ impl<L: Log> Leader<L> {
 
         // A provider of grade C does not refuse what was decided before a later epoch. So that epoch ends the attempt here.
         let found = match self
-            .unless_superseded(service, fence.epoch, provider.read(record))
-            .await?
+            .unless_superseded(
+                service,
+                fence.epoch,
+                self.read_before_write(provider, order),
+            )
+            .await??
         {
             Ok(found) => found,
             Err(error) => return Ok(Attempt::Failed(error)),
@@ -247,6 +255,33 @@ impl<L: Log> Leader<L> {
                 Ok(self.send(provider, service, &change, outcomes).await)
             }
         }
+    }
+
+    /// Reads a record. If that takes long, the log learns meanwhile that nothing was sent, so that a person can still abort.
+    async fn read_before_write(
+        &self,
+        provider: &dyn Provider,
+        order: Order<'_>,
+    ) -> Result<Result<Reading, ProviderError>, LeadershipLost> {
+        let mut read = provider.read(order.record);
+        if let Ok(found) = timeout(SLOW_READ, &mut read).await {
+            return Ok(found);
+        }
+        let epoch = order.fence.epoch;
+        let reports = self.declare_unsent(order.service, epoch, &Place::of(order.record));
+        if reports.is_empty() {
+            return Ok(read.await);
+        }
+        let service = order.service.clone();
+        let (found, logged) = tokio::join!(
+            read,
+            self.propose(Action::Delivery {
+                service,
+                epoch,
+                reports
+            })
+        );
+        logged.map(|_| found)
     }
 
     /// Returns when a write may be sent at once.

@@ -523,7 +523,7 @@ async fn run_leader(
             }
             continue;
         }
-        if raft.with_state(|state| state.is_provisional()) {
+        if raft.with_state(State::is_provisional) {
             upgrade.lead(&raft, term, millis(context.wall.now())).await;
             continue;
         }
@@ -547,7 +547,7 @@ async fn run_leader(
             // In a handover the work ends a moment before the leadership does.
             () = &mut leader => {
                 let is_still_leader = timeout(LEADER_RETRY, leadership_ends).await.is_err();
-                let is_upgrading = raft.with_state(|state| state.is_provisional());
+                let is_upgrading = raft.with_state(State::is_provisional);
                 if is_still_leader && !is_upgrading && warned_in.replace(term) != Some(term) {
                     warn!(term, "no quorum confirms this leader: it keeps trying");
                 }

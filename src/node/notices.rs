@@ -222,7 +222,7 @@ impl Node {
     async fn send_notices(&self, channel: &Channel, pending: &[Notice]) -> Result<u64, String> {
         let (cluster, incarnation) = (
             self.raft.cluster(),
-            self.raft.with_state(|state| state.incarnation()),
+            self.raft.with_state(State::incarnation),
         );
         let mut messages = vec![];
         let mut up_to = 0;

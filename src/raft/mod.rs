@@ -292,7 +292,7 @@ impl Raft {
         command: Command,
     ) -> Result<(Position, Response), ProposeError> {
         // The first command of this release converts the state, and only `upgrade` knows when that is due.
-        if self.with_state(|state| state.is_provisional()) {
+        if self.with_state(State::is_provisional) {
             return Err(ProposeError::NotLeader { leader: None });
         }
         self.append(term, command).await

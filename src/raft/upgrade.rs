@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{Raft, types::position};
-use crate::core::{Action, Command, NodeId};
+use crate::core::{Action, Command, NodeId, State};
 use crate::upgrade::FORMAT;
 
 /// A leader that stops hands over first, and answers for a moment longer. It must not get the leadership back.
@@ -81,7 +81,7 @@ impl Upgrade {
     pub async fn lead(&mut self, raft: &Raft, term: u64, wall: u64) {
         sleep(STOPPING_TIME).await;
         // After a confirmation, all that earlier terms committed is applied. That may include the conversion.
-        if raft.confirm().await.is_err() || !raft.with_state(|state| state.is_provisional()) {
+        if raft.confirm().await.is_err() || !raft.with_state(State::is_provisional) {
             return;
         }
         let voters = raft.ask_voters().await;
@@ -100,7 +100,7 @@ impl Upgrade {
                 }
             }
             Step::Convert => {
-                let at = raft.with_state(|state| state.log_time());
+                let at = raft.with_state(State::log_time);
                 if let Err(why) = raft
                     .append(
                         term,

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
 use quorate::config::Timing;
-use quorate::core::{Action, Command};
+use quorate::core::{Action, Command, ServiceState};
 use quorate::proto::v1::Consistency;
 use quorate::raft::{Member, Options, Raft};
 use quorate::recording::{Recorder, Retention};
@@ -123,7 +123,7 @@ async fn write_year(cluster: &Cluster, etcd: Option<&Etcd>) {
         state
             .services()
             .values()
-            .map(|service| service.epoch())
+            .map(ServiceState::epoch)
             .collect::<Vec<_>>()
     };
     assert_eq!(

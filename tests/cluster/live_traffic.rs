@@ -255,7 +255,11 @@ async fn an_open_switch_blocks_no_person() {
         &regions.service(&POLICY.replace("rise = 2", "rise = 3")),
     )
     .ok();
-    let aborted = cluster.ctl(&["switch", "abort", "app"]).ok();
+    // West is down, so the abort needs the leader's word that nothing was sent.
+    let aborted = until("the abort is accepted", SOON, || {
+        let abort = cluster.ctl(&["switch", "abort", "app"]);
+        (abort.exit == 0).then_some(abort.json)
+    });
     assert_eq!(
         (&aborted["epoch"], &aborted["to"]),
         (&3.into(), &"west".into())

@@ -340,13 +340,8 @@ impl World {
             Step::Confirm(provider) => self.confirm(provider),
             Step::Fail(provider) => {
                 let why = String::new();
-                self.report(
-                    provider,
-                    RecordReport::Failed {
-                        why,
-                        is_unsent: true,
-                    },
-                );
+                self.report(provider, RecordReport::Failed { why });
+                self.report(provider, RecordReport::Unsent);
             }
             Step::Publish => self.publish(),
             Step::Elect => {

@@ -17,7 +17,8 @@ use crate::config::diagnostic::{Diagnostic, Problems};
 use crate::config::service_file;
 use crate::core::{
     Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, MembershipChange, Refusal,
-    RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule, Service, ServiceName, State,
+    RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule, Service, ServiceName,
+    ServiceState, State,
 };
 use crate::proto::v1;
 use crate::proto::v1::admin_service_server::AdminService;
@@ -217,12 +218,7 @@ impl AdminService for Admin {
             .map(|rule| convert::name("overrides", rule))
             .collect::<Result<_, _>>()?;
         let reason = bounded(reason)?;
-        let look = |state: &State| {
-            state
-                .services()
-                .get(&service)
-                .map(|service| service.epoch())
-        };
+        let look = |state: &State| state.services().get(&service).map(ServiceState::epoch);
         let (current, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, look)
@@ -282,11 +278,7 @@ impl AdminService for Admin {
             let is_ordinary_switch = current.is_some_and(|current| {
                 current.running_rollout().is_none() && current.open().is_some()
             });
-            (
-                current.map(|current| current.epoch()),
-                back,
-                is_ordinary_switch,
-            )
+            (current.map(ServiceState::epoch), back, is_ordinary_switch)
         };
         let ((current, back, is_ordinary_switch), _) = self
             .cluster

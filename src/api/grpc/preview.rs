@@ -250,7 +250,7 @@ impl Plan {
             planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait)
         });
         let old_service = before.map(|before| before.config().clone());
-        let old_revision = before.map(|before| before.revision());
+        let old_revision = before.map(ServiceState::revision);
         let service = after
             .services()
             .get(&name)

@@ -12,7 +12,7 @@ use tonic::Status;
 use super::cluster::Cluster;
 use super::errors::{UNCONFIRMED, forbidden, refused};
 use super::preview::preview_removal;
-use crate::core::{Actor, Refusal, ServiceName, State};
+use crate::core::{Actor, Refusal, ServiceName, ServiceState, State};
 use crate::proto::v1;
 
 /// How long a person may think between the preview and the removal.
@@ -75,12 +75,7 @@ async fn current_preview(
     service: &ServiceName,
 ) -> Result<Preview, Status> {
     cluster.redirect_to_leader()?;
-    let look = |state: &State| {
-        state
-            .services()
-            .get(service)
-            .map(|service| service.revision())
-    };
+    let look = |state: &State| state.services().get(service).map(ServiceState::revision);
     let (revision, _) = cluster.read(v1::Consistency::Linearizable, look).await?;
     let revision = revision.ok_or_else(|| refused(Refusal::NoService(service.clone())))?;
     Ok(Preview {

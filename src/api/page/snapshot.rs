@@ -413,7 +413,12 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
     let mut problems = vec![];
     let mut add = |is_urgent, text| problems.push(Problem { is_urgent, text });
     if let Some(why) = &verdict.stalled {
-        add(true, format!("The switch does not finish: {why}."));
+        let what = if service.open().is_some() {
+            "The switch does not finish"
+        } else {
+            "A record needs attention"
+        };
+        add(true, format!("{what}: {why}."));
     }
     if let Some(rule) = &verdict.blocked_by {
         add(true, format!("The rule {rule} blocks the failover."));

@@ -34,6 +34,7 @@ impl State {
         }
         service.continue_rollout(&switch);
         service.continue_practice(&switch, wall);
+        service.note_restoration(&switch);
         service.decide(switch);
         Ok(intent.epoch)
     }

@@ -3,7 +3,7 @@
 use crate::decision::cause::Cause;
 use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
-use crate::decision::switch::Intent;
+use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
 use crate::model::names::{RegionName, ServiceName};
 use crate::sabotage::Sabotage;
@@ -47,10 +47,11 @@ impl State {
         let answered = service.regions_set_by_others();
         let first = *answered.first()?;
 
-        let is_dead = |region: &&&RegionName| {
+        let is_dead = |region: &&RegionName| {
             service.verdict(region) == Verdict::Down || service.config.region(region).is_none()
         };
-        if let Some(dead) = answered.iter().find(is_dead) {
+        let dead = answered.iter().copied().filter(is_dead);
+        if let Some(dead) = dead.min_by_key(|dead| service.was_restored(dead)) {
             return Some(self.restoration(service, dead, active));
         }
 
@@ -107,12 +108,23 @@ impl ServiceState {
             .collect()
     }
 
-    /// Whether Quorate has corrected a change to this region already since the region is down.
+    /// Whether each record that was set to this region has been corrected once already since the region is down.
     pub(crate) fn was_restored(&self, region: &RegionName) -> bool {
         let down_since = self.down_since(region).unwrap_or_default();
-        self.switches().any(|switch| {
-            matches!(&switch.cause, Cause::Restore { changed_to } if changed_to == region)
-                && switch.authorised.at >= down_since
-        })
+        let records = self.delivery.records().iter();
+        let mut reset = records.filter(|record| record.is_set_to(region)).peekable();
+        reset.peek().is_some() && reset.all(|record| record.was_restored_since(region, down_since))
+    }
+
+    /// Notes which records a decision corrects.
+    pub(crate) fn note_restoration(&mut self, switch: &Switch) {
+        let Cause::Restore { changed_to } = &switch.cause else {
+            return;
+        };
+        for record in self.delivery.records_mut() {
+            if record.is_set_to(changed_to) {
+                record.note_restored(changed_to, switch.authorised.at);
+            }
+        }
     }
 }

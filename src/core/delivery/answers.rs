@@ -118,6 +118,25 @@ impl ServiceState {
         })
     }
 
+    /// The region that a record was set to: it has exactly that region's values, or nothing but values of that dead region.
+    pub fn region_set_in(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
+        self.answering_region(record, current).or_else(|| {
+            let dead = self.dead_region_in(current)?;
+            let is_only_its = current
+                .values
+                .iter()
+                .all(|value| self.owners(value) == [dead]);
+            is_only_its.then_some(dead)
+        })
+    }
+
+    /// Whether the record has a present or a former value of this region alone. A failover away from it would replace the record.
+    pub fn has_value_of(&self, region: &RegionName, current: &RrSet) -> bool {
+        let parts = current.parts();
+        let mut values = parts.iter().flat_map(|part| &part.values);
+        values.any(|value| self.owners(value) == [region])
+    }
+
     /// The regions that have a value, or else the one that had it.
     fn owners(&self, value: &RecordValue) -> Vec<&RegionName> {
         let present = self

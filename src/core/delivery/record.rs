@@ -16,11 +16,9 @@ use crate::model::record::Record;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecordReport {
     /// The record cannot be read or written.
-    Failed {
-        why: String,
-        /// No write of this decision can have reached the provider. None is sent before [`Self::Sending`] is committed.
-        is_unsent: bool,
-    },
+    Failed { why: String },
+    /// No write of this decision can have reached the provider. None is sent before [`Self::Sending`] is committed.
+    Unsent,
     /// A write is about to be sent after all.
     Sending,
     /// The provider holds the decision.
@@ -39,7 +37,7 @@ pub enum RecordReport {
 pub struct OutsideChange {
     /// In words.
     pub what: String,
-    /// The region whose values it has, or else a dead region of which it has some.
+    /// The region whose values it has. For a dead region, former values count too.
     pub region: Option<RegionName>,
     /// Whether the values are those of no region. Only a person may overwrite them.
     pub is_foreign: bool,
@@ -83,6 +81,9 @@ pub struct RecordDelivery {
     error: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     change: Option<OutsideChange>,
+    /// The dead region to which it was reset when Quorate last corrected that, and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored: Option<(RegionName, LogTime)>,
 }
 
 impl RecordDelivery {
@@ -98,6 +99,7 @@ impl RecordDelivery {
             behind_since: None,
             error: None,
             change: None,
+            restored: None,
         }
     }
 
@@ -112,6 +114,32 @@ impl RecordDelivery {
         self.progress = Progress::Pending;
         self.answers.clear();
         self.behind_since.get_or_insert(now);
+    }
+
+    /// Whether somebody has set it to this region.
+    pub(crate) fn is_set_to(&self, region: &RegionName) -> bool {
+        self.change
+            .as_ref()
+            .is_some_and(|change| change.region.as_ref() == Some(region))
+    }
+
+    pub(crate) fn note_restored(&mut self, region: &RegionName, now: LogTime) {
+        self.restored = Some((region.clone(), now));
+    }
+
+    pub(crate) fn was_restored_since(&self, region: &RegionName, since: LogTime) -> bool {
+        self.restored
+            .as_ref()
+            .is_some_and(|(from, at)| from == region && *at >= since)
+    }
+
+    /// Has the nameservers asked once more.
+    pub(crate) fn doubt_answers(&mut self, now: LogTime) {
+        if self.progress == Progress::Answered {
+            self.progress = Progress::Held;
+            self.answers.clear();
+            self.behind_since = Some(now);
+        }
     }
 
     pub(crate) fn mark_unsent(&mut self) {
@@ -129,12 +157,8 @@ impl RecordDelivery {
         now: LogTime,
     ) {
         match report {
-            RecordReport::Failed { why, is_unsent } => {
-                self.error = Some(why.clone());
-                if *is_unsent {
-                    self.mark_unsent();
-                }
-            }
+            RecordReport::Failed { why } => self.error = Some(why.clone()),
+            RecordReport::Unsent => self.mark_unsent(),
             RecordReport::Sending => self.progress = self.progress.max(Progress::Pending),
             RecordReport::Held { .. } => self.hold(epoch, placement),
             RecordReport::Changed(change) => {

@@ -72,7 +72,7 @@ impl Delivery {
             .for_each(RecordDelivery::mark_unsent);
     }
 
-    /// Every nameserver answers the decision in effect.
+    /// Traffic has arrived, so there is no way back to call for.
     pub(crate) fn end_journey(&mut self) {
         self.journey = None;
     }

@@ -70,14 +70,18 @@ impl ServiceState {
             .cloned()
             .collect();
 
-        let is_written = records.iter().all(RecordDelivery::is_held);
-        let is_observed = records
-            .iter()
-            .all(|record| record.progress() == Progress::Answered && record.change().is_none());
-        if is_written && open.written.is_none() {
+        if open.written.is_none() && records.iter().all(RecordDelivery::is_held) {
+            // The other records were answered while the last one was awaited, perhaps long ago.
+            for record in self.delivery.records_mut() {
+                record.doubt_answers(stamp.at);
+            }
             self.stamp_written(stamp);
         }
-        if is_observed {
+
+        let is_answered = |record: &RecordDelivery| {
+            record.progress() == Progress::Answered && record.change().is_none()
+        };
+        if self.delivery.records().iter().all(is_answered) {
             self.stamp_observed(stamp);
         }
     }

@@ -142,6 +142,9 @@ pub struct Rollout {
     pub since: LogTime,
     /// How far it is.
     pub status: RolloutStatus,
+    /// Whether it was paused when a switch ended it. That switch may still be withdrawn.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_paused: bool,
     /// What each guard found last, and when.
     pub guards: BTreeMap<GuardName, (GuardResult, LogTime)>,
 }

@@ -33,6 +33,7 @@ impl ServiceState {
         if let Some(rollout) = &mut self.rollout
             && rollout.is_running()
         {
+            rollout.was_paused = rollout.status == RolloutStatus::Paused;
             rollout.status = RolloutStatus::Ended(epoch);
         }
     }
@@ -47,9 +48,13 @@ impl ServiceState {
         if matches!(switch.cause, Cause::Rollout { .. }) {
             rollout.done += 1;
         } else if leaves_traffic_unmoved && rollout.has_used(&switch.to) {
-            // The withdrawn decision ended the rollout, which still has its traffic. A person says whether it goes on.
+            // The withdrawn decision ended the rollout, which still has its traffic.
             if rollout.status == RolloutStatus::Ended(self.epoch) {
-                rollout.status = RolloutStatus::Paused;
+                rollout.status = if rollout.was_paused {
+                    RolloutStatus::Paused
+                } else {
+                    RolloutStatus::Running
+                };
             }
             if rollout.is_running() {
                 rollout.rewind(switch.placement().percent_of(&rollout.plan.to));
@@ -154,7 +159,12 @@ impl State {
             }
         }
         let is_new = service.rollout.as_ref() != Some(&rollout);
-        self.service_mut(name)?.rollout = Some(rollout);
+        let service = self.service_mut(name)?;
+        // A silent nameserver may keep the last step open. No abort must undo a rollout that is complete.
+        if rollout.status == RolloutStatus::Complete {
+            service.delivery.end_journey();
+        }
+        service.rollout = Some(rollout);
         Ok(if is_new {
             Response::Done
         } else {
@@ -196,6 +206,7 @@ impl State {
             done: 0,
             since: self.log_time,
             status: RolloutStatus::Running,
+            was_paused: false,
             guards: BTreeMap::new(),
         })
     }
@@ -222,6 +233,11 @@ impl State {
         let Some(home) = service.way_back(Retreat::Home(&rollout.from)) else {
             return Err(cannot_return(format!("{} is down", rollout.from)));
         };
+        // Regions that die together get their verdicts one after the other.
+        let is_failing = self.latest_results(service, &rollout.from).verdict() == Verdict::Down;
+        if is_failing && service.target() != Some(&rollout.from) {
+            return Err(cannot_return(format!("{} begins to fail", rollout.from)));
+        }
         if let Some(frozen) = self.why_frozen(service) {
             return Err(cannot_return(frozen.to_string()));
         }

@@ -50,7 +50,7 @@ pub enum Refusal {
     #[error("no switch is under way, epoch {0} is over: to move the service, start a switch")]
     NothingToAbort(Epoch),
     #[error(
-        "epoch {0} does not leave a region that was active before, so nothing is there to go back to: start a switch"
+        "epoch {0} leaves no region, or is a way back itself, so nothing is there to go back to: start a switch"
     )]
     NothingToGoBackTo(Epoch),
     /// Another service has this name at this provider. Both would write one fence.

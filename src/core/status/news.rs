@@ -68,7 +68,7 @@ impl State {
             let unprotected = status
                 .not_protected
                 .map(|why| self.missing_protection(service, &why));
-            let states = [
+            let conditions = [
                 (
                     Topic::Stuck(name.clone()),
                     status.stalled.map(|why| why.to_string()),
@@ -80,7 +80,7 @@ impl State {
                 (Topic::Rollout(name.clone()), self.late_step(service)),
             ];
             news.extend(
-                states
+                conditions
                     .into_iter()
                     .filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))),
             );
@@ -216,7 +216,9 @@ impl State {
                     _ => return String::new(),
                 }
             }
-            Topic::Stuck(_) => "the records are as decided, and can be written again".to_owned(),
+            Topic::Stuck(_) => {
+                "the records can be written, and no nameserver is late any more".to_owned()
+            }
             Topic::Blocked(_) => {
                 let active = service.target().map_or("no region", RegionName::as_str);
                 let frozen = if self.why_frozen(service).is_some() {

@@ -56,10 +56,8 @@ fn answers(cluster: &mut Cluster, record: usize, answer: &str) {
 }
 
 fn deliver(cluster: &mut Cluster) {
-    for record in 0..2 {
-        holds(cluster, record);
-        answers(cluster, record, "new");
-    }
+    (0..2).for_each(|record| holds(cluster, record));
+    (0..2).for_each(|record| answers(cluster, record, "new"));
 }
 
 fn status(cluster: &Cluster) -> ServiceStatus {
@@ -237,6 +235,20 @@ fn a_reset_is_corrected_while_another_provider_is_down() {
         status(&cluster).stalled.is_some(),
         "the second provider is still down"
     );
+
+    // Each record is corrected once.
+    deliver(&mut cluster);
+    let is_corrected = |cluster: &Cluster| {
+        cluster
+            .state
+            .answer_outside_change(cluster.service("app"))
+            .unwrap()
+            .is_ok()
+    };
+    cluster.reset("app", 0, "eu");
+    assert!(!is_corrected(&cluster));
+    cluster.reset("app", 1, "eu");
+    assert!(is_corrected(&cluster));
 }
 
 #[test]
@@ -282,6 +294,14 @@ fn time_alone_observes_no_switch() {
     answers(&mut cluster, 0, "new");
     assert_eq!(status(&cluster).phase, Phase::Authorised);
     holds(&mut cluster, 1);
+    let mut quick = cluster.clone();
+    answers(&mut quick, 1, "new");
+    assert_eq!(
+        status(&quick).phase,
+        Phase::Written,
+        "the first answer may be old"
+    );
+    answers(&mut cluster, 0, "new");
     answers(&mut cluster, 1, "old");
     assert_eq!(
         (status(&cluster).phase, status(&cluster).stalled),

@@ -328,14 +328,8 @@ impl Cluster {
     /// The provider of one record is down, and the leader knows that it has sent nothing there.
     pub fn cannot_send(&mut self, name: &str, record: usize) {
         let why = "no answer".into();
-        self.delivers(
-            name,
-            record,
-            RecordReport::Failed {
-                why,
-                is_unsent: true,
-            },
-        );
+        self.delivers(name, record, RecordReport::Failed { why });
+        self.delivers(name, record, RecordReport::Unsent);
     }
 
     /// Somebody sets one record of a service to a region.

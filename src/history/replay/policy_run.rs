@@ -520,7 +520,7 @@ impl PolicyRun {
         (open.epoch == epoch && !is_simulated).then_some(epoch)
     }
 
-    /// Writes and observes the open switch at once: what follows was done after it.
+    /// Writes and observes a switch that only this run made at once: what follows was done without an open switch.
     fn finish_open_switch(
         &mut self,
         stamp: Stamp,
@@ -531,6 +531,7 @@ impl PolicyRun {
             if let Action::Written { service: of, .. } | Action::Observed { service: of, .. } =
                 &scheduled.action
                 && of == service
+                && scheduled.due.index.is_none()
             {
                 scheduled.due = Due {
                     at: stamp.at,

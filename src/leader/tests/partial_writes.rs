@@ -51,7 +51,7 @@ async fn a_mixture_that_our_writes_cannot_leave_is_a_conflict() {
         let held = |app: &ServiceState| {
             app.error()
                 .as_ref()
-                .is_some_and(|why| why.to_string().contains("are not the values of one region"))
+                .is_some_and(|why| why.contains("are not the values of one region"))
         };
         world.lead(held).await;
         assert_eq!(world.writes(), []);

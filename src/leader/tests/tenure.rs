@@ -50,7 +50,7 @@ async fn send_report(world: &World, tenure: &mut Option<Arc<Tenure>>, seq: u64) 
 }
 
 fn log_time(world: &World) -> LogTime {
-    world.log.with_state(|state| state.log_time())
+    world.log.with_state(State::log_time)
 }
 
 /// Invariant 4: an opinion expires by time that passes, also while the leader is without a quorum.
@@ -151,4 +151,25 @@ async fn a_leader_that_begins_again_knows_whether_it_has_sent_a_write() {
         lead(&world, &mut tenure, async |_| sleep(LEASE * 20).await).await;
         assert_eq!(world.writes(), [written], "has sent: {has_sent}");
     }
+}
+
+/// Invariant 15: an abort may return to a dead region only while the log says that nothing was sent.
+#[tokio::test(start_paused = true)]
+async fn the_log_says_that_nothing_was_sent_only_until_a_write_is_sent() {
+    let mut world = World::with_outage();
+    let provider = Arc::get_mut(&mut world.provider).unwrap();
+    provider.read_takes = LEASE * 5;
+    provider.hangs = true;
+    let can_abort = || {
+        world
+            .log
+            .with_state(|state| state.services()["app"].abort_target().is_ok())
+    };
+    lead(&world, &mut None, async |_| {
+        sleep(LEASE * 3).await;
+        assert!(can_abort(), "the provider has not answered the read");
+        world.provider.started.notified().await;
+        assert!(!can_abort(), "a write is under way");
+    })
+    .await;
 }
