@@ -8,6 +8,7 @@ use quorate::core::{Action, Record, RrSet, ServiceName};
 use quorate::raft::simulated::AppliedEntry;
 
 use super::{CheckResult, Invariant, View};
+use crate::simulation::services::{ServiceFile, SimulatedService};
 
 /// What the records of each service should answer.
 #[derive(Default)]
@@ -21,8 +22,13 @@ impl Invariant for Surprise {
     fn on_applied(&mut self, view: &View<'_>, entry: &AppliedEntry) -> CheckResult {
         let unconfirmed = match entry.action.as_ref().map(Action::inner) {
             Some(Action::ApplyService {
-                service, confirmed, ..
-            }) if confirmed.is_empty() => Some(&service.name),
+                service,
+                source,
+                confirmed,
+                ..
+            }) if confirmed.is_empty() || is_never_confirmed(&service.name, source) => {
+                Some(&service.name)
+            }
             _ => None,
         };
         for (name, service) in view.state().services() {
@@ -39,4 +45,9 @@ impl Invariant for Surprise {
         }
         Ok(())
     }
+}
+
+/// Whether the operator sends this file without a confirmation. The log does not show that: the API puts a digest in its place.
+fn is_never_confirmed(name: &ServiceName, source: &str) -> bool {
+    source == SimulatedService::named(name.as_str()).file(ServiceFile::ForgottenName)
 }
