@@ -117,9 +117,11 @@ impl<L: Log> Leader<L> {
         let jobs = if cue.is_adopting {
             vec![Job::Adopt]
         } else {
-            let records = service.config().records.iter();
-            records
-                .map(|record| Job::Deliver(Place::of(record)))
+            // An earlier release could make a removed region active. Then there is nothing to write until a person switches.
+            let wanted = service.wanted_answers();
+            wanted
+                .iter()
+                .map(|(record, _)| Job::Deliver(Place::of(record)))
                 .collect()
         };
         for job in jobs {
