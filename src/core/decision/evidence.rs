@@ -15,7 +15,7 @@ use crate::model::names::{NodeId, RegionName, Site};
 
 /// Everything that a switch rests on, and the answers of provider and nameservers.
 ///
-/// It is sealed when the switch ends ([`crate::decision::seal`]), so a new field must be left out while it is empty.
+/// It is sealed when the switch ends ([`seal`](crate::seal())), so a new field must be left out while it is empty.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// The index at which the service file was applied.
