@@ -225,7 +225,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Counts and traces what an entry decided or told people.
+    /// Counts and traces the decisions and notices of an entry.
     fn note_entry(&mut self, entry: &AppliedEntry) {
         if let Some((service, switch)) = invariants::decided(self.replica.state(), entry) {
             let kind = format!("decision: {}", switch.cause.word());
