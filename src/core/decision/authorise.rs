@@ -238,7 +238,7 @@ impl ServiceState {
     /// Makes an authorised switch the newest decision.
     pub(crate) fn decide(&mut self, mut switch: Switch) {
         let stamp = switch.authorised;
-        let was_unsent = switch.cause == Cause::Withdraw && !self.is_at_dead_end();
+        let was_unsent = self.withdraws_unsent(&switch);
         self.supersede(stamp);
         self.keep_file(&switch.evidence.file);
         self.epoch = switch.epoch;

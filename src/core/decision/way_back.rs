@@ -80,9 +80,10 @@ impl ServiceState {
         }
 
         let may_be_sent = !matches!(retreat, Retreat::Unsent) && !self.delivery.is_unsent();
-        let own = current.regions().filter(|_| may_be_sent);
-        let mut doubts = self.delivery.regions_under_way().chain(own);
-        if doubts.any(|region| held.percent_of(region) == 0 && self.is_live(region)) {
+        let is_elsewhere = |region| held.percent_of(region) == 0 && self.is_live(region);
+        if self.delivery.regions_under_way().any(is_elsewhere)
+            || may_be_sent && current.regions().any(is_elsewhere)
+        {
             return None;
         }
 
@@ -130,6 +131,11 @@ impl ServiceState {
                 && self.verdict(&open.to) == Verdict::Down
                 && self.is_origin_up()
         })
+    }
+
+    /// Whether a decision that is about to take effect withdraws one of which nothing was sent.
+    pub(crate) fn withdraws_unsent(&self, switch: &Switch) -> bool {
+        switch.cause == Cause::Withdraw && !self.is_at_dead_end()
     }
 
     /// Whether the region that had the traffic before the open switch is up.

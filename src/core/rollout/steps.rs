@@ -40,7 +40,7 @@ impl ServiceState {
 
     /// Lets the rollout follow a decision that is about to take effect.
     pub(crate) fn continue_rollout(&mut self, switch: &Switch) {
-        let leaves_traffic_unmoved = switch.cause == Cause::Withdraw && !self.is_at_dead_end();
+        let leaves_traffic_unmoved = self.withdraws_unsent(switch);
         let Some(rollout) = &mut self.rollout else {
             return;
         };

@@ -88,12 +88,6 @@ pub enum Obstacle {
     },
 }
 
-impl Stalled {
-    pub fn obstacles(&self) -> &[Obstacle] {
-        &self.0
-    }
-}
-
 impl fmt::Display for Stalled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let obstacles: Vec<_> = self.0.iter().map(ToString::to_string).collect();
