@@ -156,8 +156,7 @@
 //!     alarm is on. A notice ends only when its condition is known to be over.
 //! 18. No two regions hold the lease for jobs at once. Outside a change of the primary, that region can get it from any majority.
 //! 19. If a service is protected, no fault is younger than a period of the checks, and its active region dies, traffic moves within the
-//!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region. One exception is
-//!     known: `deploy/guide/protection.md` names it.
+//!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region.
 //!
 //! # Absent on purpose
 //!

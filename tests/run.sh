@@ -103,7 +103,7 @@ done
 
 if [[ $long == yes ]]; then
     # With fewer seeds, a few outages decide the 99th percentile of the time on a dead region.
-    export PROMISE_ROUNDS="${PROMISE_ROUNDS:-280}"
+    export PROMISE_ROUNDS="${PROMISE_ROUNDS:-480}"
     export SIM_SEEDS="${SIM_SEEDS:-400}" TORTURE_SECONDS="${TORTURE_SECONDS:-600}" FUZZ_SECONDS="${FUZZ_SECONDS:-600}"
 else
     [[ $slow == no ]] || export SIM_SEEDS="${SIM_SEEDS:-5}"

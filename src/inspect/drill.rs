@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, public_port};
 use crate::core::{
-    Defect, Gap, Intent, NodeId, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
+    Defect, Intent, NodeId, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
     human_duration,
 };
 use crate::providers::Finding;
@@ -104,22 +104,7 @@ impl Rehearsal<'_> {
             .state
             .readiness(self.state.services().get(&self.intent.service)?);
         let is_protected = readiness.defects.is_empty();
-        readiness.defects.retain(|defect| {
-            matches!(
-                defect,
-                Defect::FenceAhead { .. }
-                    | Defect::Disputed { .. }
-                    | Defect::Nodes(
-                        Gap::NoMajority | Gap::TooFewSites { .. } | Gap::Unnoticed { .. }
-                    )
-            ) || matches!(
-                defect,
-                Defect::Unproven {
-                    has_earlier: false,
-                    ..
-                }
-            )
-        });
+        readiness.defects.retain(Defect::passes_the_rules);
         let finding = if let Some(why) = readiness.not_protected() {
             Finding::fail(READINESS, format!("not protected: {why}"), "")
         } else if let Some(why) = readiness.at_risk() {

@@ -290,7 +290,7 @@ impl<L: Log> Leader<L> {
                 attempts.write_turn.note_pause();
             }
             let backoff = &mut attempts.writes;
-            if self.service_is(service, has_dead_region) {
+            if self.service_is(service, ServiceState::has_dead_region) {
                 backoff.shorten_to(URGENT_WRITE_PAUSE);
             }
             let wait = human_duration(backoff.put_off(retry_after));
@@ -389,7 +389,7 @@ impl<L: Log> Leader<L> {
         }
 
         // A nameserver can fall back to an old zone. That harms users only while a region is dead.
-        if self.service_is(name, has_dead_region) {
+        if self.service_is(name, ServiceState::has_dead_region) {
             let answered = assignment
                 .written()
                 .filter(|record| record.progress == Progress::Answered);
@@ -435,10 +435,5 @@ impl<L: Log> Leader<L> {
 /// An adoption or a new TTL can wait for a provider's budget. Traffic that changes its region cannot.
 fn is_urgent(service: &ServiceState) -> bool {
     let changes_region = |open: &Switch| open.from.as_ref().is_some_and(|from| *from != open.to);
-    has_dead_region(service) || service.open().is_some_and(changes_region)
-}
-
-fn has_dead_region(service: &ServiceState) -> bool {
-    let mut regions = service.config().regions.iter();
-    regions.any(|region| !service.is_live(&region.name))
+    service.has_dead_region() || service.open().is_some_and(changes_region)
 }

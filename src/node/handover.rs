@@ -1,13 +1,20 @@
-//! A leader that cannot write hands over to a node that can.
+//! A leader hands over if it cannot write and another node can, or if another node hears more sites in an outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Node;
 use crate::api::grpc::run_audited;
 use crate::core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
+
+/// How long another node must seem to have more links. Nodes notice a dead peer up to three seconds apart.
+const LINKS_SETTLE: Duration = Duration::from_secs(5);
+/// How often the links are compared.
+const LINKS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Places, each with the reason why this node cannot write there; `None` if it can.
 pub(super) type WriteErrors = BTreeMap<String, Option<String>>;
@@ -75,8 +82,36 @@ impl Node {
         }
     }
 
+    /// Hands over whenever this node leads, and misses a site that another node hears and an outage may need. Never returns.
+    pub(super) async fn watch_links(self: Arc<Self>) {
+        let own_id = self.raft.id();
+        let mut was_best = Instant::now();
+        loop {
+            sleep(LINKS_INTERVAL).await;
+            if self
+                .raft
+                .with_state(|it| it.better_linked(own_id).is_empty())
+            {
+                was_best = Instant::now();
+            }
+            let is_leader = self.raft.leadership().borrow().is_leader;
+            if is_leader
+                && was_best.elapsed() >= LINKS_SETTLE
+                && let Some(to) = self.raft.with_state(|it| it.better_listener(own_id))
+            {
+                let reason =
+                    format!("node {own_id} cannot end an outage, and node {to} reaches more nodes");
+                self.transfer(to, reason).await;
+            }
+        }
+    }
+
     pub(super) async fn hand_over(self: &Arc<Self>, to: NodeId, error: &str) {
         let reason = format!("node {} cannot write {error}", self.raft.id());
+        self.transfer(to, reason).await;
+    }
+
+    async fn transfer(self: &Arc<Self>, to: NodeId, reason: String) {
         warn!("this node hands leadership over to node {to}: {reason}");
         let change = MembershipChange::Transfer { to, reason };
         if let Err(status) = run_audited(self.clone(), Actor::cluster(), change).await {

@@ -328,6 +328,7 @@ pub async fn run_with(
     tasks.spawn(node.clone().watch_fences());
     tasks.spawn(node.clone().check_records());
     tasks.spawn(node.clone().check_tables());
+    tasks.spawn(node.clone().watch_links());
     tasks.spawn(reload::replace_secrets(
         deps.reloads.clone(),
         aws,

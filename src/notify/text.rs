@@ -48,7 +48,7 @@ fn divide(mut line: &str, limit: usize) -> Vec<String> {
         let longest = line.floor_char_boundary(limit);
         let end = match line[..longest].rfind(' ') {
             Some(space) if space > limit / 2 => space + 1,
-            _ => longest,
+            _ => before_escape(&line[..longest]),
         };
         let (piece, rest) = line.split_at(end);
         pieces.push(piece.to_owned());
@@ -56,4 +56,27 @@ fn divide(mut line: &str, limit: usize) -> Vec<String> {
     }
     pieces.push(line.to_owned());
     pieces
+}
+
+/// The length of the text without an unfinished escape of [`without_markup`] at its end.
+fn before_escape(text: &str) -> usize {
+    let is_unfinished = |start: &usize| *start > 0 && text.len() - start < "&amp;".len();
+    text.rfind('&').filter(is_unfinished).unwrap_or(text.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_word_is_divided_between_escapes() {
+        let line = without_markup(&"a<&>".repeat(40));
+        for limit in 20..40 {
+            let pieces = divide(&line, limit);
+            assert_eq!(pieces.concat(), line);
+            for piece in pieces {
+                assert_eq!(piece.matches('&').count(), piece.matches(';').count());
+            }
+        }
+    }
 }

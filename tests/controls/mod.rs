@@ -193,3 +193,14 @@ fn each_broken_rule_is_detected() {
         println!("{LIST} is updated");
     }
 }
+
+/// Readiness counts on the handover.
+#[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
+fn a_broken_promise_is_detected() {
+    let violated = programs::promise(Sabotage::NoHandover, 4);
+    println!(
+        "TABLE: without handovers: {}",
+        violated.expect("a protected service to stay on its dead region")
+    );
+}

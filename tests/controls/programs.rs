@@ -81,6 +81,14 @@ pub fn simulate(rule: Option<Sabotage>, from: u64, seeds: u64) -> Option<Violati
     lines.iter().find_map(|line| Violation::parse(line))
 }
 
+/// Runs rounds of the promise with a broken rule. Returns the line that reports the violation.
+pub fn promise(rule: Sabotage, rounds: u64) -> Option<String> {
+    let rounds = rounds.to_string();
+    let environment = [("PROMISE_FROM", "1"), ("PROMISE_ROUNDS", &rounds)];
+    let lines = run(&["simulation::promise::dns"], Some(rule), &environment);
+    lines.into_iter().find(|line| line.contains("violated: "))
+}
+
 impl Violation {
     /// `seed 7 violated invariant 3 after 61230 ms: …`
     fn parse(line: &str) -> Option<Self> {

@@ -196,14 +196,19 @@ fn run_all(seeds: &[u64], failure_limit: usize) -> (Vec<Outcome>, Vec<String>) {
     )
 }
 
-#[test]
-fn no_seed_breaks_an_invariant() {
+/// Breaks the rule that `QUORATE_SABOTAGE` names.
+fn break_named_rule() {
     if let Ok(name) = std::env::var("QUORATE_SABOTAGE") {
         Sabotage::set(Some(
             name.parse()
                 .unwrap_or_else(|error| panic!("QUORATE_SABOTAGE: {error}")),
         ));
     }
+}
+
+#[test]
+fn no_seed_breaks_an_invariant() {
+    break_named_rule();
     if let Some(seed) = number("SIM_SEED") {
         return run_here(seed);
     }

@@ -1,8 +1,10 @@
-//! Which nodes can write a service's records, and to which of them a leader that cannot hands over.
+//! To whom a leader hands over if it cannot write a service's records, or does not hear a site that could decide an outage.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use crate::model::names::NodeId;
+use crate::health::verdict::Verdict;
+use crate::model::names::{NodeId, RegionName};
 use crate::sabotage::Sabotage;
 use crate::state::audit::{Actor, AuditEntry};
 use crate::state::{ServiceState, State};
@@ -21,11 +23,20 @@ pub(crate) enum WriteAccess<'a> {
 }
 
 impl ServiceState {
+    pub fn has_dead_region(&self) -> bool {
+        let mut regions = self.config.regions.iter();
+        regions.any(|region| !self.is_live(&region.name))
+    }
+
     /// Whether a switch is open while a region is dead, so that users may be waiting.
     pub fn is_leaving_outage(&self) -> bool {
-        let mut regions = self.config.regions.iter();
-        self.open.is_some() && regions.any(|region| !self.is_live(&region.name))
+        self.open.is_some() && self.has_dead_region()
     }
+}
+
+/// Whether `these` has all of `those`, and more.
+pub(crate) fn is_more(these: &BTreeSet<NodeId>, those: &BTreeSet<NodeId>) -> bool {
+    these.len() > those.len() && these.is_superset(those)
 }
 
 impl State {
@@ -54,29 +65,87 @@ impl State {
         if !service.is_leaving_outage() || !self.may_hand_over(URGENT_HANDOVER_INTERVAL) {
             return None;
         }
-        let can_write =
-            |node, service: &ServiceState| self.write_access(node, service) == WriteAccess::Granted;
-        let is_being_written = |other: &&ServiceState| {
-            let is_unwritten = other
+        let others = self.followers(leader).into_iter();
+        let able = others.filter(|node| *node != leader && self.can_write(*node, service));
+        self.best_in_outage(leader, able)
+    }
+
+    /// The voters that could follow this one, and itself. Two nodes count as linked until one of them has said otherwise.
+    pub(crate) fn followers(&self, leader: NodeId) -> BTreeSet<NodeId> {
+        let misses = |node, peer| {
+            let check = self
+                .observations
+                .get(&node)
+                .and_then(|it| it.self_check.as_ref());
+            check.is_some_and(|check| check.peers.get(&peer) == Some(&false))
+        };
+        let voters = self.voters.keys().copied();
+        voters
+            .filter(|node| !misses(leader, *node) && !misses(*node, leader))
+            .collect()
+    }
+
+    /// The followers of `leader` that would have all its followers, and more.
+    pub fn better_linked(&self, leader: NodeId) -> Vec<NodeId> {
+        let own = self.followers(leader);
+        let others = own.iter().copied();
+        others
+            .filter(|node| is_more(&self.followers(*node), &own))
+            .collect()
+    }
+
+    /// The node that should lead instead of `leader`, because it hears a node that may decide an outage or write its records.
+    pub fn better_listener(&self, leader: NodeId) -> Option<NodeId> {
+        let needs_others = |service: &ServiceState| {
+            let doubted = self.doubted_region(service);
+            doubted.is_some_and(|region| service.verdict(region) != Verdict::Up)
+                || service.is_leaving_outage() && !self.can_write(leader, service)
+        };
+        if !self.services.values().any(needs_others)
+            || !self.may_hand_over(URGENT_HANDOVER_INTERVAL)
+        {
+            return None;
+        }
+        self.best_in_outage(leader, self.better_linked(leader).into_iter())
+    }
+
+    /// The region that the service is on or goes to, if a site reports it down.
+    fn doubted_region<'a>(&self, service: &'a ServiceState) -> Option<&'a RegionName> {
+        service
+            .target()
+            .filter(|region| self.tally(service, region).down > 0)
+    }
+
+    /// Of the candidates that can end the outages which `leader` is about to end, the one with the most followers.
+    fn best_in_outage(
+        &self,
+        leader: NodeId,
+        candidates: impl Iterator<Item = NodeId>,
+    ) -> Option<NodeId> {
+        let is_being_written = |service: &&ServiceState| {
+            let is_unwritten = service
                 .open
                 .as_ref()
                 .is_some_and(|open| open.written.is_none());
-            other.is_leaving_outage()
+            service.is_leaving_outage()
                 && is_unwritten
-                && other.error().is_none()
-                && can_write(leader, other)
+                && service.error().is_none()
+                && self.can_write(leader, service)
         };
-        let needed: Vec<_> = self
-            .services
-            .values()
-            .filter(is_being_written)
-            .chain([service])
-            .collect();
-        let others = self.voters.keys().copied().filter(|node| *node != leader);
-        let able = others.filter(|node| needed.iter().all(|service| can_write(*node, service)));
-        able.filter_map(|node| Some((self.live_observations(node)?.received_at, node)))
+        let needed: Vec<_> = self.services.values().filter(is_being_written).collect();
+        let rank = |node| {
+            let reported = self.live_observations(node)?.received_at;
+            Some((self.followers(node).len(), reported, node))
+        };
+        candidates
+            .filter(|node| needed.iter().all(|service| self.can_write(*node, service)))
+            .filter_map(rank)
             .max()
-            .map(|(_, node)| node)
+            .map(|(_, _, node)| node)
+    }
+
+    fn can_write(&self, node: NodeId, service: &ServiceState) -> bool {
+        self.write_access(node, service) == WriteAccess::Granted
     }
 
     fn may_hand_over(&self, interval: Duration) -> bool {
@@ -103,8 +172,14 @@ impl State {
             own.iter()
                 .filter(|(name, error)| *name == zone || error.is_none())
         };
+        // While the sites disagree, a node that hears fewer of them would have to hand back.
+        let mut services = self.services.values();
+        let needs_all_sites = services.any(|it| self.doubted_region(it).is_some());
+        let may_lead = |node: &&NodeId| {
+            **node != leader && !(needs_all_sites && self.better_linked(**node).contains(&leader))
+        };
         let mut able = vec![];
-        for node in self.voters.keys().filter(|node| **node != leader) {
+        for node in self.voters.keys().filter(may_lead) {
             let Some(observations) = self
                 .current_observations(*node)
                 .filter(|it| it.blind.is_none())

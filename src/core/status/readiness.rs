@@ -326,6 +326,15 @@ impl Defect {
         )
     }
 
+    /// Whether a drill's rules and its checks of the records would miss it.
+    pub fn passes_the_rules(&self) -> bool {
+        self.is_unnoticed()
+            || matches!(
+                self,
+                Self::FenceAhead { .. } | Self::Disputed { .. } | Self::Nodes(Gap::NoMajority)
+            )
+    }
+
     /// Whether an outage would not even be noticed.
     pub(crate) fn is_unnoticed(&self) -> bool {
         matches!(

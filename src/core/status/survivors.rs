@@ -1,14 +1,15 @@
 //! Whether the nodes that are alive could carry out a failover, also without one of them.
 //!
 //! One of them must lead. It needs a majority of the voters that it reaches, enough sites among those that would see the active region
-//! fail and see a standby up, and the right to write the records. A leader without that right hands over to a node that has it.
+//! fail and see a standby up, and the right to write the records. Raft may elect any node that reaches a majority, so each of them must
+//! either have all this, or be able to hand over to a node that has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::health::opinion::{NodeObservations, Opinion};
 use crate::model::names::{NodeId, RegionName, ServiceName, Site};
 use crate::model::service::GateUnknown;
-use crate::state::handover::WriteAccess;
+use crate::state::handover::{WriteAccess, is_more};
 use crate::state::{ServiceState, State};
 
 /// What the nodes lack for a failover, in the order in which they would need it.
@@ -100,6 +101,8 @@ struct Survivor<'a> {
     id: NodeId,
     site: &'a Site,
     observations: &'a NodeObservations,
+    /// The voters that would follow it.
+    followers: BTreeSet<NodeId>,
     /// Whether it would report the active region down.
     would_notice: bool,
     /// Its opinion on each standby.
@@ -107,11 +110,11 @@ struct Survivor<'a> {
     access: WriteAccess<'a>,
 }
 
-impl Survivor<'_> {
-    /// A peer counts as reached until the node says otherwise.
-    fn reaches(&self, other: &Self) -> bool {
-        let check = self.observations.self_check.as_ref();
-        check.and_then(|check| check.peers.get(&other.id)) != Some(&false)
+impl<'a> Survivor<'a> {
+    /// Itself and its followers.
+    fn group<'g>(&self, alive: &[&'g Survivor<'a>]) -> Vec<&'g Survivor<'a>> {
+        let follows = |node: &&Self| self.followers.contains(&node.id);
+        alive.iter().copied().filter(follows).collect()
     }
 }
 
@@ -139,6 +142,7 @@ impl State {
                 id: *id,
                 site,
                 observations,
+                followers: self.followers(*id),
                 would_notice: runs.iter().any(|it| it.is_proven && it.run.is_some()),
                 standbys: standbys
                     .iter()
@@ -196,7 +200,7 @@ impl Survivors<'_> {
         self.nodes.iter().map(|node| node.id)
     }
 
-    /// What the best leader among the other nodes would lack; `None` if it lacks nothing.
+    /// What the worst leader among the other nodes would lack after its handovers; `None` if none would lack anything.
     pub(super) fn gap_without(&self, dead: Option<NodeId>) -> Option<Gap> {
         let alive: Vec<_> = self
             .nodes
@@ -209,18 +213,53 @@ impl Survivors<'_> {
         {
             return Some(gap);
         }
-        let mut smallest = Gap::NoMajority;
-        for leader in &alive {
-            let follows = |node: &&Survivor<'_>| {
-                node.id == leader.id || leader.reaches(node) && node.reaches(leader)
-            };
-            let group: Vec<_> = alive.iter().copied().filter(follows).collect();
-            smallest = smallest.max(self.gap_of(leader, &group)?);
+        // Leaders with the same followers can hand over to each other, so one stands for all.
+        let mut leaders = alive.clone();
+        leaders.retain(|leader| leader.group(&alive).len() * 2 > self.voters);
+        leaders.dedup_by_key(|leader| &leader.followers);
+        if leaders.is_empty() {
+            return Some(Gap::NoMajority);
+        }
+        let gaps = leaders.iter().filter_map(|it| self.gap_under(it, &alive));
+        gaps.min()
+    }
+
+    /// The smallest gap that handovers can leave, if `leader` is elected.
+    fn gap_under(&self, leader: &Survivor<'_>, alive: &[&Survivor<'_>]) -> Option<Gap> {
+        let group = leader.group(alive);
+        let mut smallest = self
+            .gap_of_group(&group)
+            .or_else(|| self.gap_of_writers(leader, &group, alive))?;
+        for node in group {
+            if is_more(&node.followers, &leader.followers) {
+                smallest = smallest.max(self.gap_under(node, alive)?);
+            }
         }
         Some(smallest)
     }
 
-    fn gap_of(&self, leader: &Survivor<'_>, group: &[&Survivor<'_>]) -> Option<Gap> {
+    /// `None` if a node of the leader's group can write, and would hear enough sites as leader.
+    fn gap_of_writers(
+        &self,
+        leader: &Survivor<'_>,
+        group: &[&Survivor<'_>],
+        alive: &[&Survivor<'_>],
+    ) -> Option<Gap> {
+        let mut smallest = None;
+        for node in group {
+            let gap = match node.access {
+                WriteAccess::Granted if node.followers == leader.followers => return None,
+                WriteAccess::Granted => self.gap_of_group(&node.group(alive))?,
+                WriteAccess::Unchecked => Gap::Unchecked,
+                WriteAccess::Refused(why) => Gap::CannotWrite(why.to_owned()),
+            };
+            smallest = smallest.max(Some(gap));
+        }
+        smallest
+    }
+
+    /// What a leader and its followers lack for the decision.
+    fn gap_of_group(&self, group: &[&Survivor<'_>]) -> Option<Gap> {
         if group.len() * 2 <= self.voters {
             return Some(Gap::NoMajority);
         }
@@ -239,21 +278,14 @@ impl Survivors<'_> {
         let seeing_up: Vec<_> = (0..self.standbys.len())
             .map(|standby| sites_that_see_up(group, standby))
             .collect();
-        if !seeing_up.iter().any(|sites| self.are_enough(sites)) {
-            return Some(Gap::NoStandby {
-                region: self.standbys.first().copied().cloned(),
-                sites: seeing_up
-                    .first()
-                    .map(|up| other_sites(group, up))
-                    .unwrap_or_default(),
-            });
-        }
-
-        match leader.access {
-            WriteAccess::Granted => None,
-            WriteAccess::Unchecked => Some(Gap::Unchecked),
-            WriteAccess::Refused(why) => Some(Gap::CannotWrite(why.to_owned())),
-        }
+        let has_standby = seeing_up.iter().any(|sites| self.are_enough(sites));
+        (!has_standby).then(|| Gap::NoStandby {
+            region: self.standbys.first().copied().cloned(),
+            sites: seeing_up
+                .first()
+                .map(|up| other_sites(group, up))
+                .unwrap_or_default(),
+        })
     }
 
     fn too_few_sites(&self, group: &[&Survivor<'_>]) -> Option<Gap> {

@@ -96,19 +96,51 @@ fn some_node_must_have_found_that_it_can_write() {
     );
 }
 
+/// The node says that it does not reach these peers.
+fn misses(cluster: &mut Cluster, node: NodeId, peers: &[NodeId]) {
+    let check = cluster.state.observations[&node]
+        .self_check
+        .clone()
+        .unwrap();
+    let peers = peers.iter().map(|peer| (*peer, false)).collect();
+    checks(cluster, node, SelfCheck { peers, ..check });
+}
+
 #[test]
 fn the_node_that_connects_the_others_is_a_risk() {
     let mut cluster = serving();
-    let check = cluster.state.observations[&1].self_check.clone().unwrap();
-    checks(
-        &mut cluster,
-        1,
-        SelfCheck {
-            peers: [(3, false)].into(),
-            ..check
-        },
-    );
+    misses(&mut cluster, 1, &[3]);
     assert!(called(&cluster).starts_with("at risk: no failover if node 2 dies"));
+}
+
+#[test]
+fn a_leader_that_misses_a_site_hands_over_while_an_outage_is_undecided() {
+    let mut cluster = serving();
+    misses(&mut cluster, 3, &[1]);
+    assert_eq!(cluster.state.better_linked(1), [2]);
+    assert_eq!(cluster.state.better_listener(1), None);
+
+    cluster.silence(3, Duration::from_secs(60));
+    cluster.sees(1, EU, Outcome::Fail, 3);
+    cluster.step();
+    assert_eq!(cluster.state.better_listener(1), Some(2));
+    assert_eq!(cluster.state.better_listener(2), None);
+
+    // Node 3 is dead.
+    misses(&mut cluster, 1, &[3]);
+    misses(&mut cluster, 2, &[3]);
+    assert_eq!(cluster.state.better_listener(1), None);
+}
+
+#[test]
+fn a_node_that_can_write_must_also_hear_enough_sites() {
+    let mut cluster = serving();
+    checks(&mut cluster, 2, finds(Some("app: REFUSED")));
+    checks(&mut cluster, 3, finds(Some("app: REFUSED")));
+    misses(&mut cluster, 1, &[3]);
+    assert!(called(&cluster).starts_with("at risk"));
+    cluster.sees(2, US, Outcome::Fail, 3);
+    assert!(called(&cluster).starts_with("not protected"));
 }
 
 #[test]

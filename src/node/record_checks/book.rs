@@ -66,6 +66,8 @@ impl Pace {
 struct Check {
     error: Option<String>,
     at: Instant,
+    /// Whether a person's check has failed since.
+    is_doubted: bool,
     /// Those of the target then.
     revision: u64,
     stalled: Option<Epoch>,
@@ -148,7 +150,7 @@ impl Book {
             .filter(|it| services.contains(&it.service))
         {
             if let Some(check) = self.records.get_mut(&target.record) {
-                check.revision = 0;
+                check.is_doubted = true;
             }
         }
     }
@@ -224,7 +226,7 @@ impl Book {
             }
         }
         match own {
-            Some(own) if own.revision != target.revision => Some(Need::First),
+            Some(own) if own.is_doubted || own.revision != target.revision => Some(Need::First),
             Some(own) if own.due_at() > now => None,
             Some(own) if own.error.is_some() => Some(Need::AfterFailure),
             Some(_) => Some(Need::Regular),
@@ -236,6 +238,7 @@ impl Book {
         let check = |error| Check {
             error,
             at: Instant::now(),
+            is_doubted: false,
             revision: target.revision,
             stalled: target.stalled,
         };

@@ -70,6 +70,13 @@ impl ServiceDefect {
         matches!(self, Self::OneKeyLostItsRight | Self::TwoKeysLostTheirRight)
     }
 
+    pub fn shuts_out_one_node(self) -> bool {
+        matches!(
+            self,
+            Self::StandbysShutOutOneNode | Self::ActiveRegionShutsOutOneNode
+        )
+    }
+
     pub fn begin(self, stage: &mut Stage<'_>, service: &SimulatedService, random: &mut Random) {
         let name = service.name;
         let world = stage.cluster.world.clone();

@@ -15,9 +15,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use self::defects::{ClusterDefect, ServiceDefect};
 use self::stage::{INTERVAL, NODES, Stage};
-use crate::simulation::number;
 use crate::simulation::random::Random;
 use crate::simulation::services::{Policy, SimulatedService};
+use crate::simulation::{break_named_rule, number};
 
 const SERVICES: usize = 24;
 /// All times are in ms. Defects begin within this one.
@@ -64,7 +64,10 @@ impl Trial {
             .is_some_and(ServiceDefect::may_need_handover)
             || self
                 .cluster_defect
-                .is_some_and(ClusterDefect::may_need_handover);
+                .is_some_and(ClusterDefect::may_need_handover)
+            // Only the node in the middle hears both sites that count.
+            || self.cluster_defect == Some(ClusterDefect::TwoNodesCannotTalk)
+                && self.own_defect.is_some_and(ServiceDefect::shuts_out_one_node);
         if may_hand_over {
             BOUND + HANDOVER
         } else {
@@ -245,6 +248,7 @@ fn print_defects(trials: &[Trial]) {
 
 #[test]
 fn dns_moves_in_time_if_the_service_was_called_protected() {
+    break_named_rule();
     let trials = run_rounds();
     print_defects(&trials);
 
@@ -259,7 +263,7 @@ fn dns_moves_in_time_if_the_service_was_called_protected() {
                 .unwrap_or(0)
         };
         println!(
-            "TABLE: {}: {} trials with the promise, slowest {} of {BOUND} ms, with a wrong key {} ms; {} without it, of which {} moved",
+            "TABLE: {}: {} trials with the promise, slowest {} of {BOUND} ms, with a handover {} ms; {} without it, of which {} moved",
             if lost_a_node {
                 "region and node die"
             } else {
@@ -281,7 +285,7 @@ fn dns_moves_in_time_if_the_service_was_called_protected() {
     let seed = broken.first().map(|trial| trial.seed);
     assert!(
         seed.is_none(),
-        "invariant 19 is violated, first with PROMISE_FROM={seed:?}: {broken:#?}"
+        "violated: invariant 19, first with PROMISE_FROM={seed:?}: {broken:#?}"
     );
 
     let healthy = || {
