@@ -95,6 +95,7 @@
 //! | region | one deployment of the service: the values of its records, and the endpoints to probe |
 //! | site | where a node runs. Votes are counted by site, over the sites of Raft's voting members |
 //! | run | equal probe results in a row, with their count |
+//! | lapse, degraded | a slow answer or a run of failures; a region with many of them that is not down |
 //! | opinion | what one site reports of a region: up, down or unknown |
 //! | blind | a site that cannot reach its controls. It has opinions only on regions that it has reached since |
 //! | readiness | whether traffic would move if the active region died now: *protected*, *at risk* or *not protected* |

@@ -130,6 +130,8 @@ test_needs=(
     'command -v sqlite3            |sqlite3'
     'command -v promtool           |prometheus'
     'command -v haproxy            |haproxy'
+    'command -v nginx              |nginx'
+    'command -v tinyproxy          |tinyproxy-bin'
     'command -v jq                 |jq'
     'command -v openssl            |openssl'
     'command -v mmdebstrap         |mmdebstrap'

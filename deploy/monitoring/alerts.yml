@@ -86,6 +86,20 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: three automatic switches within an hour"
           action: "quoratectl switch list {{ $labels.service }}"
+      - alert: QuorateRegionDegraded
+        expr: max by (service, region) (quorate_region_degraded and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service }}: probes of {{ $labels.region }} fail or are slow again and again"
+          action: "quoratectl verdict get {{ $labels.service }}"
+      - alert: QuorateProbeWarning
+        expr: max by (service, region, kind) (quorate_region_warning and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service }}: probes of {{ $labels.region }} pass with the warning {{ $labels.kind }}"
+          action: "quoratectl verdict get {{ $labels.service }}"
       - alert: QuorateNodeUnwell
         expr: max by (member, site) (quorate_member_refused) > 0 or min by (member, site) (quorate_member_silent_seconds) > 60
         for: 1m

@@ -190,6 +190,14 @@ fn gauges(state: &State, read: ReadInfo) {
         "1 if the service would fail over now, but not if one more node died with the region"
     );
     describe_gauge!(
+        "quorate_region_degraded",
+        "1 while the region is not down, but its probes fail or are slow again and again"
+    );
+    describe_gauge!(
+        "quorate_region_warning",
+        "1 while the region's probes pass with a warning of this kind; else absent"
+    );
+    describe_gauge!(
         "quorate_service_in_window",
         "1 while a maintenance window holds automatic switches"
     );
@@ -318,6 +326,16 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
             Verdict::Down => -1.0,
         };
         gauge!("quorate_region_verdict", &labels).set(verdict);
+        let is_degraded = has_leader && state.degradation(service, region).is_some();
+        gauge!("quorate_region_degraded", &labels).set(flag(is_degraded));
+        for kind in state.warnings(service, &region.name).into_keys() {
+            let [service, region] = labels.clone();
+            gauge!(
+                "quorate_region_warning",
+                &[service, region, ("kind", kind.word().into())]
+            )
+            .set(1.0);
+        }
         gauge!("quorate_region_active", &labels).set(flag(service.target() == Some(&region.name)));
         if region.dynamodb.is_some() && service.target() != Some(&region.name) {
             if has_leader && let Some(lag) = state.lag_bound(service, &region.name).bound {

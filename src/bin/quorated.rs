@@ -164,7 +164,7 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
                 _ = int.recv() => {}
             }
         };
-        node::run(config, args.config.clone(), shutdown).await?;
+        Box::pin(node::run(config, args.config.clone(), shutdown)).await?;
         Ok(ExitCode::SUCCESS)
     })
 }

@@ -189,6 +189,21 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
     ] {
         notes.extend(why.as_ref().map(|why| format!("{what}: {why}")));
     }
+    for region in &service.regions {
+        let name = &region.region;
+        notes.extend(
+            region
+                .degraded
+                .iter()
+                .map(|why| format!("{name} is degraded: {why}")),
+        );
+        notes.extend(
+            region
+                .warnings
+                .iter()
+                .map(|it| format!("warning about {name}: {}", it.text)),
+        );
+    }
     // A freeze has its note already.
     let rule = service
         .blocked_by

@@ -9,6 +9,7 @@ mod http_access;
 pub mod networks;
 mod notify;
 mod outdated;
+pub mod probe_access;
 mod provider;
 pub mod service_file;
 
@@ -22,6 +23,7 @@ pub use dynamodb::DynamodbSection;
 pub use http_access::{HttpAccess, HttpTls};
 
 use crate::config::networks::Networks;
+use crate::config::probe_access::ProbeAccess;
 use crate::core::validate::{self, ProbeDraft, Problem, Warning, url};
 use crate::core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use crate::notify::Channel;
@@ -42,6 +44,8 @@ pub struct Config {
     pub controls: Vec<Probe>,
     /// `[probes]`: where probes may connect to, the controls included.
     pub probes: Networks,
+    /// The tables within `[probes]`.
+    pub probe_access: ProbeAccess,
     /// `[provider.NAME]`
     pub providers: BTreeMap<ProviderName, ProviderConfig>,
     pub log: LogSection,
@@ -185,9 +189,15 @@ pub fn parse(
             .table("notify", |table| notify::all(table, environment))
             .unwrap_or_default();
         let log = file.table("log", log).unwrap_or_default();
-        let probes = file
-            .table("probes", networks::read)
-            .unwrap_or_else(|| Some(Networks::default()));
+        let read_probes = |table: &Table<'_, '_>| {
+            (
+                networks::read(table),
+                probe_access::read(table, environment),
+            )
+        };
+        let (probes, probe_access) = file
+            .table("probes", read_probes)
+            .unwrap_or_else(|| (Some(Networks::default()), ProbeAccess::default()));
         let dynamodb = file.table("dynamodb", |table| dynamodb::read(table, environment));
         let dynamodb = dynamodb.unwrap_or_else(|| Some(DynamodbSection::default()));
         let history = file
@@ -201,6 +211,7 @@ pub fn parse(
                 timing,
                 controls,
                 probes,
+                probe_access,
                 providers,
                 log,
                 dynamodb,
@@ -247,7 +258,7 @@ fn controls(
     probes.into_iter().collect()
 }
 
-/// A control that probes may not reach would make this node blind.
+/// A control that probes may not reach, or whose secret is missing, would make this node blind.
 fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
     let mut problems = Vec::new();
     for (i, control) in config.controls.iter().enumerate() {
@@ -255,7 +266,8 @@ fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
             .check
             .target()
             .and_then(|target| target.host.parse().ok());
-        if let Some(message) = address.and_then(|address| config.probes.check(address).err()) {
+        let refusal = address.and_then(|address| config.probes.check(address).err());
+        if let Some(message) = refusal.or_else(|| config.probe_access.find(&control.check).err()) {
             let path = validate::Path::default().key("control").index(i);
             problems.push(Problem {
                 path,

@@ -54,21 +54,25 @@ pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
 pub use self::decision::switch::{Inherited, Intent, RULES_VERSION, Stamp, Switch, SwitchStatus};
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
 pub use self::delivery::records::Delivery;
+pub use self::health::degradation::Degradation;
+pub use self::health::lapses::{Recent, Tolerance, WINDOWS};
 pub use self::health::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
 pub use self::health::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
 pub use self::health::report::{
     Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint, NAMED_SERVICES_LIMIT,
-    Observation, Outcome, REPORT_LIMIT, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck,
-    StoreMark, TABLES_LIMIT, ZONES_LIMIT, clean,
+    Observation, Outcome, REASON_LIMIT, REPORT_LIMIT, RecordChecks, Report, Run, SELF_CHECK_LIMIT,
+    SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT, clean,
 };
 pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
+pub use self::health::warning::{WarningKind, Warnings};
+pub use self::model::bounds::{Bounds, Number};
 pub use self::model::effect::{AnswerChange, Effect};
-pub use self::model::guard::{Guard, GuardSource, Limit, Number};
+pub use self::model::guard::{Guard, GuardSource, Limit};
 pub use self::model::names::{
-    ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId, ProviderName,
-    RegionName, ServiceName, Site, millis,
+    AccessName, ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime, NameError, NodeId,
+    ProviderName, RegionName, ServiceName, Site, millis,
 };
 pub use self::model::printable::{is_unprintable, printable, printable_json, printable_lines};
 pub use self::model::record::{
@@ -76,9 +80,9 @@ pub use self::model::record::{
     RecordType, RecordValue, RrSet,
 };
 pub use self::model::service::{
-    Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, GateUnknown, GrpcCheck, HttpCheck,
-    LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region, Scalar, Service, Table,
-    Target, TcpCheck, Tls,
+    Access, Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family, GateUnknown, GrpcCheck,
+    HttpCheck, LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region, Scalar,
+    Service, Table, Target, TcpCheck, Tls,
 };
 pub use self::model::text::{
     changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,

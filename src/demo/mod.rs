@@ -76,7 +76,7 @@ enum Crash {
 /// Runs the demo. The exit code is 0 if every step succeeded and nothing was violated, 1 if not, and 130 if interrupted.
 pub async fn run(args: DemoArgs) -> Result<ExitCode> {
     if let Some(config) = &args.run_node {
-        return nodes::run_node(config).await;
+        return Box::pin(nodes::run_node(config)).await;
     }
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, public_port};
 use crate::core::{
-    Defect, Intent, NodeId, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
+    Defect, Intent, NodeId, Region, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
     human_duration,
 };
 use crate::providers::Finding;
@@ -93,7 +93,9 @@ impl Rehearsal<'_> {
         }
         // The fresh findings may know more than the nodes' last checks.
         let is_stopped = findings.iter().any(|finding| finding.stops);
-        findings.extend(self.readiness().filter(|it| it.stops || !is_stopped));
+        let fits =
+            |it: &DrillFinding| it.stops || is_stopped == (it.finding.outcome == RuleOutcome::Fail);
+        findings.extend(self.readiness().filter(fits));
         findings
     }
 
@@ -103,20 +105,21 @@ impl Rehearsal<'_> {
         let mut readiness = self
             .state
             .readiness(self.state.services().get(&self.intent.service)?);
-        let is_protected = readiness.defects.is_empty();
+        let all_defects = readiness.not_protected();
         readiness.defects.retain(Defect::passes_the_rules);
         let finding = if let Some(why) = readiness.not_protected() {
             Finding::fail(READINESS, format!("not protected: {why}"), "")
         } else if let Some(why) = readiness.at_risk() {
             Finding::pass(READINESS, format!("at risk: {why}"))
-        } else if is_protected {
+        } else if let Some(why) = all_defects {
+            // Another finding stops the switch, or the fresh checks know better.
+            let finding = Finding::fail(READINESS, format!("not protected: {why}"), "");
+            return Some(DrillFinding::of_cluster(finding).informational());
+        } else {
             Finding::pass(
                 READINESS,
                 "protected, also if one node dies with the region",
             )
-        } else {
-            // The other findings show it.
-            return None;
         };
         Some(DrillFinding::of_cluster(finding))
     }
@@ -189,13 +192,14 @@ impl Rehearsal<'_> {
             return vec![];
         };
         let votes = self.state.site_votes(service, to);
+        let spare = service.config().region(to).map_or(0, Region::spare_probes);
         let mut findings = vec![];
         let mut reaching: BTreeMap<&Site, bool> = BTreeMap::new();
         for (answer, found) in self.found() {
-            let all_pass = !found.probes.is_empty()
-                && found.probes.iter().all(|probe| probe.failure.is_none());
+            let failing = found.probes.iter().filter(|probe| probe.failure.is_some());
+            let enough_pass = !found.probes.is_empty() && failing.count() <= spare;
             if answer.voter {
-                *reaching.entry(&answer.site).or_insert(true) &= all_pass;
+                *reaching.entry(&answer.site).or_insert(true) &= enough_pass;
             }
             let mut context = String::new();
             if let Some(vote) = votes.iter().find(|vote| vote.site == answer.site) {
@@ -392,7 +396,7 @@ fn rule(result: &RuleResult) -> Finding {
             "`quoratectl unfreeze SERVICE`, or without a name for the whole cluster, once you know why it was frozen"
                 .to_owned()
         }
-        Rule::CandidateUp => "repair the region, or drill another with --to".to_owned(),
+        Rule::CandidateUp | Rule::CandidateClean => "repair the region, or drill another with --to".to_owned(),
         rule => format!("`quoratectl switch start … --override {rule}`, if you know better"),
     };
     let detail = match result.outcome {

@@ -6,6 +6,7 @@
 pub mod allowance;
 mod api_region;
 pub mod drill;
+mod fresh_probe;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/inspect.rs"]
 pub(crate) mod fuzz;
@@ -23,13 +24,14 @@ use std::{
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use self::allowance::{NO_CALLS_LEFT, Tally};
+pub use self::fresh_probe::ProbeResult;
 pub use self::tables::TABLE as TABLE_SUBJECT;
 use crate::aws::dynamodb::Tables;
 use crate::core::{
-    ClusterId, Epoch, Fence, NameserverLine, NodeId, Outcome, Probe, ProviderName, Record, Region,
+    ClusterId, Epoch, Fence, NameserverLine, NodeId, Probe, ProviderName, Record, Region,
     RegionName, RrSet, RuleOutcome, ServiceName, ServiceState, Site, State, Table,
 };
 use crate::leader::Nameservers;
@@ -214,16 +216,6 @@ pub struct NewRecord {
     /// Whether the right to write it was not checked, to save calls.
     #[serde(default)]
     pub has_unchecked_rights: bool,
-}
-
-/// The result of one fresh probe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeResult {
-    /// Which of the region's or of the new probes, from 0.
-    pub probe: usize,
-    /// Why it failed; `None` if it passed.
-    pub failure: Option<String>,
-    pub took: Duration,
 }
 
 /// A node's answer to an inspection request.
@@ -619,24 +611,8 @@ impl InspectContext {
             .into_iter()
             .enumerate()
             .map(async |(i, (probe, other_regions))| {
-                let began = Instant::now();
-                let timeout = probe
-                    .timeout
-                    .min(request.time_limit().saturating_sub(PROBE_MARGIN));
-                let probe = Probe {
-                    timeout,
-                    ..probe.clone()
-                };
-                let failure = match probe::probe_once(&self.prober, &probe, &other_regions).await {
-                    Ok(observation) if observation.outcome == Outcome::Pass => None,
-                    Ok(observation) => Some(observation.reason),
-                    Err(reason) => Some(reason),
-                };
-                ProbeResult {
-                    probe: i,
-                    failure,
-                    took: began.elapsed(),
-                }
+                let limit = request.time_limit().saturating_sub(PROBE_MARGIN);
+                ProbeResult::of(&self.prober, i, probe, &other_regions, limit).await
             });
         join_all(probes).await
     }

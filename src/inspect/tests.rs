@@ -204,6 +204,8 @@ impl World {
                 probe: 0,
                 failure,
                 took: Duration::from_millis(12),
+                slowness: None,
+                warnings: vec![],
             }];
             let found = if node == 3 {
                 Err("it is gone".into())
@@ -564,6 +566,8 @@ async fn a_probe_with_a_long_timeout_does_not_delay_a_preview() {
         interval: Duration::from_secs(30),
         timeout: Duration::from_secs(25),
         check,
+        max_latency: None,
+        family: None,
     };
     let request = InspectionRequest {
         new_probes: vec![("east".parse().unwrap(), probe)],

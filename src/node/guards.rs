@@ -9,7 +9,7 @@ use crate::core::{
     Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome, ServiceName, Site,
 };
 use crate::leader::Guards;
-use crate::probe::{self, read_json};
+use crate::probe::{self, read_number};
 use crate::providers::custom::exec;
 
 /// The longest time that one check may take.
@@ -79,7 +79,7 @@ fn outcome(is_good: Option<bool>) -> RuleOutcome {
 }
 
 impl GuardReader {
-    /// Asks the endpoint of the region's first HTTP probe.
+    /// Asks the endpoint of the region's first HTTP probe, with that probe's access.
     async fn read(
         &self,
         region: &Region,
@@ -92,25 +92,14 @@ impl GuardReader {
             _ => None,
         });
         let probe = probe.ok_or_else(|| format!("{} has no HTTP probe", region.name))?;
-        let HttpCheck {
-            target, tls, host, ..
-        } = probe.clone();
         let check = HttpCheck {
-            target,
-            tls,
-            host,
-            path: path.to_owned(),
-            method: "GET".to_owned(),
-            statuses: [200].into(),
-            json: [].into(),
-            headers: [].into(),
-            body: None,
-            redirects: 0,
+            tls: probe.tls.clone(),
+            host: probe.host.clone(),
+            is_http2: probe.is_http2,
+            access: probe.access.clone(),
+            ..HttpCheck::get(probe.target.clone(), path)
         };
-        let answer = read_json(&self.client, &check, within)
-            .await
-            .map_err(|why| format!("{}: {why}", region.name))?;
-        let number = answer.pointer(pointer).and_then(serde_json::Value::as_f64);
-        number.ok_or_else(|| format!("{} has no number at {pointer}", region.name))
+        let number = read_number(&self.client, check, pointer, within).await;
+        number.map_err(|why| format!("{}: {why}", region.name))
     }
 }

@@ -28,6 +28,14 @@ pub(super) struct WriteChecks {
     pub doubted: BTreeSet<ServiceName>,
 }
 
+/// A record that this node cannot write.
+#[derive(Debug, Clone)]
+pub(super) struct Unwritable {
+    pub service: ServiceName,
+    pub record: Record,
+    pub error: String,
+}
+
 impl WriteChecks {
     pub fn all(self) -> WriteErrors {
         self.zones.into_iter().chain(self.tables).collect()
@@ -52,27 +60,32 @@ impl Node {
         self.prober.tracker().set_zones(checks.clone().all());
     }
 
-    /// Hands over if another node can write the record. Outside an outage, no other service may lose by it.
-    pub(super) async fn hand_over_for_record(
-        self: Arc<Self>,
-        service: ServiceName,
-        record: Record,
-        error: String,
-    ) {
-        let checks = self.write_checks();
-        let zone = record.zone_place();
-        let target = |state: &State| {
-            let own_id = self.raft.id();
-            if let Some(rescuer) = state.rescuer(own_id, state.services().get(&service)?) {
-                return Some(rescuer);
-            }
-            // The broken record of a forgotten service moves no leadership.
-            checks.zones.get(&zone)?.as_ref()?;
-            // A leader that cannot write DNS is of no use, so a node without the tables is still better.
-            let with_tables = state.handover_target(own_id, &checks.clone().all(), &zone);
-            with_tables.or_else(|| state.handover_target(own_id, &checks.zones, &zone))
+    /// Hands over if another node can write one of the records. Outside an outage, no other service may lose by it.
+    ///
+    /// A record that no node can write must not hide one that another node can.
+    pub(super) async fn hand_over_for_records(self: Arc<Self>, records: Vec<Unwritable>) {
+        let (own_id, checks) = (self.raft.id(), self.write_checks());
+        let choose = |state: &State| {
+            let rescue =
+                |it: &Unwritable| state.rescuer(own_id, state.services().get(&it.service)?);
+            let relieve = |it: &Unwritable| {
+                // The broken record of a forgotten service moves no leadership.
+                let zone = it.record.zone_place();
+                checks.zones.get(&zone)?.as_ref()?;
+                // A leader that cannot write DNS is of no use, so a node without the tables is still better.
+                let with_tables = state.handover_target(own_id, &checks.clone().all(), &zone);
+                with_tables.or_else(|| state.handover_target(own_id, &checks.zones, &zone))
+            };
+            let rescued = records
+                .iter()
+                .find_map(|it| Some((rescue(it)?, it.clone())));
+            rescued.or_else(|| {
+                records
+                    .iter()
+                    .find_map(|it| Some((relieve(it)?, it.clone())))
+            })
         };
-        let Some(to) = self.raft.with_state(target) else {
+        let Some((to, Unwritable { record, error, .. })) = self.raft.with_state(choose) else {
             return;
         };
         // The other node's last check may be a minute old. The provider may have failed for all nodes since then.

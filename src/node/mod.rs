@@ -261,12 +261,12 @@ pub async fn run_with(
     let aws = aws::Access::new(config.dynamodb.aws.clone());
     let dynamodb = DynamoDb::new(aws.clone());
     let tables = deps.tables.unwrap_or_else(|| Arc::new(dynamodb.clone()));
+    let probe_client = probe::Client::new(config.probes.clone(), probe::public_roots(), dynamodb);
+    probe_client.set_access(config.probe_access.clone());
     let options = probe::Options {
         node: config.node.id,
         controls: controls(&config, peers_control_works),
-        networks: config.probes.clone(),
-        roots: probe::public_roots(),
-        dynamodb: dynamodb.clone(),
+        client: probe_client.clone(),
     };
     let prober = {
         let _there = deps.probes.enter();
@@ -289,7 +289,7 @@ pub async fn run_with(
             cluster: config.node.cluster.clone(),
             providers: read_only(&deps.providers),
             nameservers: deps.nameservers.clone(),
-            prober: probe::Client::new(config.probes.clone(), probe::public_roots(), dynamodb),
+            prober: probe_client.clone(),
             tables: tables.clone(),
             channels: channels.clone(),
         },
@@ -332,6 +332,7 @@ pub async fn run_with(
     tasks.spawn(reload::replace_secrets(
         deps.reloads.clone(),
         aws,
+        probe_client,
         channels.clone(),
     ));
     tasks.spawn(node.clone().log_membership_outcomes());

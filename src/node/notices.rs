@@ -49,7 +49,11 @@ fn notice_delay(state: &State, topic: &Topic) -> Duration {
         | Topic::Switch { .. }
         | Topic::Frozen(_)
         | Topic::Certificate(_) => 0,
-        Topic::Stuck(_) | Topic::Blocked(_) | Topic::Drift(_) => 10,
+        Topic::Stuck(_)
+        | Topic::Blocked(_)
+        | Topic::Drift(_)
+        | Topic::Degraded { .. }
+        | Topic::Warning { .. } => 10,
         Topic::Node(_) | Topic::Rollout(_) => 30,
         Topic::NotProtected(name) if is_lasting(name) => 30,
         // A new service has to be probed first.

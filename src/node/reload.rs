@@ -2,7 +2,7 @@
 //!
 //! | secret | who takes it |
 //! |---|---|
-//! | providers, `[dynamodb]`, channels | this file |
+//! | providers, `[dynamodb]`, probes, channels | this file |
 //! | the HTTP port's tokens, password and certificate | `http_port.rs` |
 //! | the node's certificate | `certificates.rs` |
 
@@ -16,6 +16,7 @@ use tracing::{error, info, warn};
 use crate::aws;
 use crate::config::{self, Config};
 use crate::notify::Channel;
+use crate::probe;
 use crate::providers::Providers;
 
 /// The configuration as it was read at the last SIGHUP.
@@ -71,15 +72,17 @@ fn replace_providers(providers: &Providers, config: &Config) {
     }
 }
 
-/// Gives the tables and the channels the secrets of each reload.
+/// Gives the tables, the probes and the channels the secrets of each reload.
 pub(super) async fn replace_secrets(
     mut reloads: Reloads,
     tables: aws::Access,
+    probes: Arc<probe::Client>,
     channels: Arc<Vec<Channel>>,
 ) {
     loop {
         let config = next_reload(&mut reloads).await;
         tables.replace_credentials(config.dynamodb.aws.clone());
+        probes.set_access(config.probe_access.clone());
 
         let is_same =
             |old: &Channel, new: &Channel| old.name == new.name && old.kind() == new.kind();
@@ -99,6 +102,6 @@ pub(super) async fn replace_secrets(
         {
             warn!(channel = new.name, "a channel was added: restart the node");
         }
-        info!("tables, channels and the HTTP port use the secrets that were read again");
+        info!("probes, tables, channels and the HTTP port use the secrets that were read again");
     }
 }

@@ -1,11 +1,12 @@
 //! The answer of an endpoint and the reasons for which a probe fails, for every kind of probe.
 
 use std::io;
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crate::core::clip;
+use crate::core::{WarningKind, Warnings, clip};
 
 /// The longest part of a body or TCP answer that is read, in bytes.
 pub const BODY_LIMIT: usize = 64 * 1024;
@@ -46,20 +47,22 @@ pub(super) enum Failure {
     Timeout { limit: Duration, stage: Stage },
     #[error("the name does not resolve: {0}")]
     Resolve(String),
-    #[error("cannot connect: {}", io_text(.0))]
-    Connect(io::Error),
+    #[error("cannot connect: {}", io_text(.1))]
+    Connect(IpAddr, io::Error),
+    #[error("the proxy cannot reach it: status {0}")]
+    BeyondProxy(u16),
     #[error("TLS: {0}")]
     Tls(String),
     #[error("the certificate expired {} ago", days(*.0))]
     Expired(Duration),
-    #[error("the certificate expires in {}, at least {} wanted", days(*left), days(*wanted))]
-    Expiring { left: Duration, wanted: Duration },
     #[error("the connection broke: {}", io_text(.0))]
     Broken(io::Error),
     #[error("not HTTP: {0}")]
     NotHttp(String),
     #[error("status {got}, expected {wanted}")]
     Status { got: u16, wanted: String },
+    #[error("{0}, after a redirect, which no secret follows")]
+    WithoutSecrets(Box<Self>),
     #[error("redirects to {0}, which is not followed")]
     RedirectAway(String),
     #[error("redirects more than {0} times")]
@@ -70,14 +73,22 @@ pub(super) enum Failure {
     Header(String),
     #[error("the body does not contain the expected text{}", if *.is_cut { " in its first 64 KiB" } else { "" })]
     Body { is_cut: bool },
-    #[error("the body is longer than 64 KiB, the limit for JSON")]
-    JsonTooLong,
-    #[error("the body is not JSON")]
-    NotJson,
+    #[error("the body is longer than 64 KiB{}, the limit for JSON", if *.was_compressed { " when unpacked" } else { "" })]
+    JsonTooLong { was_compressed: bool },
+    #[error("the body is not JSON: {0}")]
+    NotJson(String),
+    #[error("the JSON is nested deeper than {0} levels")]
+    JsonTooDeep(usize),
+    #[error("the body's {0} data is damaged or ends early")]
+    Damaged(&'static str),
+    #[error("the body is compressed with {0}, and probes read only gzip and deflate")]
+    Encoding(&'static str),
     #[error("JSON: there is no value at {0}")]
     JsonMissing(String),
     #[error("JSON: {pointer} is not {wanted}")]
     Json { pointer: String, wanted: String },
+    #[error("JSON: {pointer} is {comparison}")]
+    JsonLimit { pointer: String, comparison: String },
     #[error("answers for region {0} (wrong backend)")]
     WrongRegion(String),
     #[error("the answer ({} bytes) does not contain the expected text", .0)]
@@ -99,8 +110,9 @@ pub(super) enum Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Stage {
-    Resolving,
     Connecting,
+    ReachingProxy,
+    Tunnelling,
     Securing,
     Waiting,
     Reading,
@@ -109,7 +121,8 @@ pub(super) enum Stage {
 impl Stage {
     fn description(self) -> &'static str {
         match self {
-            Self::Resolving => "resolving the name",
+            Self::ReachingProxy => "connecting to the proxy",
+            Self::Tunnelling => "connecting through the proxy",
             Self::Connecting => "connecting",
             Self::Securing => "in the TLS handshake",
             Self::Waiting => "waiting for an answer",
@@ -118,7 +131,7 @@ impl Stage {
     }
 }
 
-/// The stage that a probe has reached, and what it has received. It outlives a probe that its deadline cancels.
+/// How far a probe has come, and what it has noticed on the way. It outlives a probe that its deadline cancels.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Progress(Arc<Counters>);
 
@@ -126,11 +139,41 @@ pub(super) struct Progress(Arc<Counters>);
 struct Counters {
     stage: AtomicU8,
     received: AtomicUsize,
+    address: OnceLock<IpAddr>,
+    warnings: Mutex<Warnings>,
 }
 
 impl Progress {
     pub fn enter(&self, stage: Stage) {
         self.0.stage.store(stage as u8, Ordering::Relaxed);
+    }
+
+    /// Notes the address that has accepted.
+    pub fn reach(&self, address: IpAddr) {
+        self.0.address.get_or_init(|| address);
+    }
+
+    pub fn address(&self) -> Option<IpAddr> {
+        self.0.address.get().copied()
+    }
+
+    pub fn warn(&self, kind: WarningKind, text: String) {
+        let mut warnings = self
+            .0
+            .warnings
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        warnings.insert(kind, text);
+    }
+
+    pub fn take_warnings(&self) -> Warnings {
+        std::mem::take(
+            &mut self
+                .0
+                .warnings
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
     }
 
     /// Counts what was received, in bytes, or as many bytes as cost the same to read.
@@ -145,8 +188,9 @@ impl Progress {
 
     pub fn stage(&self) -> Stage {
         let stages = [
-            Stage::Resolving,
             Stage::Connecting,
+            Stage::ReachingProxy,
+            Stage::Tunnelling,
             Stage::Securing,
             Stage::Waiting,
             Stage::Reading,
@@ -163,7 +207,7 @@ fn io_text(error: &io::Error) -> String {
     }
 }
 
-fn days(span: Duration) -> String {
+pub(super) fn days(span: Duration) -> String {
     let hours = span.as_secs() / 3600;
     if hours >= 48 {
         format!("{} days", hours / 24)

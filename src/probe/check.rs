@@ -1,107 +1,182 @@
-//! One probe of one endpoint: the deadline around it, and the choice of its kind.
+//! One probe of one endpoint: the deadline around it, the choice of its kind, and whose fault a failure is.
 //!
 //! Nothing here counts, retries or remembers.
 
 use std::{panic::AssertUnwindSafe, time::Duration};
 
 use futures::FutureExt;
-use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
-use super::answer::{Answer, Failure, Progress};
+use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
 use super::http::ParseJson;
+use super::own_trouble::missing_route;
+use super::route::{self, Route};
 use super::{dns, dynamodb, grpc, http, tcp};
-use crate::core::{Check, HttpCheck, Observation, Probe, RegionName};
+use crate::core::{
+    Check, Family, HttpCheck, Observation, Probe, RegionName, WarningKind, human_duration,
+};
 
-/// A failure this long after its deadline shows that this process was paused or starved. It says nothing about the endpoint.
+/// An answer this long after its deadline shows that this process was paused or starved. It says nothing about the endpoint.
 const PAUSED: Duration = Duration::from_millis(500);
 
-/// Probes an endpoint once, within `probe.timeout`. The answer must not name one of the service's `other_regions`.
+/// Probes an endpoint once, within `probe.timeout` after the lookup of its name. The answer must not name one of the service's
+/// `other_regions`.
 ///
-/// Returns the reason if the probe does not count, because this node is at fault: the process was paused, the code that reads
-/// answers panicked, or the node may not ask.
+/// Returns the reason if the probe does not count, because this node is at fault.
 pub async fn probe_once(
     client: &Client,
     probe: &Probe,
     other_regions: &[RegionName],
 ) -> Result<Observation, String> {
-    if let Check::Dynamodb(check) = &*probe.check {
-        Box::pin(dynamodb::sign_in(client, check)).await?;
-    }
-    let deadline = Instant::now() + probe.timeout;
     let progress = Progress::default();
-    let check = async {
-        match &*probe.check {
-            Check::Http(check) => {
-                http::check(
-                    client,
-                    check,
-                    other_regions,
-                    ParseJson::IfIndicated,
-                    &progress,
-                )
-                .await
+    let asked = ask(
+        client,
+        probe,
+        other_regions,
+        ParseJson::IfIndicated,
+        &progress,
+    )
+    .await;
+    let mut observation = match asked {
+        Ok((answer, took)) => observe(answer, took, probe),
+        Err(Failure::NodeAtFault(why)) => return Err(why),
+        Err(failure) => {
+            if let Failure::Connect(address, _) = &failure {
+                progress.reach(*address);
             }
-            Check::Tcp(check) => tcp::check(client, check, &progress).await,
-            Check::Dns(check) => dns::check(client, check, &progress).await,
-            // Boxed, or every probe would need as much memory as these.
-            Check::Grpc(check) => Box::pin(grpc::check(client, check, &progress)).await,
-            Check::Dynamodb(check) => Box::pin(dynamodb::check(client, check, &progress)).await,
+            Observation::fail(&failure.to_string())
         }
     };
-    let Ok(answer) = AssertUnwindSafe(timeout_at(deadline, check))
-        .catch_unwind()
-        .await
-    else {
-        return Err("the code that reads answers panicked".to_owned());
-    };
-    let answer = answer.unwrap_or_else(|_| {
-        Err(Failure::Timeout {
-            limit: probe.timeout,
-            stage: progress.stage(),
-        })
-    });
-    let (failure, dependencies) = match answer {
-        Ok(answer) => (answer.mismatch, answer.dependencies),
-        Err(Failure::NodeAtFault(why)) => return Err(why),
-        Err(failure) => (Some(failure), Vec::new()),
-    };
-    if failure.is_some() && Instant::now() > deadline + PAUSED {
-        return Err("this process was paused".to_owned());
-    }
-    let observation = failure.map_or_else(Observation::pass, |failure| {
-        Observation::fail(&failure.to_string())
-    });
-    Ok(observation.with_dependencies(dependencies.iter().map(String::as_str)))
+    observation.address = progress.address();
+    observation.warnings = progress.take_warnings();
+    Ok(observation)
 }
 
-/// Reads a JSON document as a probe would.
+fn observe(answer: Answer, took: Duration, probe: &Probe) -> Observation {
+    let observation = match (answer.mismatch, probe.max_latency) {
+        (Some(failure), _) => Observation::fail(&failure.to_string()),
+        (None, Some(limit)) if took > limit => Observation {
+            is_slow: true,
+            reason: format!(
+                "slow: {}, at most {} wanted",
+                human_duration(took),
+                human_duration(limit)
+            ),
+            ..Observation::pass()
+        },
+        (None, _) => Observation::pass(),
+    };
+    observation.with_dependencies(answer.dependencies.iter().map(String::as_str))
+}
+
+/// Reads a number from a JSON answer, as a probe with limits would.
 ///
 /// # Errors
 /// Why there is none, in words.
-pub async fn read_json(
+pub async fn read_number(
     client: &Client,
-    check: &HttpCheck,
+    check: HttpCheck,
+    pointer: &str,
     within: Duration,
-) -> Result<Value, String> {
-    let progress = Progress::default();
-    let answer = timeout_at(
-        Instant::now() + within,
-        http::check(client, check, &[], ParseJson::Always, &progress),
-    )
-    .await;
-    let answer = answer.unwrap_or_else(|_| {
-        Err(Failure::Timeout {
-            limit: within,
-            stage: progress.stage(),
-        })
-    });
-    match answer.map_err(|failure| failure.to_string())? {
-        Answer {
-            mismatch: Some(failure),
-            ..
-        } => Err(failure.to_string()),
-        answer => answer.json.ok_or_else(|| Failure::NotJson.to_string()),
+) -> Result<f64, String> {
+    let probe = Probe::new(within * 2, within, Check::Http(check));
+    let number = match ask(client, &probe, &[], ParseJson::Always, &Progress::default()).await {
+        Ok((
+            Answer {
+                mismatch: Some(failure),
+                ..
+            },
+            _,
+        ))
+        | Err(failure) => Err(failure),
+        Ok((answer, _)) => http::number_at(&answer.json.unwrap_or_default(), pointer),
+    };
+    number.map_err(|failure| failure.to_string())
+}
+
+/// The answer, and how long it took.
+async fn ask(
+    client: &Client,
+    probe: &Probe,
+    other_regions: &[RegionName],
+    parse: ParseJson,
+    progress: &Progress,
+) -> Result<(Answer, Duration), Failure> {
+    if let Check::Dynamodb(check) = &*probe.check {
+        Box::pin(dynamodb::sign_in(client, check))
+            .await
+            .map_err(Failure::NodeAtFault)?;
+    }
+    let route = route::prepare(client, probe, progress).await?;
+
+    let began = Instant::now();
+    let check = async {
+        match &*probe.check {
+            Check::Http(check) => http::check(&route, check, other_regions, parse, progress).await,
+            Check::Tcp(check) => tcp::check(&route, check, progress).await,
+            Check::Dns(check) => dns::check(&route, check, progress).await,
+            // Boxed, or every probe would need as much memory as these.
+            Check::Grpc(check) => Box::pin(grpc::check(&route, check, progress)).await,
+            Check::Dynamodb(check) => Box::pin(dynamodb::check(client, check, progress)).await,
+        }
+    };
+    let ended = AssertUnwindSafe(timeout_at(began + probe.timeout, check))
+        .catch_unwind()
+        .await;
+    let ended = ended
+        .map_err(|_| Failure::NodeAtFault("the code that reads answers panicked".to_owned()))?;
+    let took = began.elapsed();
+    let answer = ended.unwrap_or_else(|_| Err(timeout(&route, probe.timeout, progress)));
+
+    let is_good =
+        answer.as_ref().is_ok_and(|it| it.mismatch.is_none()) && probe.max_latency.is_none();
+    if !is_good && took > probe.timeout + PAUSED {
+        return Err(Failure::NodeAtFault("this process was paused".to_owned()));
+    }
+    if answer.is_err()
+        && matches!(*probe.check, Check::Dynamodb(_))
+        && let Some(why) = Box::pin(dynamodb::own_trouble(client)).await
+    {
+        return Err(Failure::NodeAtFault(why));
+    }
+    warn_of_untested_family(&route, progress);
+    Ok((answer?, took))
+}
+
+fn timeout(route: &Route, limit: Duration, progress: &Progress) -> Failure {
+    let stage = progress.stage();
+    if let (Stage::ReachingProxy, Some(proxy)) = (stage, &route.proxy) {
+        return proxy.trouble("it accepts no connection");
+    }
+    if route.proxy.is_none() && !route.addresses.is_empty() && stage == Stage::Connecting {
+        match route
+            .addresses
+            .iter()
+            .find(|it| missing_route(**it).is_none())
+        {
+            Some(address) => progress.reach(address.ip()),
+            None => {
+                return Failure::NodeAtFault(missing_route(route.addresses[0]).unwrap_or_default());
+            }
+        }
+    }
+    Failure::Timeout { limit, stage }
+}
+
+fn warn_of_untested_family(route: &Route, progress: &Progress) {
+    if route.has_both_families
+        && let Some(address) = progress.address()
+    {
+        let untested = if address.is_ipv4() {
+            Family::V6
+        } else {
+            Family::V4
+        };
+        let text = format!(
+            "the name's {} addresses are not tested: write two probes, with family = \"ipv4\" and \"ipv6\"",
+            untested.record_type()
+        );
+        progress.warn(WarningKind::Addresses, text);
     }
 }

@@ -1,27 +1,72 @@
 //! The client that all probes of a node share.
 
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::RootCertStore;
 
-use super::{connect::Resolver, tls::TlsClients};
-use crate::{aws::dynamodb::DynamoDb, config::networks::Networks};
+use super::resolver::Resolver;
+use super::tls::TlsClients;
+use crate::aws::dynamodb::DynamoDb;
+use crate::config::networks::Networks;
+use crate::config::probe_access::ProbeAccess;
+use crate::core::Probe;
 
-/// The resolver, the TLS configurations and the `DynamoDB` client of all probes.
+/// The resolver, the credentials and the `DynamoDB` client of all probes.
 #[derive(Debug)]
 pub struct Client {
-    pub(super) resolver: Resolver,
-    pub(super) tls: TlsClients,
+    pub(super) networks: Networks,
+    pub(super) resolver: Arc<Resolver>,
     pub(super) dynamodb: DynamoDb,
+    roots: Arc<RootCertStore>,
+    keys: RwLock<Arc<Keys>>,
+}
+
+/// What a reload replaces.
+#[derive(Debug)]
+pub(super) struct Keys {
+    pub access: ProbeAccess,
+    pub tls: TlsClients,
 }
 
 impl Client {
-    /// A client that reaches these networks, trusts these authorities, and probes tables through `dynamodb`.
+    /// A client that reaches these networks, trusts these authorities unless a probe names others, and probes tables through `dynamodb`.
     pub fn new(networks: Networks, roots: RootCertStore, dynamodb: DynamoDb) -> Arc<Self> {
+        let roots = Arc::new(roots);
+        let keys = Keys {
+            access: ProbeAccess::default(),
+            tls: TlsClients::new(Arc::clone(&roots)),
+        };
         Arc::new(Self {
-            resolver: Resolver::new(networks),
-            tls: TlsClients::new(roots),
+            networks,
+            resolver: Resolver::new(),
             dynamodb,
+            roots,
+            keys: RwLock::new(Arc::new(keys)),
         })
+    }
+
+    /// Replaces the secrets, authorities, client certificates and proxies. The system's store is read again too.
+    pub fn set_access(&self, access: ProbeAccess) {
+        let tls = TlsClients::new(Arc::clone(&self.roots));
+        *self.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Keys { access, tls });
+    }
+
+    /// The names of these probes show whether the resolver works.
+    pub fn set_controls<'a>(&self, controls: impl Iterator<Item = &'a Probe>) {
+        // A proxy may resolve a name that this node cannot.
+        let direct = controls.filter(|it| {
+            it.check
+                .access()
+                .is_none_or(|access| access.proxy.is_none())
+        });
+        let hosts = direct.filter_map(|control| Some(control.check.target()?.host.clone()));
+        self.resolver
+            .witnesses
+            .name(hosts.filter(|host| host.parse::<IpAddr>().is_err()));
+    }
+
+    pub(super) fn keys(&self) -> Arc<Keys> {
+        Arc::clone(&self.keys.read().unwrap_or_else(PoisonError::into_inner))
     }
 }

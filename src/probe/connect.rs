@@ -1,193 +1,121 @@
-//! Resolves a target and connects to the first address that accepts.
-//!
-//! Every probe passes [`Resolver::resolve`], which refuses addresses that probes may not reach. Probes connect to exactly the
-//! addresses that it returns, so a name cannot point elsewhere after the check.
+//! Connects along a route: to the first address that accepts or through a proxy, and then through TLS.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, Shared};
+use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::answer::{Failure, Progress, Stage};
-use crate::config::networks::Networks;
-use crate::core::Target;
+use super::route::Route;
+use super::{own_trouble, tls};
+use crate::core::{Target, Tls};
 use crate::runtime::{self, Connection};
 
 /// How long an attempt runs alone before the next address is tried in parallel (RFC 8305 §5, "Connection Attempt Delay").
 const HEAD_START: Duration = Duration::from_millis(250);
-/// How long addresses are cached. Short, because a probe must reach what users reach now.
-const CACHED: Duration = Duration::from_secs(5);
-/// How many names are resolved at once. The system's resolver blocks a thread without a time limit.
-const LOOKUPS: usize = 32;
-/// How many names are cached before old ones are removed.
-const NAMES: usize = 4096;
-/// How many addresses of one name are tried.
-const ADDRESSES: usize = 16;
 /// Each read counts as at least this many bytes, because many small reads cost as much as a few large ones.
 const READ_COST: usize = 512;
 
-/// The system's resolver with a short cache. Many endpoints under one name cost one lookup, and a name that hangs one
-/// thread.
-#[derive(Debug)]
-pub struct Resolver {
-    networks: Networks,
-    names: Mutex<HashMap<String, Lookup>>,
-    threads: Arc<Semaphore>,
-}
-
-#[derive(Debug, Clone)]
-struct Lookup {
-    since: Instant,
-    result: Shared<BoxFuture<'static, Result<Vec<IpAddr>, String>>>,
-}
-
-impl Lookup {
-    /// Whether it is still running or recent. A failure is never reused: one bad moment of the resolver must not count as
-    /// several observations.
-    fn is_fresh(&self, now: Instant) -> bool {
-        match self.result.peek() {
-            None => true,
-            Some(Ok(_)) => now.duration_since(self.since) < CACHED,
-            Some(Err(_)) => false,
-        }
-    }
-}
-
-impl Resolver {
-    /// A resolver whose answers lie in these networks.
-    pub(super) fn new(networks: Networks) -> Self {
-        Self {
-            networks,
-            names: Mutex::default(),
-            threads: Arc::new(Semaphore::new(LOOKUPS)),
-        }
-    }
-
-    /// The addresses of a target that probes may reach, in the system's order of preference; at least one.
-    pub(super) async fn resolve(&self, target: &Target) -> Result<Vec<SocketAddr>, Failure> {
-        let addresses: &[IpAddr] = match target.host.parse() {
-            Ok(address) => &[address],
-            Err(_) => &self
-                .look_up(&target.host)
-                .result
-                .await
-                .map_err(Failure::Resolve)?,
-        };
-        // A lookup without addresses has failed, so there is a refusal if none is allowed.
-        let (mut allowed, mut refusal) = (Vec::new(), String::new());
-        for &address in addresses {
-            match self.networks.check(address) {
-                Ok(()) => allowed.push(SocketAddr::new(address, target.port)),
-                Err(why) => refusal = why,
-            }
-        }
-        if allowed.is_empty() {
-            Err(Failure::NodeAtFault(refusal))
-        } else {
-            Ok(allowed)
-        }
-    }
-
-    /// The running or recent lookup of this name, or a new one.
-    fn look_up(&self, host: &str) -> Lookup {
-        let now = Instant::now();
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-        if names.len() >= NAMES {
-            names.retain(|_, lookup| lookup.is_fresh(now));
-        }
-        if let Some(lookup) = names.get(host).filter(|lookup| lookup.is_fresh(now)) {
-            return lookup.clone();
-        }
-        // A separate task, so that the next probe can use the result even if this one times out.
-        let task = tokio::spawn(resolve_by_system(
-            Arc::clone(&self.threads),
-            host.to_owned(),
-        ));
-        let result =
-            task.map(|done| done.unwrap_or_else(|_| Err("the resolver failed".to_owned())));
-        let lookup = Lookup {
-            since: now,
-            result: result.boxed().shared(),
-        };
-        names.insert(host.to_owned(), lookup.clone());
-        lookup
-    }
-}
-
-async fn resolve_by_system(threads: Arc<Semaphore>, host: String) -> Result<Vec<IpAddr>, String> {
-    let permit = threads
-        .acquire_owned()
-        .await
-        .map_err(|error| error.to_string())?;
-    let lookup = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let found = (host.as_str(), 0)
-            .to_socket_addrs()
-            .map_err(|_| "not found".to_owned())?;
-        let mut addresses: Vec<IpAddr> = Vec::new();
-        for address in found.map(|found| found.ip()).take(ADDRESSES) {
-            if !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        }
-        if addresses.is_empty() {
-            Err("it has no address".to_owned())
-        } else {
-            Ok(addresses)
-        }
-    });
-    lookup
-        .await
-        .unwrap_or_else(|_| Err("the resolver failed".to_owned()))
-}
-
-/// Connects to the first address that accepts. The next address is tried after [`HEAD_START`], or at once after a refusal
-/// (RFC 8305, simplified). The connection is a [`Bounded`] one.
+/// A [`Bounded`] connection to the target.
 pub(super) async fn connect(
-    resolver: &Resolver,
+    route: &Route,
+    target: &Target,
+    tls: Option<&Tls>,
+    progress: &Progress,
+) -> Result<Connection, Failure> {
+    let stream = if route.proxy.is_some() {
+        Box::pin(tunnel(route, target, progress)).await?
+    } else {
+        progress.enter(Stage::Connecting);
+        let (stream, address) = connect_first(&route.addresses).await?;
+        progress.reach(address.ip());
+        stream
+    };
+    let stream = bounded(stream, progress);
+    match tls.zip(route.tls.clone()) {
+        // Boxed, or every probe would need as much memory as a handshake.
+        Some((tls, config)) => Box::pin(tls::secure(stream, config, tls, progress)).await,
+        None if tls.is_some() => Err(Failure::Unsendable("the route has no TLS".to_owned())),
+        None => Ok(stream),
+    }
+}
+
+/// Tries one address after the other, as long as the proxy says that it cannot reach them.
+async fn tunnel(
+    route: &Route,
     target: &Target,
     progress: &Progress,
 ) -> Result<Connection, Failure> {
-    progress.enter(Stage::Resolving);
-    let addresses = resolver.resolve(target).await?;
-    progress.enter(Stage::Connecting);
-    let stream = connect_first(addresses).await.map_err(Failure::Connect)?;
-    Ok(Box::new(Bounded {
-        stream,
-        progress: progress.clone(),
-    }))
+    let Some(proxy) = &route.proxy else {
+        return Err(Failure::Unsendable("the route has no proxy".to_owned()));
+    };
+    let Some((last, others)) = route.addresses.split_last() else {
+        return proxy.tunnel(&target.to_string(), progress).await;
+    };
+    for address in others {
+        match proxy.tunnel(&address.to_string(), progress).await {
+            Err(Failure::BeyondProxy(_)) => {}
+            other => return other.inspect(|_| progress.reach(address.ip())),
+        }
+    }
+    let stream = proxy.tunnel(&last.to_string(), progress).await?;
+    progress.reach(last.ip());
+    Ok(stream)
 }
 
-async fn connect_first(addresses: Vec<SocketAddr>) -> io::Result<Connection> {
-    if let [only] = addresses[..] {
-        return runtime::connect(only).await;
+/// The next address is tried after [`HEAD_START`], or at once after a refusal (RFC 8305, simplified). The node is at fault only if
+/// it is for every address: one without IPv6 must still see a region die.
+pub(super) async fn connect_first(
+    addresses: &[SocketAddr],
+) -> Result<(Connection, SocketAddr), Failure> {
+    if let [only] = addresses {
+        return attempt(*only).await;
     }
-    let mut addresses = addresses.into_iter();
+    let mut addresses = addresses.iter().copied();
     let mut attempts = FuturesUnordered::new();
-    let mut refusal = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    let mut failure = Failure::NodeAtFault("there is no address".to_owned());
     loop {
         let next = addresses.next();
         let may_have_more = next.is_some();
-        attempts.extend(next.map(runtime::connect));
+        attempts.extend(next.map(attempt));
         tokio::select! {
-            Some(attempt) = attempts.next() => match attempt {
-                Ok(stream) => return Ok(stream),
-                Err(error) => refusal = error,
+            Some(ended) = attempts.next() => match ended {
+                Ok(connected) => return Ok(connected),
+                Err(new) if matches!(failure, Failure::NodeAtFault(_)) => failure = new,
+                Err(_) => {}
             },
             () = sleep(HEAD_START), if may_have_more => {}
-            else => return Err(refusal),
+            else => return Err(failure),
         }
     }
+}
+
+async fn attempt(address: SocketAddr) -> Result<(Connection, SocketAddr), Failure> {
+    match runtime::connect(address).await {
+        Ok(stream) => Ok((stream, address)),
+        Err(error) => Err(refusal(address, error)),
+    }
+}
+
+/// The failure for an error while connecting.
+pub(super) fn refusal(address: SocketAddr, error: io::Error) -> Failure {
+    match own_trouble::of_attempt(address, &error) {
+        Some(why) => Failure::NodeAtFault(why),
+        None => Failure::Connect(address.ip(), error),
+    }
+}
+
+pub(super) fn bounded(stream: Connection, progress: &Progress) -> Connection {
+    Box::new(Bounded {
+        stream,
+        progress: progress.clone(),
+    })
 }
 
 /// A connection that breaks once the probe has received too much, so that an endpoint that sends without end costs little.
@@ -269,9 +197,8 @@ mod tests {
             vec![silent, open],
             vec![silent, vacant, silent, open],
         ] {
-            let connected =
-                timeout(Duration::from_secs(10), connect_first(addresses.clone())).await;
-            let mut stream = connected
+            let connected = timeout(Duration::from_secs(10), connect_first(&addresses)).await;
+            let (mut stream, _) = connected
                 .unwrap_or_else(|_| panic!("no connection: {addresses:?}"))
                 .unwrap();
             let (accepted, _) = timeout(Duration::from_secs(10), listener.accept())
@@ -281,8 +208,8 @@ mod tests {
             stream.shutdown().await.unwrap();
             drop(accepted);
         }
-        let refused = connect_first(vec![vacant, vacant]).await.err().unwrap();
-        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
-        assert!(connect_first(vec![]).await.is_err());
+        let refused = connect_first(&[vacant, vacant]).await.err().unwrap();
+        assert_eq!(refused.to_string(), "cannot connect: connection refused");
+        assert!(connect_first(&[]).await.is_err());
     }
 }

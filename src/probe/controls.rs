@@ -41,6 +41,13 @@ pub enum Control {
 }
 
 impl Control {
+    pub(super) fn probe(&self) -> Option<&Probe> {
+        match self {
+            Self::Probe { probe, .. } => Some(probe),
+            Self::External { .. } => None,
+        }
+    }
+
     fn name(&self) -> &str {
         match self {
             Self::Probe { name, .. } | Self::External { name, .. } => name,

@@ -9,7 +9,8 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::answer::{Answer, Failure, Progress, Stage, quote};
-use super::client::Client;
+use super::connect::refusal;
+use super::route::Route;
 use crate::core::{DnsCheck, RecordType, RecordValue};
 
 /// How long to wait before a query over UDP is repeated, so that one lost packet does not count as an outage.
@@ -21,15 +22,16 @@ const VALUES: usize = 64;
 
 /// Passes on NOERROR with exactly the configured values, or with any value if none are configured.
 pub(super) async fn check(
-    client: &Client,
+    route: &Route,
     check: &DnsCheck,
     progress: &Progress,
 ) -> Result<Answer, Failure> {
-    progress.enter(Stage::Resolving);
-    let servers = client.resolver.resolve(&check.target).await?;
-    let server = *servers
+    // The system puts an address without a route last.
+    let server = *route
+        .addresses
         .first()
         .ok_or_else(|| Failure::Resolve("it has no address".to_owned()))?;
+    progress.reach(server.ip());
     let query = query(check)?;
     progress.enter(Stage::Waiting);
     let mut answer = ask_udp(server, &query).await?;
@@ -126,15 +128,20 @@ pub(super) fn matching_answer(query: &Message, bytes: &[u8]) -> Option<Message> 
     matches.then_some(message)
 }
 
-async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure> {
+pub(super) async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure> {
     let any = if server.is_ipv4() {
         "0.0.0.0:0"
     } else {
         "[::]:0"
     };
-    let socket = UdpSocket::bind(any).await.map_err(Failure::Connect)?;
+    let socket = UdpSocket::bind(any)
+        .await
+        .map_err(|error| refusal(server, error))?;
     // On a connected socket the kernel drops datagrams of other senders, and reports a closed port.
-    socket.connect(server).await.map_err(Failure::Connect)?;
+    socket
+        .connect(server)
+        .await
+        .map_err(|error| refusal(server, error))?;
     let bytes = encode(query)?;
     // On the heap, or a probe of any kind would need as much memory.
     let mut buffer = vec![0; 4096];
@@ -160,7 +167,9 @@ async fn ask_udp(server: SocketAddr, query: &Message) -> Result<Message, Failure
 
 /// Sends and receives two bytes of length and the message (RFC 1035 §4.2.2), so an answer has 64 KiB at most.
 async fn ask_tcp(server: SocketAddr, query: &Message) -> Result<Message, Failure> {
-    let mut stream = TcpStream::connect(server).await.map_err(Failure::Connect)?;
+    let mut stream = TcpStream::connect(server)
+        .await
+        .map_err(|error| refusal(server, error))?;
     let bytes = encode(query)?;
     let length =
         u16::try_from(bytes.len()).map_err(|error| Failure::Unsendable(error.to_string()))?;

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
+use super::own_trouble::missing_descriptors;
 use crate::aws::dynamodb::{KeyValue, Tables};
 use crate::core::{DynamodbCheck, Scalar};
 
@@ -21,6 +22,15 @@ pub(super) async fn sign_in(client: &Client, check: &DynamodbCheck) -> Result<()
         Ok(signed_in) => signed_in.map_err(|fault| fault.to_string()),
         Err(_) => Err("the credentials for AWS are still being loaded".to_owned()),
     }
+}
+
+/// Why this node is at fault for a probe without an answer, if it is. AWS's client resolves and connects by itself.
+pub(super) async fn own_trouble(client: &Client) -> Option<String> {
+    if let Some(why) = missing_descriptors() {
+        return Some(why);
+    }
+    let proof = client.resolver.witnesses.failing_control().await?;
+    Some(format!("this node's resolver fails: {proof}"))
 }
 
 /// Passes when the table answers.

@@ -4,43 +4,38 @@
 
 use std::sync::Mutex;
 
-use http::Uri;
+use http::{HeaderMap, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_util::either::Either;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Endpoint;
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
 };
 
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
-use super::client::Client;
 use super::connect::connect;
-use super::tls::Alpn;
+use super::route::Route;
 use crate::core::GrpcCheck;
 
 /// Passes if the service is SERVING.
 pub(super) async fn check(
-    client: &Client,
+    route: &Route,
     check: &GrpcCheck,
     progress: &Progress,
 ) -> Result<Answer, Failure> {
-    let stream = connect(&client.resolver, &check.target, progress).await?;
-    let stream = match &check.tls {
-        None => Either::Left(stream),
-        Some(tls) => Either::Right(
-            client
-                .tls
-                .secure(stream, tls, Alpn::Http2, progress)
-                .await?,
-        ),
-    };
+    let headers = route.headers(&check.access, true)?;
+    let stream = connect(route, &check.target, check.tls.as_ref(), progress).await?;
     progress.enter(Stage::Waiting);
-    ask(stream, check).await
+    ask(stream, check, headers).await
 }
 
 /// Asks over an open connection.
-pub(super) async fn ask<S>(stream: S, check: &GrpcCheck) -> Result<Answer, Failure>
+pub(super) async fn ask<S>(
+    stream: S,
+    check: &GrpcCheck,
+    headers: HeaderMap,
+) -> Result<Answer, Failure>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -58,11 +53,11 @@ where
     let channel =
         channel.map_err(|_| Failure::Grpc("the server does not speak HTTP/2".to_owned()))?;
     let mut health = HealthClient::new(channel).max_decoding_message_size(BODY_LIMIT);
-    let answer = health
-        .check(HealthCheckRequest {
-            service: check.service.clone(),
-        })
-        .await;
+    let mut request = tonic::Request::new(HealthCheckRequest {
+        service: check.service.clone(),
+    });
+    *request.metadata_mut() = MetadataMap::from_headers(headers);
+    let answer = health.check(request).await;
     // The code alone: the message is the server's text, of any length and content.
     let status = answer
         .map_err(|status| Failure::Grpc(format!("status {:?}", status.code())))?

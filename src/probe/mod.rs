@@ -1,27 +1,34 @@
 //! Probing: how a node learns whether regions are up.
 //!
 //! ```text
-//!   catalogue, phase ──▶ schedule ──▶ check (http, tcp, dns, grpc, dynamodb) ──▶ report tracker ──▶ reports
-//!   controls ──▶ is this node blind? ───────────────────────────────────────────────▲
+//!   catalogue, phase ──▶ schedule ──▶ route ──▶ check (http, tcp, dns, grpc, dynamodb) ──▶ report tracker ──▶ reports
+//!   controls ──▶ is this node blind? ─────────────────────────────────────────────────────────▲
 //! ```
 //!
-//! The schedule says when, a check asks once, and the report tracker counts runs of equal outcomes. Probing judges nothing:
+//! The schedule says when, the route where and with which credentials, a check asks once, and the report tracker counts runs of equal outcomes. Probing judges nothing:
 //! rise, fall and verdicts belong to the replicated state. What a blind node observes never counts (invariant 4).
 
 mod answer;
-mod body;
+mod binding;
 mod check;
 mod client;
 mod connect;
 mod controls;
 mod dns;
 mod dynamodb;
+mod flights;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/probe.rs"]
 pub(crate) mod fuzz;
 mod grpc;
 mod http;
+mod memory;
+mod offsets;
+mod own_trouble;
+mod proxy;
 mod report_tracker;
+mod resolver;
+mod route;
 mod schedule;
 mod tcp;
 mod tls;
@@ -35,11 +42,9 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use self::controls::ControlChange;
-use crate::aws::dynamodb::DynamoDb;
-use crate::config::networks::Networks;
-use crate::core::{Catalogue, EndpointId, NodeId, Observation};
+use crate::core::{Catalogue, EndpointId, NodeId};
 
-pub use self::check::{probe_once, read_json};
+pub use self::check::{probe_once, read_number};
 pub use self::client::Client;
 pub use self::controls::Control;
 pub use self::report_tracker::{ENDED_LIMIT, RECENT_CHECKS, RecentCheck, ReportTracker};
@@ -49,12 +54,7 @@ pub struct Options {
     pub node: NodeId,
     /// They show whether the node can reach anything at all. A node without controls never counts as blind.
     pub controls: Vec<Control>,
-    /// The networks that probes may reach.
-    pub networks: Networks,
-    /// The authorities that endpoints' certificates are verified against.
-    pub roots: RootCertStore,
-    /// The client for probes of tables.
-    pub dynamodb: DynamoDb,
+    pub client: Arc<Client>,
 }
 
 /// The built-in certificate authorities of Mozilla's root programme.
@@ -90,15 +90,13 @@ pub fn start(
     let Options {
         node,
         controls,
-        networks,
-        roots,
-        dynamodb,
+        client,
     } = options;
     let shared = Arc::new(Shared {
         tracker: Mutex::new(ReportTracker::new(node)),
         became_urgent: Notify::new(),
     });
-    let client = Client::new(networks, roots, dynamodb);
+    client.set_controls(controls.iter().filter_map(Control::probe));
     let mut tasks = Vec::new();
     if controls.is_empty() {
         tracing::warn!(
@@ -176,10 +174,6 @@ struct Shared {
 impl Shared {
     fn tracker(&self) -> MutexGuard<'_, ReportTracker> {
         self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn observe(&self, id: EndpointId, observation: Observation, started: Instant) {
-        self.update(|tracker| tracker.observe(id, observation, started, now()));
     }
 
     fn set_blind(&self, reason: Option<String>, now: Instant) {

@@ -11,12 +11,13 @@
 //!                          └──────────────────▶ Idle, the next report is full
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use super::memory::Memory;
 use crate::core::{
-    Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, RecordChecks, Report, Run,
-    SELF_CHECK_LIMIT, SelfCheck, clean,
+    Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Recent, RecordChecks, Report,
+    Run, SELF_CHECK_LIMIT, SelfCheck, TROUBLES_LIMIT, Tolerance, Warnings, clean,
 };
 
 /// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
@@ -48,6 +49,7 @@ pub struct ReportTracker {
     base: Option<u64>,
     in_flight: Option<InFlight>,
     is_urgent: bool,
+    overdue: BTreeSet<EndpointId>,
     /// The results of the controls, and which peers are reached.
     self_check: SelfCheck,
     reported_self_check: Option<SelfCheck>,
@@ -68,7 +70,15 @@ struct InFlight {
 struct ReportedRun {
     number: u32,
     count: u32,
+    details: Details,
+}
+
+/// What is news whenever it changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Details {
     dependencies: Vec<String>,
+    recent: Recent,
+    warnings: Warnings,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +86,8 @@ struct EndpointRuns {
     /// Up to this count each failure is urgent.
     report_threshold: u32,
     rise: u32,
+    tolerance: Option<Tolerance>,
+    memory: Memory,
     /// The passes in a row since the node is blind, up to `rise`.
     blind_passes: u32,
     /// Whether enough failures have come since the last run of `rise` passes.
@@ -97,7 +109,7 @@ struct CurrentRun {
     outcome: Outcome,
     count: u32,
     reason: String,
-    dependencies: Vec<String>,
+    details: Details,
     last_observed: Instant,
 }
 
@@ -123,11 +135,14 @@ impl ReportTracker {
         let runs = self.endpoints.entry(endpoint.id).or_default();
         (runs.report_threshold, runs.patience) = (endpoint.report_threshold, endpoint.patience());
         runs.rise = endpoint.rise;
+        runs.tolerance = endpoint.tolerance;
     }
 
     /// Removes an endpoint. No report says so: the state removed it first.
     pub fn remove(&mut self, id: EndpointId) {
         self.endpoints.remove(&id);
+        self.overdue.remove(&id);
+        self.self_check.troubles.remove(&id);
     }
 
     /// Drops the runs of an endpoint whose probe changed: they say nothing about the new probe.
@@ -203,6 +218,26 @@ impl ReportTracker {
         self.self_check.heartbeat = Some(heartbeat);
     }
 
+    /// Notes that a probe did not count through this node's fault. Returns whether that is new.
+    pub fn set_trouble(&mut self, id: EndpointId, why: &str) -> bool {
+        self.overdue.remove(&id);
+        let troubles = &mut self.self_check.troubles;
+        if troubles.len() >= TROUBLES_LIMIT && !troubles.contains_key(&id) {
+            return false;
+        }
+        let why = clean(why);
+        troubles.insert(id, why.clone()) != Some(why)
+    }
+
+    /// Has the other sites probe the endpoint at once, until the next result.
+    pub fn set_overdue(&mut self, id: EndpointId) {
+        self.is_urgent |= self.overdue.insert(id);
+    }
+
+    pub fn is_overdue(&self, id: EndpointId) -> bool {
+        self.overdue.contains(&id)
+    }
+
     /// Why the node is blind; `None` if it is not.
     pub fn blind_reason(&self) -> Option<&str> {
         self.blind_reason.as_deref()
@@ -217,6 +252,8 @@ impl ReportTracker {
         started: Instant,
         now: Instant,
     ) {
+        self.overdue.remove(&id);
+        self.self_check.troubles.remove(&id);
         if let Some(runs) = self.endpoints.get_mut(&id) {
             if runs.recent.len() == RECENT_CHECKS {
                 runs.recent.pop_front();
@@ -350,6 +387,7 @@ impl ReportTracker {
             blind: self.blind_reason.clone(),
             runs,
             lost,
+            overdue: self.overdue.clone(),
             unchanged,
             self_check,
             waited: 0,
@@ -407,21 +445,33 @@ impl EndpointRuns {
                 Outcome::Fail | Outcome::Pass => {}
             }
         }
-        let Observation {
-            outcome,
-            reason,
-            dependencies,
-        } = observation;
-        if let Some(run) = self.current.as_mut().filter(|run| run.outcome == outcome) {
+        let outcome = observation.outcome;
+        let goes_on = self
+            .current
+            .as_ref()
+            .is_some_and(|run| run.outcome == outcome);
+        self.memory.note(&observation, goes_on, self.tolerance);
+        let details = Details {
+            dependencies: observation.dependencies,
+            recent: self.memory.recent(self.tolerance),
+            warnings: self.memory.warnings(),
+        };
+        let reason = if outcome == Outcome::Pass && details.recent.bad > 0 {
+            self.memory.reason().to_owned()
+        } else {
+            observation.reason
+        };
+
+        if goes_on && let Some(run) = &mut self.current {
             run.count = run.count.saturating_add(1);
-            (run.reason, run.dependencies, run.last_observed) = (reason, dependencies, now);
+            (run.reason, run.details, run.last_observed) = (reason, details, now);
             return outcome == Outcome::Fail && run.count <= self.report_threshold;
         }
         let previous = self.current.replace(CurrentRun {
             outcome,
             count: 1,
             reason,
-            dependencies,
+            details,
             last_observed: now,
         });
         let has_changed = previous.is_some();
@@ -451,6 +501,7 @@ impl EndpointRuns {
     fn clear(&mut self) {
         self.current = None;
         self.ended.clear();
+        self.memory = Memory::default();
         self.blind_passes = 0;
         self.is_down = false;
     }
@@ -459,7 +510,7 @@ impl EndpointRuns {
         ReportedRun {
             number: self.number,
             count: run.count,
-            dependencies: run.dependencies.clone(),
+            details: run.details.clone(),
         }
     }
 
@@ -469,7 +520,7 @@ impl EndpointRuns {
             || self
                 .reported
                 .as_ref()
-                .is_some_and(|known| known.dependencies != run.dependencies)
+                .is_some_and(|known| known.details != run.details)
     }
 
     /// Whether the state lacks outcomes of the current run. Their count matters only up to the threshold.
@@ -489,13 +540,8 @@ impl EndpointRuns {
         for ended in &self.ended {
             if ended.number > known {
                 runs.push(Run {
-                    endpoint: id,
-                    outcome: ended.outcome,
-                    number: ended.number,
-                    count: ended.count,
                     before,
-                    reason: String::new(),
-                    dependencies: Vec::new(),
+                    ..Run::new(id, ended.outcome, ended.number, ended.count)
                 });
             }
             before = Some(ended.count);
@@ -507,7 +553,9 @@ impl EndpointRuns {
             count: current.count,
             before,
             reason: current.reason.clone(),
-            dependencies: current.dependencies.clone(),
+            dependencies: current.details.dependencies.clone(),
+            recent: current.details.recent,
+            warnings: current.details.warnings.clone(),
         });
     }
 

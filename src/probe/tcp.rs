@@ -3,17 +3,17 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress, Stage};
-use super::client::Client;
 use super::connect::connect;
+use super::route::Route;
 use crate::core::TcpCheck;
 
 /// Passes as soon as the answer contains the expected text. Fails if the answer ends or reaches [`BODY_LIMIT`] without it.
 pub(super) async fn check(
-    client: &Client,
+    route: &Route,
     check: &TcpCheck,
     progress: &Progress,
 ) -> Result<Answer, Failure> {
-    let mut stream = connect(&client.resolver, &check.target, progress).await?;
+    let mut stream = connect(route, &check.target, None, progress).await?;
     progress.enter(Stage::Waiting);
     if let Some(text) = &check.send {
         stream

@@ -8,7 +8,12 @@
 pub mod simulated;
 pub mod telemetry;
 
-use std::{io, net::SocketAddr, path::Path, time::Duration};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    time::Duration,
+};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::statvfs::statvfs;
@@ -74,6 +79,18 @@ pub async fn connect(address: SocketAddr) -> io::Result<Connection> {
     // Messages are small and single: waiting to fill a segment would only delay them.
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))
+}
+
+/// Asks the kernel from which address it would reach this one. Nothing is sent.
+pub fn source_address(to: SocketAddr) -> io::Result<IpAddr> {
+    #[cfg(feature = "testing")]
+    if turmoil::in_simulation() {
+        return Ok(to.ip());
+    }
+    let any = if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let socket = std::net::UdpSocket::bind(any)?;
+    socket.connect(to)?;
+    Ok(socket.local_addr()?.ip())
 }
 
 /// A gRPC channel that connects when it is first used.

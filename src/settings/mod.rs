@@ -46,6 +46,8 @@ struct Findings {
     unread: Vec<Path>,
     /// A warning for each key of an earlier release.
     outdated: Vec<Diagnostic>,
+    /// Where a secret may stand. No problem shows such a line.
+    concealed: Vec<Range<usize>>,
 }
 
 impl<'t> Document<'t> {
@@ -114,7 +116,25 @@ impl<'t> Document<'t> {
     /// The value, if there are no problems.
     pub fn finish<T>(self, value: Option<T>) -> Result<T, Problems> {
         let text = self.text;
-        let findings = self.findings.into_inner();
+        let mut findings = self.findings.into_inner();
+        if !findings.problems.is_empty() {
+            let line_at = |offset: usize| {
+                text[..text.floor_char_boundary(offset)]
+                    .matches('\n')
+                    .count()
+                    + 1
+            };
+            for span in findings.concealed.iter().take(MAX_KEPT) {
+                let lines = line_at(span.start)..=line_at(span.end);
+                for problem in findings
+                    .problems
+                    .iter_mut()
+                    .filter(|it| lines.contains(&it.line))
+                {
+                    problem.excerpt.clear();
+                }
+            }
+        }
         match (value, Problems::new(findings.problems, findings.more)) {
             (Some(value), None) => Ok(value),
             (_, Some(problems)) => Err(problems),

@@ -41,6 +41,7 @@ fn load<T>(
     let [file, variable] = &places(name);
     let hint = format!("write {file} = \"/path\" of a file that others cannot read, or {variable}");
     if let Some(value) = table.get(name) {
+        value.conceal();
         value.refuse(
             format!("`{name}` itself does not belong into a configuration"),
             Some(&hint),

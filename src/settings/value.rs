@@ -51,6 +51,12 @@ impl<'d, 't> Value<'d, 't> {
         );
     }
 
+    /// Keeps the value's lines out of all messages, because it may be a secret.
+    pub fn conceal(&self) {
+        let mut findings = self.document.findings.borrow_mut();
+        findings.concealed.push(self.written.span());
+    }
+
     /// Notes that the value's key is one of an earlier release.
     pub fn warn_outdated(&self, message: String) {
         let warning =

@@ -21,6 +21,8 @@ pub enum Failure {
     Answers503,
     /// It accepts connections, and never answers.
     Hangs,
+    /// It answers 503 to 30 % of the requests, by chance.
+    Grey,
 }
 
 /// The server's process; killed when dropped.
@@ -138,13 +140,15 @@ impl State {
         match path {
             "/requests" => return Some(self.requests.to_string()),
             "/Answers503" => self.failure = Some(Failure::Answers503),
+            "/Grey" => self.failure = Some(Failure::Grey),
             "/Hangs" => self.failure = Some(Failure::Hangs),
             _ => self.requests += 1,
         }
         let region = path.trim_matches('/').split('/').next().unwrap_or_default();
         let (status, word) = match self.failure.filter(|_| may_fail) {
             None => ("200 OK", "UP"),
-            Some(Failure::Answers503) => ("503 Service Unavailable", "DOWN"),
+            Some(Failure::Grey) if rand::random_bool(0.7) => ("200 OK", "UP"),
+            Some(Failure::Answers503 | Failure::Grey) => ("503 Service Unavailable", "DOWN"),
             Some(Failure::Hangs) => return None,
         };
         let body = format!(r#"{{"status":"{word}","region":"{region}"}}"#);

@@ -23,6 +23,7 @@ pub struct Service {
     pub probes: u32,
     /// Seconds between two probes of an endpoint.
     pub interval: u32,
+    pub fall: &'static str,
     /// More lines of `[policy]`.
     pub policy: &'static str,
 }
@@ -35,6 +36,7 @@ impl Service {
             west,
             probes: 1,
             interval: 2,
+            fall: "3",
             policy: "",
         }
     }
@@ -45,11 +47,12 @@ impl Service {
             west,
             probes,
             interval,
+            fall,
             policy,
         } = self;
         let mut text = format!(
             "name = '{name}'\n[[record]]\nprovider = 'main'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 60\n\
-             [policy]\nfall = 3\n{policy}\n"
+             [policy]\nfall = {fall}\n{policy}\n"
         );
         for (region, value, host) in [
             ("west", cluster::WEST, *west),

@@ -59,6 +59,29 @@ impl Peer {
 
     /// A nameserver that probes these hosts itself. `s0`, `s1` … have them as their addresses, or else [`HEALTHY`].
     pub fn gdnsd(hosts: &[Ipv4Addr], port: u16, interval: u32) -> Option<Self> {
+        let thresholds = "up_thresh => 1, ok_thresh => 1, down_thresh => 3";
+        Self::gdnsd_with("gdnsd", hosts, port, interval, thresholds)
+    }
+
+    /// The same, but five failures count unless ten passes in a row come between them. That is its nearest to "5 of 20".
+    pub fn patient_gdnsd(hosts: &[Ipv4Addr], port: u16, interval: u32) -> Option<Self> {
+        let thresholds = "up_thresh => 20, ok_thresh => 10, down_thresh => 5";
+        Self::gdnsd_with(
+            "gdnsd with 5 failures, ok_thresh 10",
+            hosts,
+            port,
+            interval,
+            thresholds,
+        )
+    }
+
+    fn gdnsd_with(
+        name: &'static str,
+        hosts: &[Ipv4Addr],
+        port: u16,
+        interval: u32,
+        thresholds: &str,
+    ) -> Option<Self> {
         if !available("gdnsd", "gdnsd") {
             return None;
         }
@@ -66,8 +89,8 @@ impl Peer {
         let at = dir.path().display();
         let mut config = format!(
             "options => {{ listen => 127.0.0.1:{own_port}, run_dir => {at}/run, state_dir => {at}/state }}\n\
-             service_types => {{ web => {{ plugin => http_status, port => {port}, url_path => {PATH}, up_thresh => 1, \
-             ok_thresh => 1, down_thresh => 3, interval => {interval}, timeout => 1 }} }}\n\
+             service_types => {{ web => {{ plugin => http_status, port => {port}, url_path => {PATH}, \
+             {thresholds}, interval => {interval}, timeout => 1 }} }}\n\
              plugins => {{ simplefo => {{ service_types => web\n"
         );
         let mut zone =
@@ -85,7 +108,7 @@ impl Peer {
         fs::write(dir.path().join("config"), config).expect("the configuration");
         let mut command = Command::new("gdnsd");
         command.arg("-c").arg(dir.path()).arg("start");
-        let peer = Self::start("gdnsd", own_port, dir, &mut command);
+        let peer = Self::start(name, own_port, dir, &mut command);
         until("gdnsd answers", STARTED, || {
             has_soa(peer.address, ZONE).then_some(())
         });

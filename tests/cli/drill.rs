@@ -38,6 +38,8 @@ fn answer(node: u64, site: &str, rights: Finding) -> NodeAnswer {
         probe: 0,
         failure: None,
         took: Duration::from_millis(12),
+        slowness: None,
+        warnings: vec![],
     }];
     let found = Ok(NodeFindings {
         providers: vec![main],

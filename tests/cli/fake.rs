@@ -166,6 +166,8 @@ impl Fake {
                     before: None,
                     reason,
                     dependencies: vec![],
+                    recent: quorate::core::Recent::default(),
+                    warnings: quorate::core::Warnings::default(),
                 }
             };
             let runs = endpoints.iter().map(run).collect();
@@ -278,6 +280,8 @@ impl Fake {
                 probe,
                 failure: failure.clone(),
                 took: Duration::from_millis(12),
+                slowness: None,
+                warnings: vec![],
             };
             let found = NodeFindings {
                 new_records: vec![record; request.new_records.len()],

@@ -41,6 +41,7 @@ mod outdated;
 mod ovh;
 mod page;
 mod preview;
+mod probes;
 mod provider_test;
 mod readiness;
 mod reads;

@@ -101,6 +101,8 @@ impl Thief {
             before: None,
             reason: "forged".into(),
             dependencies: vec![],
+            recent: quorate::core::Recent::default(),
+            warnings: quorate::core::Warnings::default(),
         };
         // The first region's only endpoint is 0.
         let report = Report {

@@ -60,6 +60,8 @@ pub struct Place {
     pub ip: Ipv4Addr,
     /// The network namespace that it runs in.
     pub netns: Option<String>,
+    /// The file that it sees as `/etc/resolv.conf`.
+    pub resolv_conf: Option<PathBuf>,
     /// `[provider.…]` of its configuration.
     pub provider: String,
     /// `[[control]]` of its configuration.
@@ -84,6 +86,7 @@ impl Place {
         Self {
             ip: Ipv4Addr::LOCALHOST,
             netns: None,
+            resolv_conf: None,
             provider: provider.into(),
             controls: String::new(),
             timing: BRISK,
@@ -741,7 +744,7 @@ impl Node {
         let public = public.unwrap_or_default();
         let text = format!(
             "[node]\ncluster = '{CLUSTER}'\nid = {id}\nsite = '{site}'\ndata = '{home}/data'\nlisten = '{grpc}'\n\
-             advertise = '{grpc}'\nhttp = '{http}'\n{public}{https}[probes]\nallow = ['0.0.0.0/0']\n\
+             advertise = '{grpc}'\nhttp = '{http}'\n{public}{https}[probes]\nallow = ['0.0.0.0/0', 'fd71::/16']\n\
              [tls]\nca = '{home}/ca.crt'\ncertificate = '{home}/node-{id}.crt'\nkey = '{home}/node-{id}.key'\n\
              {}\n{}{}",
             self.place.timing, self.place.provider, self.place.controls
@@ -756,6 +759,14 @@ impl Node {
             words.extend(NO_CAPABILITIES);
         }
         words.extend([self.program, what, "--config"]);
+        if let Some(file) = &self.place.resolv_conf {
+            let mount = r#"mount --bind "$0" /etc/resolv.conf && exec "$@""#;
+            words = [
+                &["unshare", "--mount", "sh", "-c", mount, path(file)],
+                &words[..],
+            ]
+            .concat();
+        }
         if let Some(netns) = &self.place.netns {
             words = [&["ip", "netns", "exec", netns.as_str()], &words[..]].concat();
         }

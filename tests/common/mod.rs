@@ -16,6 +16,7 @@ pub mod hold_proxy;
 pub mod link;
 pub mod ministack;
 pub mod netns;
+pub mod nginx;
 pub mod npm;
 pub mod pki;
 pub mod powerdns_server;

@@ -116,6 +116,10 @@ impl Net {
         Ok(())
     }
 
+    pub fn bridge(&self) -> &str {
+        &self.bridge
+    }
+
     /// This side's address, where the regions and the DNS server are.
     pub fn gateway(&self) -> Ipv4Addr {
         let [a, b, c] = self.prefix;

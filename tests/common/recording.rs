@@ -295,6 +295,8 @@ impl World {
                 before: track.before,
                 reason: reason.into(),
                 dependencies: vec![],
+                recent: quorate::core::Recent::default(),
+                warnings: quorate::core::Warnings::default(),
             });
         }
         let base = (!full).then_some(seq);

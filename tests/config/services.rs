@@ -100,7 +100,7 @@ fn a_url_with_a_secret_is_refused() {
             .unwrap_err()
             .to_string();
         assert!(
-            problems.contains("let only the addresses of your nodes reach it"),
+            problems.contains("let only the addresses of your nodes reach the page"),
             "{problems}"
         );
     }

@@ -15,6 +15,8 @@ async fn asked(world: &World, table: Table, key: &str) -> Result<Observation, St
         interval: Duration::from_secs(20),
         timeout: Duration::from_secs(8),
         check: check.into(),
+        max_latency: None,
+        family: None,
     };
     let client = Client::new(
         Networks::default(),

@@ -161,6 +161,8 @@ impl World {
             before: None,
             reason: String::new(),
             dependencies: vec![],
+            recent: quorate::core::Recent::default(),
+            warnings: quorate::core::Warnings::default(),
         });
         let report = Report {
             node: 1,

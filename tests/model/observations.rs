@@ -357,6 +357,8 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
         before: None,
         reason: String::new(),
         dependencies: vec![],
+        recent: quorate::core::Recent::default(),
+        warnings: quorate::core::Warnings::default(),
     };
     let blind = (view == Some(SiteView::Blind)).then(|| "most controls fail".to_owned());
     let runs = (0..)
@@ -372,6 +374,7 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
         blind,
         runs,
         lost: vec![],
+        overdue: std::collections::BTreeSet::new(),
         unchanged: 0,
         self_check: None,
         waited: 0,

@@ -530,6 +530,8 @@ fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
         before: None,
         reason: String::new(),
         dependencies: vec![],
+        recent: quorate::core::Recent::default(),
+        warnings: quorate::core::Warnings::default(),
     };
     let report = |node: &u64| Report {
         node: *node,
@@ -538,6 +540,7 @@ fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
         blind: None,
         runs: service.endpoints().iter().enumerate().map(run).collect(),
         lost: vec![],
+        overdue: std::collections::BTreeSet::new(),
         unchanged: 0,
         self_check: None,
         waited: 0,

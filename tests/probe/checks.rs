@@ -239,6 +239,8 @@ async fn a_failure_after_a_pause_of_the_process_does_not_count() {
         interval: timeout * 2,
         timeout,
         check: Check::Http(get(hung.address)).into(),
+        max_latency: None,
+        family: None,
     };
     let client = client(rustls::RootCertStore::empty());
     for (pause, counts) in [(Duration::ZERO, true), (Duration::from_secs(1), false)] {
@@ -272,6 +274,7 @@ async fn grpc_health() {
             target: target(address),
             tls: None,
             service: service.into(),
+            access: quorate::core::Access::default(),
         };
         outcome(Check::Grpc(check), timeout).await
     };

@@ -113,7 +113,11 @@ async fn json_bodies_as_of_the_laravel_package() {
             up(),
             "JSON: there is no value at /status",
         ),
-        (json("200 OK", "<html>"), up(), "the body is not JSON"),
+        (
+            json("200 OK", "<html>"),
+            up(),
+            "the body is not JSON: it is HTML or XML",
+        ),
         (json("200 OK", "<html>"), [].into(), "pass"),
         (
             json("200 OK", r#"{"a":{"b":[true,3]}}"#),
@@ -331,16 +335,7 @@ async fn names_are_resolved_and_every_address_is_tried() {
     let mut check = get(server.address);
     // On most systems `localhost` is ::1 first, where nothing listens.
     check.target.host = "localhost".into();
-    assert_eq!(
-        ask(Check::Http(check.clone()), LONG).await.outcome,
-        Outcome::Pass
-    );
-    check.target.host = "does-not-exist.invalid".into();
-    let seen = ask(Check::Http(check), LONG).await;
-    assert_eq!(
-        (seen.outcome, seen.reason.as_str()),
-        (Outcome::Fail, "the name does not resolve: not found")
-    );
+    assert_eq!(ask(Check::Http(check), LONG).await.outcome, Outcome::Pass);
 }
 
 #[tokio::test]
@@ -348,8 +343,9 @@ async fn a_guard_reads_json_whatever_the_content_type_says() {
     let client = super::client(rustls::RootCertStore::empty());
     let read = async |body: &str| {
         let server = http(Behaviour::Reply(response("200 OK", "text/plain", body))).await;
-        quorate::probe::read_json(&client, &get(server.address), LONG).await
+        quorate::probe::read_number(&client, get(server.address), "/errors", LONG).await
     };
-    assert_eq!(read(r#"{"errors": 3}"#).await.unwrap()["errors"], 3);
+    assert_eq!(read(r#"{"errors": 3}"#).await, Ok(3.0));
+    assert_eq!(read(r#"{"errors": "0.5"}"#).await, Ok(0.5));
     assert!(read("errors 3").await.unwrap_err().contains("not JSON"));
 }

@@ -23,6 +23,8 @@ async fn refusal(check: Check) -> String {
         interval: Duration::from_secs(20),
         timeout: Duration::from_secs(10),
         check: check.into(),
+        max_latency: None,
+        family: None,
     };
     probe_once(&client, &probe, &[])
         .await
@@ -51,6 +53,7 @@ fn checks(target: &Target) -> [Check; 4] {
             target: target.clone(),
             tls: None,
             service: String::new(),
+            access: quorate::core::Access::default(),
         }),
     ]
 }

@@ -26,6 +26,8 @@ fn endpoint(id: u32) -> Endpoint {
         interval: INTERVAL,
         timeout: INTERVAL / 2,
         check: Check::Tcp(check).into(),
+        max_latency: None,
+        family: None,
     };
     let (service, region) = ("app".parse().unwrap(), "eu".parse().unwrap());
     let confirm_interval = probe.interval;
@@ -38,6 +40,7 @@ fn endpoint(id: u32) -> Endpoint {
         confirm_interval,
         report_threshold: 3,
         rise: 2,
+        tolerance: None,
     }
 }
 

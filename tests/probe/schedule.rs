@@ -1,17 +1,15 @@
 //! The schedule with real endpoints: pace, independence, changes of the catalogue, blindness.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use quorate::aws::dynamodb::DynamoDb;
-use quorate::aws::{Access, Settings};
 use quorate::core::{Catalogue, Check, Endpoint, EndpointId, Outcome, Probe};
 use quorate::probe::{Control, Options, Phase, Prober, public_roots, start};
 use tokio::sync::watch;
 
-use super::{get, networks};
+use super::{client, get};
 use crate::common::servers::{Behaviour, Server, http, response, serve};
 
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -23,6 +21,8 @@ fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
         interval: INTERVAL,
         timeout,
         check: Check::Http(get(server.address)).into(),
+        max_latency: None,
+        family: None,
     };
     let (service, region) = ("app".parse().unwrap(), "eu-west-3".parse().unwrap());
     Endpoint {
@@ -34,6 +34,7 @@ fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
         confirm_interval: INTERVAL,
         report_threshold: 3,
         rise: 2,
+        tolerance: None,
     }
 }
 
@@ -48,14 +49,11 @@ fn run(endpoints: Vec<Endpoint>, controls: Vec<Control>) -> Running {
     let (catalogue, watched) = watch::channel(Arc::new(Catalogue { endpoints }));
     let (failing, watched_failing) = watch::channel(BTreeSet::new());
     let (phase, watched_phase) = watch::channel(Phase { rank: 0, sites: 1 });
-    let dynamodb = DynamoDb::new(Access::new(Settings::default()));
     let prober = start(
         Options {
             node: 1,
             controls,
-            networks: networks(),
-            roots: public_roots(),
-            dynamodb,
+            client: client(public_roots()),
         },
         watched,
         watched_failing,
@@ -169,7 +167,11 @@ async fn an_outage_is_urgent_at_once() {
         .expect("an outage is urgent");
     let report = running.prober.tracker().next_report(Instant::now(), false);
     assert_eq!(report.runs.len(), 1);
-    assert_eq!(report.runs[0].reason, "status 503, expected 200");
+    assert!(
+        report.runs[0]
+            .reason
+            .starts_with("status 503, expected 200 (http://127.0.0.1:")
+    );
 }
 
 #[tokio::test]
@@ -268,6 +270,8 @@ async fn a_node_probes_its_own_controls() {
             interval: INTERVAL,
             timeout: INTERVAL / 2,
             check: Check::Http(get(server.address)).into(),
+            max_latency: None,
+            family: None,
         },
     };
     let (well, _) = counted().await;
@@ -324,6 +328,79 @@ async fn a_site_confirms_at_once_what_another_sees_fail() {
         "it is known now: {before:?}, {after:?}"
     );
     running.prober.shutdown().await;
+}
+
+/// Answers the first `good` requests, and after them those for which `answers` is true. Notes when each came.
+async fn hanging_after(
+    good: usize,
+    answers: fn(usize) -> bool,
+) -> (Server, Arc<Mutex<Vec<Instant>>>) {
+    let asked = Arc::new(Mutex::new(vec![]));
+    let noted = Arc::clone(&asked);
+    let server = serve(move |stream| {
+        let mut asked = noted.lock().unwrap();
+        let behaviour = match asked.len().checked_sub(good) {
+            Some(number) if !answers(number) => Behaviour::Hang,
+            _ => Behaviour::Reply(response("200 OK", "text/plain", "")),
+        };
+        asked.push(Instant::now());
+        crate::common::servers::answer(stream, behaviour)
+    })
+    .await;
+    (server, asked)
+}
+
+fn patient(id: u32, server: &Server, confirm_interval: Duration) -> Endpoint {
+    let mut endpoint = endpoint(id, server, Duration::from_millis(1_900));
+    endpoint.probe.interval = Duration::from_secs(2);
+    Endpoint {
+        confirm_interval,
+        rise: 1,
+        ..endpoint
+    }
+}
+
+#[tokio::test]
+async fn only_with_confirm_do_probes_overlap_while_an_answer_is_overdue() {
+    let (quick, asked_quickly) = hanging_after(1, |_| false).await;
+    let (usual, asked_as_usual) = hanging_after(1, |_| false).await;
+    let endpoints = vec![
+        patient(0, &quick, INTERVAL),
+        patient(1, &usual, Duration::from_secs(2)),
+    ];
+    let running = run(endpoints, vec![]);
+    until("the others learn of it", || {
+        running.prober.tracker().is_overdue(EndpointId(0))
+    })
+    .await;
+    running.until_run(0, Outcome::Fail, 3).await;
+    running.until_run(1, Outcome::Fail, 2).await;
+
+    let asked = asked_quickly.lock().unwrap().clone();
+    let span = asked[3] - asked[1];
+    assert!(
+        span > INTERVAL && span < Duration::from_millis(1_900),
+        "{span:?}"
+    );
+    let asked = asked_as_usual.lock().unwrap().clone();
+    assert!(asked[2] - asked[1] > Duration::from_millis(1_500));
+}
+
+#[tokio::test]
+async fn overlapping_probes_count_in_the_order_in_which_they_began() {
+    // The first hangs, and the second passes long before that one's timeout.
+    let (server, _) = hanging_after(1, |number| number > 0).await;
+    let running = run(vec![patient(0, &server, INTERVAL)], vec![]);
+    let outcomes = || {
+        let tracker = running.prober.tracker();
+        let (_, checks) = tracker.recent_checks().next()?;
+        Some(checks.iter().map(|check| check.passed).collect::<Vec<_>>())
+    };
+    until("three have ended", || {
+        outcomes().is_some_and(|all| all.len() >= 3)
+    })
+    .await;
+    assert_eq!(outcomes().unwrap()[..3], [true, false, true]);
 }
 
 /// A server that never answers, its number of open connections, and the highest such number so far.

@@ -84,24 +84,28 @@ fn tls(server_name: &str) -> Tls {
         server_name: server_name.into(),
         insecure: false,
         min_validity: Duration::ZERO,
+        ca: None,
+        client_certificate: None,
     }
 }
 
-/// The reason, or `pass`.
+/// The reason, or `pass` with the warnings.
 async fn outcome(client: &Client, server: &Server, tls: Tls) -> String {
     let mut check = get(server.address);
     check.body = Some(format!("for {}", tls.server_name));
     check.tls = Some(tls);
     let seen = ask_with(client, Check::Http(check), LONG).await;
     if seen.outcome == Outcome::Pass {
-        "pass".into()
+        seen.warnings
+            .values()
+            .fold("pass".into(), |all, text| format!("{all}: {text}"))
     } else {
         seen.reason
     }
 }
 
 #[tokio::test]
-async fn certificates_must_be_trusted_match_the_name_and_not_expire_soon() {
+async fn certificates_must_be_trusted_match_the_name_and_not_have_expired() {
     let ours = Authority::new("ours");
     let client = client(ours.roots());
     let now = OffsetDateTime::now_utc();
@@ -122,12 +126,12 @@ async fn certificates_must_be_trusted_match_the_name_and_not_expire_soon() {
     wanted.min_validity = 45 * DAY;
     assert_eq!(
         outcome(&client, &good, wanted.clone()).await,
-        "the certificate expires in 29 days, at least 45 days wanted"
+        "pass: the certificate expires in 29 days, at least 45 days wanted"
     );
     wanted.insecure = true;
     assert_eq!(
         outcome(&client, &good, wanted).await,
-        "the certificate expires in 29 days, at least 45 days wanted"
+        "pass: the certificate expires in 29 days, at least 45 days wanted"
     );
 
     let expired = ours.server(now - 3 * DAY).await;
@@ -147,7 +151,10 @@ async fn certificates_must_be_trusted_match_the_name_and_not_expire_soon() {
 
     let theirs = Authority::new("theirs").server(now + 30 * DAY).await;
     let seen = outcome(&client, &theirs, tls("app.example.com")).await;
-    assert_eq!(seen, "TLS: invalid peer certificate: UnknownIssuer");
+    assert!(
+        seen.starts_with("TLS: invalid peer certificate: UnknownIssuer") && seen.ends_with("`ca`"),
+        "{seen}"
+    );
     assert_eq!(
         outcome(&client, &theirs, insecure("another.example.com")).await,
         "pass"
@@ -194,6 +201,7 @@ async fn grpc_health_over_tls() {
             target: target(address),
             tls: Some(tls),
             service: String::new(),
+            access: quorate::core::Access::default(),
         };
         let seen = ask_with(&client, Check::Grpc(check), LONG).await;
         if seen.outcome == Outcome::Pass {

@@ -110,6 +110,8 @@ fn config(id: NodeId, dir: &Path, channel: Channel) -> Config {
             expect: None,
         })
         .into(),
+        max_latency: None,
+        family: None,
     };
     Config {
         node: quorate::config::NodeSection {
@@ -130,6 +132,7 @@ fn config(id: NodeId, dir: &Path, channel: Channel) -> Config {
         },
         timing: quorate::config::Timing::default(),
         controls: vec![control(0), control(1)],
+        probe_access: quorate::config::probe_access::ProbeAccess::default(),
         probes: Networks::public_and(&["10.0.0.0/8".parse().unwrap()]),
         providers: BTreeMap::new(),
         log: quorate::runtime::telemetry::LogSection::default(),

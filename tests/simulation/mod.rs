@@ -99,11 +99,7 @@ const OUTCOME: &str = "outcome: ";
 /// tokio numbers the tasks of a process with one counter, and drops the tasks of a crashed node in an order that depends on
 /// the numbers. So a second run in the same process would differ.
 fn run_here(seed: u64) {
-    if std::env::var_os("SIM_TRACE").is_some() && std::env::var_os(telemetry::ENVIRONMENT).is_some()
-    {
-        telemetry::init(&telemetry::LogSection::default())
-            .expect("RUST_LOG has correct directives");
-    }
+    log_if_asked();
     match run(seed, number("SIM_ONLY")) {
         Ok(outcome) => println!(
             "{OUTCOME}{}",
@@ -194,6 +190,15 @@ fn run_all(seeds: &[u64], failure_limit: usize) -> (Vec<Outcome>, Vec<String>) {
         outcomes.into_inner().unwrap(),
         failed.into_inner().unwrap().into_values().collect(),
     )
+}
+
+/// With `SIM_TRACE` and `RUST_LOG`, the nodes log.
+fn log_if_asked() {
+    if std::env::var_os("SIM_TRACE").is_some() && std::env::var_os(telemetry::ENVIRONMENT).is_some()
+    {
+        telemetry::init(&telemetry::LogSection::default())
+            .expect("RUST_LOG has correct directives");
+    }
 }
 
 /// Breaks the rule that `QUORATE_SABOTAGE` names.

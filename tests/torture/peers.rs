@@ -406,6 +406,8 @@ impl Sender {
                 "x".repeat(self.random.random_range(0..2_000));
                 self.random.random_range(0..50)
             ],
+            recent: quorate::core::Recent::default(),
+            warnings: quorate::core::Warnings::default(),
         });
         let report = Report {
             runs: runs.collect(),

@@ -81,6 +81,17 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
             .into_iter()
             .map(str::to_owned)
             .collect(),
+        degraded: state
+            .degradation(service, region)
+            .map(|why| why.to_string()),
+        warnings: state
+            .warnings(service, &region.name)
+            .into_iter()
+            .map(|(kind, text)| v1::ProbeWarning {
+                kind: kind.word().to_owned(),
+                text: text.to_owned(),
+            })
+            .collect(),
     }
 }
 

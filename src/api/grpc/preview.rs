@@ -617,12 +617,34 @@ impl Plan {
                 inspections(answers)
                     .filter_map(|(answer, found)| Some((answer, found.probes.get(i)?)))
             };
-            let failures = results()
-                .filter_map(|(answer, result)| Some((&answer.site, result.failure.as_ref()?)));
-            let failures = by_reason(failures);
-            let passes = results()
-                .filter(|(answer, result)| answer.voter && result.failure.is_none())
-                .count();
+            let warnings = results().flat_map(|(answer, result)| {
+                result.warnings.iter().map(|text| (&answer.site, text))
+            });
+            let warnings = by_reason(warnings);
+            if !warnings.is_empty() {
+                let detail = format!("a new probe of {region} has a warning: {warnings}");
+                changes.push(change(
+                    "probe",
+                    None,
+                    detail,
+                    "a warning moves no traffic",
+                    false,
+                ));
+            }
+
+            // A limit on latency that is too strict would make the region degraded at once.
+            let failures = || {
+                results().filter_map(|(answer, result)| {
+                    Some((
+                        answer,
+                        result.failure.as_ref().or(result.slowness.as_ref())?,
+                    ))
+                })
+            };
+            let passes = results().filter(|(answer, _)| answer.voter).count()
+                - failures().filter(|(answer, _)| answer.voter).count();
+            let is_only_slow = results().all(|(_, result)| result.failure.is_none());
+            let failures = by_reason(failures().map(|(answer, why)| (&answer.site, why)));
             let passes_at_most = passes * 2 > voters;
             if failures.is_empty() && passes_at_most {
                 passing += 1;
@@ -642,7 +664,9 @@ impl Plan {
             } else {
                 format!("new probe {number} of {region} fails: {failures}")
             };
-            let consequence = if self
+            let consequence = if is_only_slow && !failures.is_empty() {
+                "slow answers make a region degraded"
+            } else if self
                 .old_region(region)
                 .is_some_and(|old| old.values != new.values)
             {

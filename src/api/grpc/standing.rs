@@ -59,6 +59,8 @@ fn forget_health(verdict: &mut v1::ServiceVerdict) {
         region.sites_up = 0;
         region.sites_down = 0;
         region.failing_dependencies.clear();
+        region.degraded = None;
+        region.warnings.clear();
         for site in &mut region.opinions {
             site.reason = format!("last known: {}", site.opinion());
             site.set_opinion(v1::Opinion::Unknown);

@@ -211,7 +211,8 @@ function recentChecks(checks) {
 
 function showSites(name, { explanation, since }) {
   const { regions, active_region: active } = explanation.verdict;
-  const column = (region) => [region.region, ' ', badge(region.verdict), region.region === active && badge('active'),
+  const column = (region) => [region.region, ' ', badge(region.verdict), Boolean(region.degraded) && badge('degraded'),
+    region.region === active && badge('active'),
     small(`${region.sites_up} of ${region.sites_total} sites report it up, ${region.sites_down} down`),
     parts.cluster.leader !== null && small(`for ${duration(logTime() - (since[region.region] ?? 0))}`)];
   const sites = regions[0].opinions.map((opinion) => opinion.site);

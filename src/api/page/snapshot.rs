@@ -294,6 +294,7 @@ fn service_part(state: &State, service: &ServiceState, has_leader: bool) -> Serv
         // What the sites reported once must not look like the present.
         for region in &mut verdict.regions {
             region.verdict = v1::Verdict::Undecided.into();
+            region.degraded = None;
             for opinion in &mut region.opinions {
                 opinion.reason = format!("last known: {}", opinion.opinion());
                 opinion.opinion = v1::Opinion::Unknown.into();
@@ -447,6 +448,17 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
         .filter(|_| service.frozen().is_some())
     {
         add(false, format!("Automatic switches are off: {why}."));
+    }
+    for region in &verdict.regions {
+        if let Some(why) = &region.degraded {
+            add(false, format!("{} is degraded: {why}.", region.region));
+        }
+        for warning in &region.warnings {
+            add(
+                false,
+                format!("A warning about {}: {}.", region.region, warning.text),
+            );
+        }
     }
     if verdict.recent_automatic_switches >= FLAPPING {
         let count = verdict.recent_automatic_switches;

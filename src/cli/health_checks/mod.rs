@@ -327,6 +327,16 @@ fn check_from_probes(region: &Region, screen: &mut Screen<'_>) -> Result<OwnChec
                     "its probe may pass without status 200",
                 ));
             }
+            let has_credentials = http
+                .tls
+                .as_ref()
+                .is_some_and(|tls| tls.client_certificate.is_some());
+            if has_credentials || !http.access.is_open() || http.is_http2 || http.method == "POST" {
+                return Err(cannot_be_checked(
+                    &region.name,
+                    "its probe needs more than a plain request",
+                ));
+            }
             // Each provider has its own rules for quoting and length. A plain text is safe with all.
             let is_plain = |text: &&String| {
                 text.len() <= 100
@@ -343,7 +353,7 @@ fn check_from_probes(region: &Region, screen: &mut Screen<'_>) -> Result<OwnChec
                 host: http.host.clone().filter(|host| *host != target.host),
                 body: http.body.as_ref().filter(is_plain).cloned(),
             };
-            let is_whole = http.json.is_empty()
+            let is_whole = !http.needs_json()
                 && http.headers.is_empty()
                 && http.body.iter().all(|it| is_plain(&it));
             (check, is_whole)

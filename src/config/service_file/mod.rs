@@ -9,10 +9,10 @@ use toml::de::DeValue;
 
 use crate::config::outdated;
 use crate::core::validate::{
-    Draft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem,
-    QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, TableDraft,
+    Draft, FallDraft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft, ProbeDraft, Problem,
+    QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, TableDraft, is_secret_header,
 };
-use crate::core::{Policy, RecordConflict, Region, Scalar, Service};
+use crate::core::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
 use crate::settings::diagnostic::{Diagnostic, Problems};
 use crate::settings::{Document, Table, Value};
 
@@ -20,6 +20,18 @@ use crate::settings::{Document, Table, Value};
 pub fn parse(text: &str) -> Result<(Service, Vec<Diagnostic>), Problems> {
     let document = Document::parse(text, None)?;
     let draft = document.read(draft);
+    document.validated::<()>(Err(draft.misplaced_headers()));
+    validate(document, draft)
+}
+
+/// Reads a file that some release has accepted.
+pub fn parse_stored(text: &str) -> Result<Service, Problems> {
+    let document = Document::parse(text, None)?;
+    let draft = document.read(draft);
+    Ok(validate(document, draft)?.0)
+}
+
+fn validate(document: Document<'_>, draft: Draft) -> Result<(Service, Vec<Diagnostic>), Problems> {
     let validated = document.validated(draft.validate());
     let placed = validated.map(|(service, warnings)| {
         (
@@ -98,6 +110,7 @@ fn draft(file: &Table<'_, '_>) -> Draft {
             name: table.text("name"),
             path: table.text("path"),
             value: table.text("value"),
+            min: table.number("min"),
             max: table.number("max"),
             max_ratio: table.number("max_ratio"),
             interval: table.duration("interval"),
@@ -128,6 +141,7 @@ fn region(table: &Table<'_, '_>) -> RegionDraft {
         name: table.text("name"),
         values: table.table("values", values).unwrap_or_default(),
         probes: table.tables("probe", probe),
+        need: table.integer("need"),
         dynamodb: table.table("dynamodb", |table| TableDraft {
             table: table.text("table"),
             region: table.text("region"),
@@ -137,6 +151,7 @@ fn region(table: &Table<'_, '_>) -> RegionDraft {
 
 /// Reads a probe of a region, or a control of a node.
 pub(crate) fn probe(table: &Table<'_, '_>) -> ProbeDraft {
+    let (json, limits) = table.table("json", json).unwrap_or_default();
     ProbeDraft {
         http: table.text("http"),
         tcp: table.text("tcp"),
@@ -150,12 +165,24 @@ pub(crate) fn probe(table: &Table<'_, '_>) -> ProbeDraft {
         min_cert_validity: table.duration("min_cert_validity"),
         method: table.text("method"),
         status: table.get("status").map(|value| statuses(&value)),
-        json: table
-            .table("json", |json| pairs(json, scalar))
-            .unwrap_or_default(),
-        headers: table
-            .table("headers", |headers| pairs(headers, header))
-            .unwrap_or_default(),
+        json,
+        limits,
+        headers: table.table("headers", headers).unwrap_or_default(),
+        max_latency: table.duration("max_latency"),
+        family: table.text("family"),
+        ca: table.text("ca"),
+        client_certificate: table.text("client_certificate"),
+        request_headers: table.table("request_headers", headers).unwrap_or_default(),
+        secrets: table.get("secrets").map_or_else(Vec::new, |names| {
+            names.conceal();
+            names.texts()
+        }),
+        proxy: table.get("proxy").and_then(|name| {
+            name.conceal();
+            name.text()
+        }),
+        request_body: table.text("request_body"),
+        http2: table.boolean("http2"),
         body: table.text("body"),
         redirects: table.integer("redirects"),
         send: table.text("send"),
@@ -217,8 +244,36 @@ fn scalar(value: &Value<'_, '_>) -> Option<Scalar> {
     }
 }
 
-fn header(value: &Value<'_, '_>) -> Option<String> {
-    value.text()
+/// The values that must be equal, and those that have limits.
+fn json(table: &Table<'_, '_>) -> (BTreeMap<String, Scalar>, BTreeMap<String, Bounds>) {
+    let bounds = |limits: &Table<'_, '_>| Bounds {
+        least: limits.number("min").map(Number),
+        most: limits.number("max").map(Number),
+    };
+    let (mut equal, mut limited) = (BTreeMap::new(), BTreeMap::new());
+    for (pointer, value) in table.entries() {
+        match value.raw() {
+            DeValue::Table(_) => limited.extend(value.table(bounds).map(|it| (pointer, it))),
+            DeValue::Float(_) => value.refuse(
+                "only a text, a whole number, true or false can be compared",
+                Some("give a fraction limits: { min = 0.5, max = 1.5 }"),
+            ),
+            _ => equal.extend(scalar(&value).map(|it| (pointer, it))),
+        }
+    }
+    (equal, limited)
+}
+
+fn headers(table: &Table<'_, '_>) -> BTreeMap<String, String> {
+    for (name, value) in table.entries() {
+        if is_secret_header(&name, value.raw().as_str().unwrap_or_default()) {
+            value.conceal();
+        }
+    }
+    let entries = table.entries().into_iter();
+    entries
+        .filter_map(|(name, value)| Some((name, value.text()?)))
+        .collect()
 }
 
 fn policy(table: &Table<'_, '_>) -> PolicyDraft {
@@ -235,7 +290,12 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
     };
     outdated::accept_policy(table);
     PolicyDraft {
-        fall: table.integer("fall"),
+        fall: table
+            .get("fall")
+            .and_then(|value| match value.raw().as_str() {
+                Some(words) => Some(FallDraft::Words(words.to_owned())),
+                None => value.integer().map(FallDraft::InARow),
+            }),
         confirm: table.duration("confirm"),
         rise: table.integer("rise"),
         quorum: table.get("quorum").and_then(quorum),

@@ -219,20 +219,26 @@ impl ServiceState {
             self.frozen = None;
         }
 
-        // An operator who chooses a region that is down has a reason. A failover must not undo it at once.
-        if self.verdict(&switch.to) == Verdict::Down {
-            self.frozen = Some(Freeze {
-                by: switch.cause.by().to_owned(),
-                reason: Sentence::SwitchedToDown(switch.to.clone()),
-            });
-        }
+        // An operator who chooses a region that is down or degraded has a reason. The policy must not undo it at once.
+        let mut rules = switch.evidence.rules.iter();
+        let reason = if self.verdict(&switch.to) == Verdict::Down {
+            Sentence::SwitchedToDown(switch.to.clone())
+        } else if rules.any(|result| result.rule == Rule::CandidateClean) {
+            Sentence::SwitchedToDegraded(switch.to.clone())
+        } else {
+            return;
+        };
+        self.frozen = Some(Freeze {
+            by: switch.cause.by().to_owned(),
+            reason,
+        });
     }
 
     fn is_frozen_by_switch_to(&self, region: &RegionName) -> bool {
-        let reason = Sentence::SwitchedToDown(region.clone());
-        self.frozen
-            .as_ref()
-            .is_some_and(|freeze| freeze.reason == reason)
+        matches!(
+            self.frozen.as_ref().map(|freeze| &freeze.reason),
+            Some(Sentence::SwitchedToDown(to) | Sentence::SwitchedToDegraded(to)) if to == region
+        )
     }
 
     /// Makes an authorised switch the newest decision.

@@ -60,6 +60,8 @@ pub enum Cause {
     Outside,
     /// The record was changed outside Quorate to a region that is down. It is written again.
     Restore { changed_to: RegionName },
+    /// The active region answers, but fails more often than the policy tolerates.
+    Degraded,
 }
 
 /// A row of the table: what a cause may do.
@@ -69,7 +71,7 @@ pub struct Powers {
     pub word: &'static str,
     pub author: Author,
     pub destination: Destination,
-    /// The rules that it must pass, in the order in which `explain` shows them.
+    /// The rules that it must pass, in the order in which `explain` shows them. `candidate-clean` may join them, see `degradation`.
     pub rules: &'static [Rule],
     /// Whether a region's gates must pass too, if that region is not the primary already.
     pub has_gates: bool,
@@ -141,7 +143,7 @@ impl Recall {
 
 impl Cause {
     /// The words of the table.
-    pub const WORDS: [&str; 12] = [
+    pub const WORDS: [&str; 13] = [
         "adopt",
         "outside",
         "failover",
@@ -154,6 +156,7 @@ impl Cause {
         "revise",
         "withdraw",
         "restore",
+        "degraded",
     ];
 
     /// The table.
@@ -162,12 +165,13 @@ impl Cause {
         use Author::{Leader, Person, Plan, Policy, Records};
         use Destination::{Answered, Any, Back, First, Other, Planned, Preferred, Revised, Same, Unmoved};
         use Recall::{ByAnybody, ByLeader, ByPerson, Never};
-        use Rule::{ActiveDown, CandidateUp, Drift, Failback, Frozen, Steady, Window};
+        use Rule::{ActiveDegraded, ActiveDown, CandidateClean, CandidateUp, Drift, Failback, Frozen, Steady, Window};
 
         let (word, author, destination, recall, has_gates, rules): (_, _, _, _, _, &[Rule]) = match self {
             Self::Adopt           => ("adopt",     Records, First,     Never,     false, &[]),
             Self::Outside         => ("outside",   Records, Answered,  ByPerson,  false, &[]),
             Self::Failover        => ("failover",  Policy,  Other,     ByAnybody, true,  &[ActiveDown, CandidateUp, Steady, Frozen, Window]),
+            Self::Degraded        => ("degraded",  Policy,  Other,     ByAnybody, true,  &[ActiveDegraded, CandidateUp, CandidateClean, Steady, Frozen, Window]),
             Self::Failback        => ("failback",  Policy,  Preferred, ByAnybody, true,  &[Failback, CandidateUp, Steady, Frozen, Window]),
             Self::Rollout { .. }  => ("rollout",   Plan,    Planned,   ByAnybody, true,  &[CandidateUp, Frozen, Drift]),
             Self::TakeBack { .. } => ("take-back", Plan,    Planned,   ByLeader,  true,  &[]),
@@ -210,6 +214,7 @@ impl Cause {
             Self::Adopt
             | Self::Outside
             | Self::Failover
+            | Self::Degraded
             | Self::Failback
             | Self::TakeBack { .. }
             | Self::Practice { .. }
@@ -243,7 +248,7 @@ impl Cause {
             || result.rule.is_gate() && self.gate_limit(policy).is_some()
     }
 
-    /// The verb and the reason in the description of a switch to `to`. `outage` says who reports the old region down.
+    /// The verb and the reason in the description of a switch to `to`. `outage` says who reports the old region down or degraded.
     pub(crate) fn wording(&self, to: &RegionName, outage: String) -> (&'static str, String) {
         let requested = match self.request() {
             (by, "") => format!("requested by {by}"),
@@ -258,7 +263,7 @@ impl Cause {
                 "follow",
                 format!("the record was changed to {to} outside Quorate"),
             ),
-            Self::Failover => ("failover", outage),
+            Self::Failover | Self::Degraded => ("failover", outage),
             Self::Failback => ("failback", format!("{to} is preferred and up again")),
             Self::Rollout { .. } => ("rollout", requested),
             Self::TakeBack { why } => ("take back", why.to_string()),

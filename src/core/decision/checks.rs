@@ -33,10 +33,13 @@ impl State {
         let mut results: Vec<_> = powers
             .rules
             .iter()
-            .map(|rule| self.check_rule(*rule, service, to, cause))
+            .filter_map(|rule| self.check_rule(*rule, service, to, cause))
             .collect();
         for result in &mut results {
             result.overridden = result.is_accepted_unknown(&service.config.policy);
+        }
+        if !powers.rules.contains(&Rule::CandidateClean) {
+            results.extend(self.candidate_clean(service, to, cause));
         }
 
         // The primary has the data, so its own gates say nothing.
@@ -58,15 +61,18 @@ impl State {
             .find(|result| !result.permits())
     }
 
+    /// `None` if the rule does not apply.
     fn check_rule(
         &self,
         rule: Rule,
         service: &ServiceState,
         to: &Region,
         cause: &Cause,
-    ) -> RuleResult {
-        match rule {
+    ) -> Option<RuleResult> {
+        Some(match rule {
             Rule::ActiveDown => self.active_down(service),
+            Rule::ActiveDegraded => self.active_degraded(service),
+            Rule::CandidateClean => self.candidate_clean(service, to, cause)?,
             Rule::CandidateUp => {
                 let latest = self.latest_results(service, &to.name);
                 RuleResult::candidate_up(&to.name, self.tally(service, &to.name), latest)
@@ -78,7 +84,7 @@ impl State {
             Rule::Window => self.window(service),
             Rule::GateReplica => self.replica_gate(service, to),
             Rule::GateLag => self.lag_gate(service, to),
-        }
+        })
     }
 
     fn active_down(&self, service: &ServiceState) -> RuleResult {
@@ -134,7 +140,8 @@ impl State {
             )
         };
         // Log time 0 marks a region that was never down.
-        let was_never_down = up_since == LogTime::default() && *cause == Cause::Failover;
+        let was_never_down =
+            up_since == LogTime::default() && matches!(cause, Cause::Failover | Cause::Degraded);
         // A rollout gave it a part of the traffic: it can have the rest too.
         let has_traffic = service.share().is_some_and(|share| share.region == to.name);
         if was_never_down || has_traffic || self.log_time >= at || Sabotage::NotSteady.active() {

@@ -1,13 +1,18 @@
 //! What a leader should propose now. A proposal authorises nothing: `apply` checks it again.
 
+use std::time::Duration;
+
 use crate::decision::cause::Cause;
 use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::switch::Intent;
 use crate::health::verdict::Verdict;
-use crate::model::names::{RegionName, ServiceName};
+use crate::model::names::{LogTime, RegionName, ServiceName, millis};
 use crate::model::service::Failback;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
+
+/// How often a region that stays degraded gets a simulated switch.
+const SIMULATED_AGAIN: Duration = Duration::from_hours(1);
 
 impl State {
     /// The switches that are due, at most one per service, in the order of the services' names.
@@ -49,7 +54,10 @@ impl State {
         }
 
         self.wanted_switch(service)
-            .filter(|intent| !service.was_simulated(intent) && self.blocking_rule(intent).is_none())
+            .filter(|intent| {
+                !service.was_simulated(intent, self.log_time)
+                    && self.blocking_rule(intent).is_none()
+            })
             .or(planned)
             .or_else(|| self.practice_intent(service))
     }
@@ -58,33 +66,49 @@ impl State {
     fn wanted_switch(&self, service: &ServiceState) -> Option<Intent> {
         let target = service.target()?;
         if service.verdict(target) == Verdict::Down {
-            return Some(service.next_intent(self.failover_candidate(service)?, Cause::Failover));
+            let to = self.failover_candidate(service, &Cause::Failover)?;
+            return Some(service.next_intent(to, Cause::Failover));
+        }
+        if self
+            .excess(service, target)
+            .is_some_and(|it| it.verdict() == Verdict::Down)
+        {
+            let to = self.failover_candidate(service, &Cause::Degraded)?;
+            return Some(service.next_intent(to, Cause::Degraded));
         }
         if service.running_rollout().is_some() {
             return None;
         }
-        let mut preferred = service
-            .config
-            .regions
-            .iter()
-            .map(|region| &region.name)
-            .take_while(|name| *name != target);
-        let to = preferred.find(|region| service.verdict(region) == Verdict::Up)?;
-        Some(service.next_intent(to, Cause::Failback))
+        let regions = service.config.regions.iter();
+        let preferred = regions.take_while(|region| region.name != *target);
+        let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
+        let to = up.min_by_key(|region| self.degradation(service, region).is_some())?;
+        Some(service.next_intent(&to.name, Cause::Failback))
     }
 
     /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
-    /// The rules then say why it waits.
-    fn failover_candidate<'a>(&self, service: &'a ServiceState) -> Option<&'a RegionName> {
+    /// The rules then say why it waits. A degraded region comes after the others.
+    fn failover_candidate<'a>(
+        &self,
+        service: &'a ServiceState,
+        cause: &Cause,
+    ) -> Option<&'a RegionName> {
         let mut up: Vec<&RegionName> = service
             .others()
             .filter(|region| service.verdict(region) == Verdict::Up)
             .collect();
         // The regions of a rollout come first: they have traffic, or had it a moment ago.
         let rollout = service.running_rollout();
-        up.sort_by_key(|region| !rollout.is_some_and(|rollout| rollout.has_used(region)));
+        up.sort_by_key(|name| {
+            let region = service.config.region(name);
+            let is_degraded = region.is_some_and(|it| self.degradation(service, it).is_some());
+            (
+                is_degraded,
+                !rollout.is_some_and(|rollout| rollout.has_used(name)),
+            )
+        });
         let is_permitted = |region: &&&RegionName| {
-            let results = self.check_rules(&service.next_intent(region, Cause::Failover));
+            let results = self.check_rules(&service.next_intent(region, cause.clone()));
             results
                 .iter()
                 .all(|result| result.permits() || !result.rule.is_about_candidate())
@@ -96,7 +120,7 @@ impl State {
     pub fn drill_intent(&self, name: &ServiceName, to: Option<&RegionName>) -> Option<Intent> {
         let service = self.services.get(name)?;
         let to = to
-            .or_else(|| self.failover_candidate(service))
+            .or_else(|| self.failover_candidate(service, &Cause::Failover))
             .or_else(|| service.others().next())?;
         Some(service.next_intent(to, Cause::Failover))
     }
@@ -138,11 +162,12 @@ impl State {
 impl ServiceState {
     /// Whether this switch was already simulated, for a service that Quorate only observes. An outage gets one simulated switch,
     /// unless the target of that switch goes down too.
-    fn was_simulated(&self, intent: &Intent) -> bool {
-        let reason_since = if intent.cause == Cause::Failover {
-            self.target().and_then(|active| self.down_since(active))
-        } else {
-            self.up_since(&intent.to)
+    fn was_simulated(&self, intent: &Intent, now: LogTime) -> bool {
+        let reason_since = match intent.cause {
+            Cause::Failover => self.target().and_then(|active| self.down_since(active)),
+            // The state does not keep since when a region is degraded.
+            Cause::Degraded => Some(LogTime(now.0.saturating_sub(millis(SIMULATED_AGAIN)))),
+            _ => self.up_since(&intent.to),
         };
         self.history.back().is_some_and(|last| {
             last.simulated

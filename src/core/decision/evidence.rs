@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::decision::rules::RuleResult;
 use crate::decision::seal::Hash;
 use crate::decision::sentence::Sentence;
+use crate::health::lapses::Recent;
 use crate::health::opinion::Opinion;
 use crate::health::report::Outcome;
 use crate::health::verdict::Tally;
@@ -85,8 +86,10 @@ pub struct RunEvidence {
     pub term: u64,
     /// The index of the entry that reported it last.
     pub index: u64,
-    /// Why the last observation failed.
+    /// Why the last bad observation was bad.
     pub reason: String,
+    #[serde(default, skip_serializing_if = "Recent::is_empty")]
+    pub recent: Recent,
 }
 
 /// How far a replica lags behind, at most.

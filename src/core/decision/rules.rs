@@ -55,6 +55,10 @@ rules! {
     GateReplica = "gate:dynamodb-replica",
     /// The candidate's replica does not lag too far behind.
     GateLag = "gate:dynamodb-lag",
+    /// A quorum of sites sees the active region exceed a `fall` such as "5 of 20".
+    ActiveDegraded = "active-degraded",
+    /// The candidate is not degraded itself, see `degradation`.
+    CandidateClean = "candidate-clean",
 }
 
 impl Rule {
@@ -67,7 +71,11 @@ impl Rule {
     pub(crate) fn is_about_candidate(self) -> bool {
         matches!(
             self,
-            Self::CandidateUp | Self::Steady | Self::GateReplica | Self::GateLag
+            Self::CandidateUp
+                | Self::CandidateClean
+                | Self::Steady
+                | Self::GateReplica
+                | Self::GateLag
         )
     }
 }

@@ -27,6 +27,16 @@ pub enum Sentence {
     SitesUp(RegionName, Tally),
     #[error("{} of {} sites report {region} down, {} needed", .1.down, .1.sites, .1.needed, region = .0)]
     SitesDown(RegionName, Tally),
+    #[error("{} of {} sites see {region} fail more often than `fall` allows, {} needed", .1.down, .1.sites, .1.needed, region = .0)]
+    SitesDegraded(RegionName, Tally),
+    #[error("{} of {} sites have seen {region} clean for long enough, {} needed", .1.up, .1.sites, .1.needed, region = .0)]
+    SitesClean(RegionName, Tally),
+    #[error("{0} is degraded")]
+    Degraded(RegionName),
+    #[error("{0} fails often itself, so it takes over only after {1} failures in a row")]
+    Unreliable(RegionName, u32),
+    #[error("with this `fall`, only failures in a row move traffic")]
+    NoTolerance,
 
     #[error("not frozen")]
     NotFrozen,
@@ -38,6 +48,8 @@ pub enum Sentence {
     },
     #[error("switched to {0}, which was down")]
     SwitchedToDown(RegionName),
+    #[error("switched to {0}, which was degraded")]
+    SwitchedToDegraded(RegionName),
     #[error(
         "this cluster was restored and writes nothing; check its services, then run `quoratectl unfreeze`"
     )]
@@ -177,6 +189,12 @@ pub enum Sentence {
     Successes { count: u32, needed: u32 },
     #[error("{0} of {0} probes pass")]
     AllPass(u32),
+    #[error("probe {0}: {1}")]
+    OfProbe(usize, Box<Sentence>),
+    #[error("cannot probe it: {0}")]
+    CannotProbe(String),
+    #[error("{bad} of the last {among} checks went wrong: {reason}")]
+    Lapses { bad: u8, among: u32, reason: String },
 
     /// It came with an entry.
     #[error("{0}")]

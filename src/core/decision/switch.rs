@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::decision::cause::Cause;
 use crate::decision::evidence::Evidence;
 use crate::decision::placement::{Placement, Share};
+use crate::decision::rules::Rule;
 use crate::decision::rules::RuleResult;
 use crate::decision::seal::{Hash, Sealed, seal, seal_json};
 use crate::model::names::{Epoch, LogTime, RegionName, ServiceName};
@@ -196,6 +197,10 @@ impl Switch {
             _ => self.placement().to_string(),
         };
         let outage = self.from.as_ref().and_then(|from| {
+            let mut rules = self.evidence.rules.iter();
+            if let Some(result) = rules.find(|result| result.rule == Rule::ActiveDegraded) {
+                return Some(result.detail.to_string());
+            }
             let tally = self.evidence.regions.get(from)?.tally;
             Some(format!(
                 "{} of {} sites report {from} down",

@@ -6,7 +6,7 @@ use crate::decision::evidence::{Evidence, RegionEvidence, RunEvidence, SelfCheck
 use crate::decision::rules::RuleResult;
 use crate::decision::seal::digest;
 use crate::decision::sentence::Sentence;
-use crate::health::opinion::{LoggedRun, Opinion};
+use crate::health::opinion::{LoggedRun, NodeObservations, Opinion};
 use crate::health::report::Outcome;
 use crate::model::names::{EndpointId, NodeId, RegionName, Site};
 use crate::model::service::Probe;
@@ -22,6 +22,7 @@ pub struct SiteVote {
 
 /// A probe with its last run at one node.
 pub(crate) struct ProbeRun<'a> {
+    pub id: EndpointId,
     pub probe: &'a Probe,
     pub run: Option<&'a LoggedRun>,
     /// Whether its failures count at the node's site.
@@ -135,6 +136,7 @@ impl State {
                 count,
                 index,
                 reason,
+                recent,
                 ..
             }) = run
             {
@@ -146,6 +148,7 @@ impl State {
                     term,
                     index,
                     reason,
+                    recent: *recent,
                 });
             }
         }
@@ -172,6 +175,7 @@ impl State {
                 .get(&node)
                 .and_then(|node| node.runs.get(id));
             Some(ProbeRun {
+                id: *id,
                 probe: &endpoint.probe,
                 run,
                 is_proven: endpoint.counts_at(self.voters.get(&node)?),
@@ -192,38 +196,69 @@ impl State {
         if observations.term != self.position.term {
             return Sentence::NotReportedInTerm;
         }
+
+        // A mistyped probe must not hide the failure that counts, nor one that is unknown a failure.
+        let mut runs: Vec<_> = (1..).zip(self.probe_runs(node, service, region)).collect();
+        let count = runs.len();
+        runs.sort_by_key(|(_, run)| (!run.is_proven, !run.is_failing()));
+        let remark = runs
+            .iter()
+            .find_map(|(number, run)| Some((*number, self.remark(observations, service, run)?)));
+        match remark {
+            None => Sentence::AllPass(u32::try_from(count).unwrap_or(u32::MAX)),
+            Some((
+                _,
+                of_node @ (Sentence::Silent(_) | Sentence::Blind(_) | Sentence::NotProbed),
+            )) => of_node,
+            Some((number, remark)) if count > 1 => Sentence::OfProbe(number, Box::new(remark)),
+            Some((_, remark)) => remark,
+        }
+    }
+
+    /// What keeps one probe from passing at a node.
+    fn remark(
+        &self,
+        observations: &NodeObservations,
+        service: &ServiceState,
+        ProbeRun { id, probe, run, .. }: &ProbeRun<'_>,
+    ) -> Option<Sentence> {
+        let Some(run) = run else {
+            return Some(match (&observations.blind, observations.trouble(*id)) {
+                (Some(why), _) => Sentence::Blind(why.clone()),
+                (None, Some(why)) => Sentence::CannotProbe(why.clone()),
+                (None, None) => Sentence::NotProbed,
+            });
+        };
         let silent = self.log_time.since(observations.received_at);
         let policy = &service.config.policy;
-        let mut passing = 0;
-        // A mistyped probe must not hide the failure that counts.
-        let mut runs = self.probe_runs(node, service, region);
-        runs.sort_by_key(|run| !run.is_proven);
-        for ProbeRun { probe, run, .. } in runs {
-            let Some(run) = run else {
-                return observations
-                    .blind
-                    .clone()
-                    .map_or(Sentence::NotProbed, Sentence::Blind);
-            };
-            if silent > service.ttl(probe) {
-                return Sentence::Silent(silent);
-            }
-            if run.outcome == Outcome::Fail {
-                let (count, reason) = (run.count.min(policy.fall), run.reason.clone());
-                return Sentence::Failures {
-                    count,
-                    needed: policy.fall,
-                    reason,
-                };
-            }
-            if run.opinion != Opinion::Up {
-                return Sentence::Successes {
-                    count: run.count,
-                    needed: policy.rise,
-                };
-            }
-            passing += 1;
+        let has_lapses = run.recent.bad > 1 && run.recent.lapses > 1;
+
+        if silent > service.ttl(probe) {
+            Some(Sentence::Silent(silent))
+        } else if run.outcome == Outcome::Fail && (run.opinion == Opinion::Down || !has_lapses) {
+            Some(Sentence::Failures {
+                count: run.count.min(policy.fall),
+                needed: policy.fall,
+                reason: run.reason.clone(),
+            })
+        } else if has_lapses && run.opinion != Opinion::Down {
+            Some(Sentence::Lapses {
+                bad: run.recent.bad,
+                among: policy.counted_tolerance().among,
+                reason: run.reason.clone(),
+            })
+        } else {
+            (run.opinion != Opinion::Up).then_some(Sentence::Successes {
+                count: run.count,
+                needed: policy.rise,
+            })
         }
-        Sentence::AllPass(passing)
+    }
+}
+
+impl NodeObservations {
+    /// Why the node cannot probe an endpoint.
+    pub(crate) fn trouble(&self, id: EndpointId) -> Option<&String> {
+        self.self_check.as_ref()?.troubles.get(&id)
     }
 }

@@ -7,7 +7,7 @@ use crate::health::opinion::{LoggedRun, NodeObservations, Opinion};
 use crate::health::report::Outcome;
 use crate::health::verdict::{CurrentVerdict, Tally};
 use crate::model::names::{EndpointId, NodeId, RegionName, Site};
-use crate::model::service::{Probe, Quorum};
+use crate::model::service::{Probe, Quorum, Region};
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 
@@ -48,7 +48,7 @@ impl State {
         self.opinions_by_site(service, region, |run| run.opinion)
     }
 
-    fn opinions_by_site(
+    pub(crate) fn opinions_by_site(
         &self,
         service: &ServiceState,
         region: &RegionName,
@@ -107,6 +107,7 @@ impl State {
             service
                 .probes(region)
                 .map(|(_, id)| self.endpoint_opinion(site, *id, formed)),
+            service.spare_probes(region),
         )
     }
 
@@ -152,7 +153,7 @@ impl State {
     }
 
     /// Whether a node reported recently enough for its observation of this probe to count.
-    fn is_fresh(
+    pub(crate) fn is_fresh(
         &self,
         observations: &NodeObservations,
         service: &ServiceState,
@@ -222,5 +223,12 @@ impl State {
             }
         }
         Some(fresh)
+    }
+}
+
+impl ServiceState {
+    /// How many of a region's probes may fail while it is up.
+    pub(crate) fn spare_probes(&self, region: &RegionName) -> usize {
+        self.config.region(region).map_or(0, Region::spare_probes)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::health::opinion::{Opinion, Thresholds};
+use crate::health::opinion::{LoggedRun, Opinion, Thresholds};
 use crate::health::report::{Catalogue, Endpoint, Outcome};
 use crate::model::names::{EndpointId, ServiceName, Site};
 use crate::model::service::{Probe, Service};
@@ -27,12 +27,13 @@ impl State {
                 probe: endpoint.probe.clone(),
                 report_threshold: policy.fall.max(policy.rise),
                 rise: policy.rise,
+                tolerance: policy.tolerance(),
             });
         }
         Catalogue { endpoints }
     }
 
-    /// The endpoints that have just begun to fail, in services with `confirm`. All nodes should probe them at once.
+    /// The endpoints that have just begun to fail or to hang, in services with `confirm`. All nodes should probe them at once.
     pub fn unconfirmed_failures(&self) -> BTreeSet<EndpointId> {
         let quick = self
             .services
@@ -46,18 +47,18 @@ impl State {
                 .map(move |id| (service, id))
         });
         let is_unconfirmed = |(service, id): &(&ServiceState, &EndpointId)| {
-            let mut runs = self
-                .observations
-                .values()
-                .filter_map(|node| node.runs.get(*id));
             let recent = self
                 .endpoints
                 .get(*id)
                 .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
-            runs.any(|run| {
-                let is_young =
-                    run.count < service.config.policy.fall && self.log_time.since(run.at) < recent;
-                run.outcome == Outcome::Fail && is_young
+            let is_young = |run: &LoggedRun| {
+                run.outcome == Outcome::Fail
+                    && run.count < service.config.policy.fall
+                    && self.log_time.since(run.at) < recent
+            };
+            self.observations.values().any(|node| {
+                node.runs.get(*id).is_some_and(is_young)
+                    || node.overdue.contains(*id) && self.log_time.since(node.received_at) < recent
             })
         };
         endpoints

@@ -3,11 +3,15 @@
 //! ```text
 //! endpoints ─▶ reports ─▶ opinions (rise and fall) ─▶ proof of probes ─▶ counting by site ─▶ verdicts
 //! ```
+//! Beside the verdict, a region may be *degraded* (`lapses`, `degradation`), and its probes may pass with a `warning`.
 
 pub(crate) mod counting;
+pub(crate) mod degradation;
 pub(crate) mod endpoints;
+pub(crate) mod lapses;
 pub(crate) mod opinion;
 mod proof;
 pub(crate) mod replication;
 pub(crate) mod report;
 pub(crate) mod verdict;
+pub(crate) mod warning;

@@ -9,11 +9,13 @@
 //! Anything short of a threshold leaves the opinion as it was. A node starts from unknown, and so does every node in a new
 //! term: an election delays a failover and never causes one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::lapses::Recent;
 use crate::health::report::{Outcome, Report, Run, SelfCheck};
+use crate::health::warning::Warnings;
 use crate::model::names::{EndpointId, LogTime};
 use crate::sabotage::Sabotage;
 
@@ -49,17 +51,19 @@ impl Opinion {
         }
     }
 
-    /// A node's opinion on a region, from its opinions on the region's probes: down if one is down, up if all are up.
-    pub fn from_probes(probes: impl IntoIterator<Item = Self>) -> Self {
-        let (mut any, mut all_up) = (false, true);
+    /// A node's opinion on a region, from its opinions on the region's probes, of which `spare` may fail.
+    pub fn from_probes(probes: impl IntoIterator<Item = Self>, spare: usize) -> Self {
+        let (mut up, mut down, mut unknown) = (0, 0, 0);
         for opinion in probes {
-            if opinion == Self::Down {
-                return Self::Down;
+            match opinion {
+                Self::Up => up += 1,
+                Self::Down => down += 1,
+                Self::Unknown => unknown += 1,
             }
-            any = true;
-            all_up &= opinion == Self::Up;
         }
-        if any && all_up {
+        if down > spare {
+            Self::Down
+        } else if up > 0 && down + unknown <= spare {
             Self::Up
         } else {
             Self::Unknown
@@ -93,10 +97,14 @@ pub struct LoggedRun {
     pub index: u64,
     /// The log time of that entry.
     pub at: LogTime,
-    /// Why the last observation failed.
+    /// Why the last bad observation was bad.
     pub reason: String,
     /// The dependencies that the endpoint reports as failing.
     pub dependencies: Vec<String>,
+    #[serde(default, skip_serializing_if = "Recent::is_empty")]
+    pub recent: Recent,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub warnings: Warnings,
 }
 
 impl LoggedRun {
@@ -120,6 +128,9 @@ pub struct NodeObservations {
     pub runs: BTreeMap<EndpointId, LoggedRun>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_check: Option<SelfCheck>,
+    /// As in its last report.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub overdue: BTreeSet<EndpointId>,
 }
 
 impl NodeObservations {
@@ -175,6 +186,8 @@ impl NodeObservations {
                 at: now,
                 reason: run.reason.clone(),
                 dependencies: run.dependencies.clone(),
+                recent: run.recent,
+                warnings: run.warnings.clone(),
             };
             runs.insert(run.endpoint, logged);
         }
@@ -194,6 +207,7 @@ impl NodeObservations {
             blind: report.blind.clone(),
             runs,
             self_check,
+            overdue: report.overdue.clone(),
         };
         true
     }
@@ -255,7 +269,7 @@ mod tests {
             (vec![Down, Down], Down, Down),
         ] {
             assert_eq!(
-                Opinion::from_probes(opinions.clone()),
+                Opinion::from_probes(opinions.clone(), 0),
                 region,
                 "{opinions:?}"
             );
@@ -263,16 +277,21 @@ mod tests {
         }
     }
 
-    fn run(endpoint: u32, outcome: Outcome, count: u32) -> Run {
-        Run {
-            endpoint: EndpointId(endpoint),
-            number: 1,
-            outcome,
-            count,
-            before: None,
-            reason: String::new(),
-            dependencies: vec![],
+    #[test]
+    fn two_of_three_probes() {
+        for (opinions, region) in [
+            ([Up, Up, Down], Up),
+            ([Up, Up, Unknown], Up),
+            ([Up, Down, Unknown], Unknown),
+            ([Up, Down, Down], Down),
+            ([Unknown, Down, Down], Down),
+        ] {
+            assert_eq!(Opinion::from_probes(opinions, 1), region, "{opinions:?}");
         }
+    }
+
+    fn run(endpoint: u32, outcome: Outcome, count: u32) -> Run {
+        Run::new(EndpointId(endpoint), outcome, 1, count)
     }
 
     fn report(seq: u64, base: Option<u64>, runs: Vec<Run>, unchanged: u32) -> Report {

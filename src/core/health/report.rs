@@ -4,7 +4,7 @@
 //! numbered `base`. Every other run goes on: if the probing of an endpoint stalls, the delta must name it in `lost`.
 //!
 //! A run is news while its count is at most the greater of rise and fall, because opinions form there. It is news when its
-//! outcome or its failing dependencies change, and once more, with the final count, when it ends. So no outcome is lost, and a
+//! outcome, its failing dependencies, its warnings or its [recent lapses](Recent) change, and once more, with the final count, when it ends. So no outcome is lost, and a
 //! steady state costs nothing, however many endpoints there are.
 //!
 //! # What the state does with a report
@@ -26,18 +26,25 @@
 //!    full report. If it dropped `last` too, a full report that was delayed on the way could overwrite a newer one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::lapses::{Recent, Tolerance};
+use crate::health::warning::Warnings;
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
-use crate::model::service::Probe;
+use crate::model::service::{Check, Probe};
 use crate::model::text::clip;
 
 /// How many endpoints a cluster probes at most, all services together.
 pub const ENDPOINTS_LIMIT: usize = 10_000;
-/// The longest reason or dependency name in a report, in bytes.
+/// The longest dependency name or cause in a report, in bytes.
 pub const DETAIL_LIMIT: usize = 160;
+/// The longest name of a probe in a reason, in characters.
+const PLACE_LIMIT: usize = 80;
+/// The longest reason or warning in a report, in bytes: a cause, a probe and an address.
+pub const REASON_LIMIT: usize = 300;
 /// The longest name of a control or zone in a report, in characters. It contains a host or domain name.
 const NAME_LIMIT: usize = 400;
 /// The longest reason of a blindness, in characters. It names several controls.
@@ -53,6 +60,8 @@ pub const SELF_CHECK_LIMIT: usize = 64;
 pub const ZONES_LIMIT: usize = 300;
 /// How many services [`RecordChecks`] names.
 pub const NAMED_SERVICES_LIMIT: usize = 300;
+/// For how many endpoints a self-check says why the node cannot probe them.
+pub const TROUBLES_LIMIT: usize = 100;
 /// How many tables a node checks.
 pub const TABLES_LIMIT: usize = 100;
 
@@ -73,6 +82,8 @@ pub struct Endpoint {
     pub report_threshold: u32,
     /// So many passes in a row make it up.
     pub rise: u32,
+    /// That of the policy, if it has one.
+    pub tolerance: Option<Tolerance>,
 }
 
 impl Endpoint {
@@ -108,8 +119,13 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
     pub outcome: Outcome,
-    /// Why it failed, in words (`status 503, expected 200`); empty when it passed. It contains no secret and no body.
+    /// Why it failed, in words (`status 503, expected 200`), or how slow it was; else empty. It contains no secret and no body.
     pub reason: String,
+    /// Whether it passed, but took longer than `max_latency`.
+    pub is_slow: bool,
+    pub warnings: Warnings,
+    /// The address that was asked, if there was one.
+    pub address: Option<IpAddr>,
     /// The dependencies that the endpoint itself reports as failing, sorted.
     pub dependencies: Vec<String>,
 }
@@ -121,6 +137,9 @@ impl Observation {
         Self {
             outcome: Outcome::Pass,
             reason: String::new(),
+            is_slow: false,
+            warnings: Warnings::new(),
+            address: None,
             dependencies: Vec::new(),
         }
     }
@@ -131,8 +150,33 @@ impl Observation {
         Self {
             outcome: Outcome::Fail,
             reason: clean(reason),
-            dependencies: Vec::new(),
+            ..Self::pass()
         }
+    }
+
+    /// Whether it failed or was slow.
+    pub fn is_bad(&self) -> bool {
+        self.outcome == Outcome::Fail || self.is_slow
+    }
+
+    /// The same, with the probe and the address named in its texts.
+    #[must_use]
+    pub fn naming(mut self, check: &Check) -> Self {
+        if !self.is_bad() && self.warnings.is_empty() {
+            return self;
+        }
+        let mut place = clip(&check.to_string(), PLACE_LIMIT);
+        if let Some(address) = self.address.map(|it| it.to_string())
+            && check.target().is_some_and(|target| target.host != address)
+        {
+            place = format!("{place} at {address}");
+        }
+        for text in self.warnings.values_mut().chain([&mut self.reason]) {
+            if !text.is_empty() {
+                *text = cut(&format!("{} ({place})", clean(text)), REASON_LIMIT);
+            }
+        }
+        self
     }
 
     /// The same with these failing dependencies: sorted, without duplicates, at most [`DEPENDENCIES_LIMIT`].
@@ -146,12 +190,16 @@ impl Observation {
 
 /// The text without control characters, cut to [`DETAIL_LIMIT`] bytes.
 pub fn clean(text: &str) -> String {
+    cut(text, DETAIL_LIMIT)
+}
+
+fn cut(text: &str, bytes: usize) -> String {
     let mut kept: String = text
         .chars()
         .filter(|c| !c.is_control())
-        .take(DETAIL_LIMIT)
+        .take(bytes)
         .collect();
-    kept.truncate(kept.floor_char_boundary(DETAIL_LIMIT));
+    kept.truncate(kept.floor_char_boundary(bytes));
     kept
 }
 
@@ -173,12 +221,16 @@ pub struct Run {
     /// The final count of the run before this one, when this one is new.
     #[serde(rename = "b", default, skip_serializing_if = "Option::is_none")]
     pub before: Option<u32>,
-    /// Why the last observation failed; empty in a run that has ended.
+    /// Why the last bad observation was bad, while that matters; empty in a run that has ended.
     #[serde(rename = "r", default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// The dependencies that the endpoint reports as failing.
     #[serde(rename = "d", default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<String>,
+    #[serde(rename = "l", default, skip_serializing_if = "Recent::is_empty")]
+    pub recent: Recent,
+    #[serde(rename = "w", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub warnings: Warnings,
 }
 
 /// A node's check of itself: whether it can see, or is blind, and where it could write.
@@ -202,6 +254,9 @@ pub struct SelfCheck {
     /// Whose records it could write.
     #[serde(rename = "r", default, skip_serializing_if = "Option::is_none")]
     pub records: Option<RecordChecks>,
+    /// The endpoints that it cannot probe through its own fault, each with the reason.
+    #[serde(rename = "t", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub troubles: BTreeMap<EndpointId, String>,
 }
 
 /// What a node found when it checked its rights to the services' records. It names only the services that are not in order.
@@ -247,6 +302,9 @@ pub struct Report {
     /// Endpoints that the node cannot observe any more: their opinions are unknown.
     #[serde(rename = "l", default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<EndpointId>,
+    /// All endpoints with `confirm` that passed last, and whose answer is overdue now. It decides nothing: the others only probe sooner.
+    #[serde(rename = "o", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub overdue: BTreeSet<EndpointId>,
     /// How many runs were reported before, go on, and are not named here; 0 in a full report.
     #[serde(rename = "u", default)]
     pub unchanged: u32,
@@ -263,9 +321,28 @@ pub struct Report {
 }
 
 impl Run {
+    /// A run with nothing to say but its outcome.
+    pub fn new(endpoint: EndpointId, outcome: Outcome, number: u32, count: u32) -> Self {
+        Self {
+            endpoint,
+            outcome,
+            number,
+            count,
+            before: None,
+            reason: String::new(),
+            dependencies: Vec::new(),
+            recent: Recent::default(),
+            warnings: Warnings::new(),
+        }
+    }
+
     /// About how many bytes it takes in a report.
     pub fn length(&self) -> usize {
-        32 + self.reason.len()
+        let warnings: usize = self.warnings.values().map(|text| 20 + text.len()).sum();
+        let recent = if self.recent.is_empty() { 0 } else { 16 };
+        32 + recent
+            + warnings
+            + self.reason.len()
             + self
                 .dependencies
                 .iter()
@@ -278,12 +355,14 @@ impl Report {
     /// The report within the limits that an honest node keeps. `None` if it names more endpoints than a cluster can have.
     #[must_use]
     pub fn bounded(mut self) -> Option<Self> {
-        if self.runs.len().max(self.lost.len()) > ENDPOINTS_LIMIT {
+        if self.runs.len().max(self.lost.len()).max(self.overdue.len()) > ENDPOINTS_LIMIT {
             return None;
         }
         self.blind = self.blind.map(|reason| clip(&reason, BLIND_LIMIT));
         for run in &mut self.runs {
-            run.reason = clean(&run.reason);
+            for text in run.warnings.values_mut().chain([&mut run.reason]) {
+                *text = cut(text, REASON_LIMIT);
+            }
             run.dependencies.truncate(DEPENDENCIES_LIMIT);
             run.dependencies
                 .iter_mut()
@@ -296,8 +375,14 @@ impl Report {
             certificate_expires: _,
             heartbeat: _,
             records,
+            troubles,
         }) = &mut self.self_check
         {
+            *troubles = std::mem::take(troubles)
+                .into_iter()
+                .take(TROUBLES_LIMIT)
+                .map(|(id, why)| (id, cut(&why, REASON_LIMIT)))
+                .collect();
             // A shortened list would call the other services checked.
             records.take_if(|records| records.services.len() > NAMED_SERVICES_LIMIT);
             for why in records.iter_mut().flat_map(|it| it.services.values_mut()) {

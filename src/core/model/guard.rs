@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::bounds::{Bounds, Number};
 use crate::model::names::GuardName;
 
 /// A check of the new region during a rollout, besides its probes.
@@ -35,21 +36,16 @@ pub enum GuardSource {
     Program,
 }
 
-/// The limits of a value. It passes if it is within either one, because the ratio of two small numbers means little.
+/// The limits of a value. It passes if it is within `most` or `times`, because the ratio of two small numbers means little.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limit {
+    /// It always applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub least: Option<Number>,
     pub most: Option<Number>,
     /// The limit as a multiple of the old region's value.
     pub times: Option<Number>,
 }
-
-/// A number of a service file, which is finite.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Number(pub f64);
-
-/// Validation refuses NaN, the only number that does not equal itself.
-impl Eq for Number {}
 
 impl Limit {
     /// Compares the new region's value with the limit. `old` is needed only for `times`.
@@ -59,18 +55,21 @@ impl Limit {
         new: Result<f64, String>,
         old: Result<f64, String>,
     ) -> (Option<bool>, String) {
+        let bounds = Bounds {
+            least: self.least,
+            most: self.most,
+        };
         let checked = new.and_then(|value| {
-            let most = self
-                .most
-                .map(|Number(most)| (value <= most, format!("{value}, at most {most} allowed")));
-            match (most, self.times) {
-                (Some(checked), None) | (Some(checked @ (true, _)), Some(_)) => Ok(checked),
-                (_, times) => {
-                    let (Number(times), old) = (times.ok_or("no limit")?, old?);
+            let is_too_small = self.least.is_some_and(|Number(least)| value < least);
+            let is_always_good = self.most.is_some() && bounds.contain(value);
+            match self.times {
+                Some(Number(times)) if !is_too_small && !is_always_good => {
+                    let old = old?;
                     let detail =
                         format!("{value}, at most {times} times the old region's {old} allowed");
                     Ok((value <= times * old, detail))
                 }
+                _ => Ok((bounds.contain(value), bounds.compare(value))),
             }
         });
         match checked {
@@ -87,8 +86,21 @@ mod tests {
     #[test]
     fn a_value_is_compared_with_a_number_or_with_the_old_region() {
         let (most, times) = (Some(Number(0.01)), Some(Number(1.5)));
-        let both = Limit { most, times };
-        let (most, times) = (Limit { most, times: None }, Limit { most: None, times });
+        let limit = |most, times| Limit {
+            least: None,
+            most,
+            times,
+        };
+        let both = limit(most, times);
+        let (most, times) = (limit(most, None), limit(None, times));
+        let least = Limit {
+            least: Some(Number(5.0)),
+            ..times.clone()
+        };
+        assert_eq!(
+            least.check(Ok(4.0), Ok(4.0)),
+            (Some(false), "4, at least 5 needed".into())
+        );
         let outcome = |limit: &Limit, new, old| limit.check(new, old).0;
         let unknown = || Err("no answer".to_owned());
         assert_eq!(

@@ -1,5 +1,6 @@
 //! What an operator configures, and the names that everything else is keyed by.
 
+pub(crate) mod bounds;
 pub(crate) mod effect;
 pub(crate) mod guard;
 pub(crate) mod names;

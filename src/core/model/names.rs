@@ -114,6 +114,8 @@ name!(/// The name under which a node's configuration holds a DNS provider's cre
     ProviderName, "provider name");
 name!(/// A check of a rollout.
     GuardName, "guard name");
+name!(/// The name under which a node's configuration holds a secret, an authority, a client certificate or a proxy of probes.
+    AccessName, "name");
 name!(/// The cluster's name, written into every fence.
     ClusterId, "cluster id");
 

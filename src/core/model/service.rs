@@ -5,13 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::lapses::Tolerance;
+use crate::model::bounds::Bounds;
 use crate::model::guard::Guard;
-use crate::model::names::{RegionName, ServiceName};
+use crate::model::names::{AccessName, RegionName, ServiceName};
 use crate::model::record::{DomainName, Record, RecordType, RecordValue, RrSet};
 use crate::model::window::Window;
 
@@ -109,10 +112,21 @@ pub struct Region {
     pub name: RegionName,
     /// The values that the service's records take, by type.
     pub values: BTreeMap<RecordType, BTreeSet<RecordValue>>,
-    /// The checks of the region, at least one. It is up when all pass, and down when one fails.
+    /// The checks of the region, at least one.
     pub probes: Vec<Probe>,
+    /// How many of them must pass; `None`: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub need: Option<usize>,
     /// The table whose replica must be active here before traffic comes.
     pub dynamodb: Option<Table>,
+}
+
+impl Region {
+    /// How many of its probes may fail while it is up.
+    pub fn spare_probes(&self) -> usize {
+        self.need
+            .map_or(0, |need| self.probes.len().saturating_sub(need.max(1)))
+    }
 }
 
 /// A DynamoDB table in one AWS region.
@@ -146,6 +160,50 @@ pub struct Probe {
     pub timeout: Duration,
     /// Shared, because the service, its endpoint, the catalogue and the schedule each have the probe.
     pub check: Arc<Check>,
+    /// An answer that takes longer passes, but is a lapse.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_latency: Option<Duration>,
+    /// The only addresses of a name that are tried; `None`: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub family: Option<Family>,
+}
+
+impl Probe {
+    /// A probe without a limit on latency, at any address of its target.
+    pub fn new(interval: Duration, timeout: Duration, check: Check) -> Self {
+        Self {
+            interval,
+            timeout,
+            check: check.into(),
+            max_latency: None,
+            family: None,
+        }
+    }
+}
+
+/// A version of IP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Family {
+    V4,
+    V6,
+}
+
+impl Family {
+    pub fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() {
+            Self::V4
+        } else {
+            Self::V6
+        }
+    }
+
+    /// The type of the records with such addresses.
+    pub fn record_type(self) -> RecordType {
+        match self {
+            Self::V4 => RecordType::A,
+            Self::V6 => RecordType::Aaaa,
+        }
+    }
 }
 
 /// The address of a probe.
@@ -191,6 +249,55 @@ impl Check {
             Self::Dynamodb(_) => None,
         }
     }
+
+    pub fn tls(&self) -> Option<&Tls> {
+        match self {
+            Self::Http(HttpCheck { tls, .. }) | Self::Grpc(GrpcCheck { tls, .. }) => tls.as_ref(),
+            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) => None,
+        }
+    }
+
+    pub fn access(&self) -> Option<&Access> {
+        match self {
+            Self::Http(HttpCheck { access, .. }) | Self::Grpc(GrpcCheck { access, .. }) => {
+                Some(access)
+            }
+            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) => None,
+        }
+    }
+}
+
+/// Its name in messages: `https://203.0.113.10/health`. The query is left out, because it may be long.
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Http(check) => {
+                let scheme = if check.tls.is_some() { "https" } else { "http" };
+                let path = check.path.split('?').next().unwrap_or_default();
+                write!(f, "{scheme}://{}{path}", check.address())
+            }
+            Self::Tcp(check) => write!(f, "tcp {}", check.target),
+            Self::Dns(check) => write!(f, "dns {}", check.target),
+            Self::Grpc(check) => write!(f, "grpc {}", check.target),
+            Self::Dynamodb(check) => write!(f, "dynamodb {}", check.table),
+        }
+    }
+}
+
+/// What a request needs to reach a protected endpoint. The nodes' files have what the names stand for.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    /// Request headers (lower-case name) that are no secret.
+    pub headers: BTreeMap<String, String>,
+    /// Those that are.
+    pub secrets: Vec<AccessName>,
+    pub proxy: Option<AccessName>,
+}
+
+impl Access {
+    pub fn is_open(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// TLS options of a probe.
@@ -200,8 +307,13 @@ pub struct Tls {
     pub server_name: String,
     /// Accept a certificate that does not verify (the expiry is still checked).
     pub insecure: bool,
-    /// The certificate must be valid for at least this long.
+    /// A certificate that expires sooner causes a warning.
     pub min_validity: Duration,
+    /// The only authorities that are trusted; `None`: the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<AccessName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_certificate: Option<AccessName>,
 }
 
 /// An HTTP request. It passes when everything that is configured matches.
@@ -215,7 +327,7 @@ pub struct HttpCheck {
     pub host: Option<String>,
     /// Path and query, beginning with `/`.
     pub path: String,
-    /// `GET` or `HEAD`.
+    /// `GET`, `HEAD` or `POST`.
     pub method: String,
     /// The status codes that pass.
     pub statuses: BTreeSet<u16>,
@@ -227,6 +339,57 @@ pub struct HttpCheck {
     pub body: Option<String>,
     /// How many redirects to follow within the same host; 0 by default.
     pub redirects: u8,
+    /// JSON pointers into the body, each with the limits of the number there.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, Bounds>,
+    /// What a `POST` sends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_body: Option<String>,
+    /// Whether it speaks HTTP/2 instead of HTTP/1.1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_http2: bool,
+    #[serde(default, skip_serializing_if = "Access::is_open")]
+    pub access: Access,
+}
+
+impl HttpCheck {
+    /// A plain `GET` that wants status 200.
+    pub fn get(target: Target, path: &str) -> Self {
+        Self {
+            target,
+            tls: None,
+            host: None,
+            path: path.to_owned(),
+            method: "GET".to_owned(),
+            statuses: [200].into(),
+            json: BTreeMap::new(),
+            headers: BTreeMap::new(),
+            body: None,
+            redirects: 0,
+            limits: BTreeMap::new(),
+            request_body: None,
+            is_http2: false,
+            access: Access::default(),
+        }
+    }
+
+    pub fn default_port(&self) -> u16 {
+        if self.tls.is_some() { 443 } else { 80 }
+    }
+
+    /// The target as it stands in a URL: without the default port.
+    pub fn address(&self) -> String {
+        let address = self.target.to_string();
+        match address.rsplit_once(':') {
+            Some((host, _)) if self.target.port == self.default_port() => host.to_owned(),
+            _ => address,
+        }
+    }
+
+    /// Whether values in the body are compared.
+    pub fn needs_json(&self) -> bool {
+        !self.json.is_empty() || !self.limits.is_empty()
+    }
 }
 
 /// A JSON scalar.
@@ -268,6 +431,8 @@ pub struct GrpcCheck {
     pub tls: Option<Tls>,
     /// The service asked for; empty for the server as a whole.
     pub service: String,
+    #[serde(default, skip_serializing_if = "Access::is_open")]
+    pub access: Access,
 }
 
 /// A read of one item. It passes when the table answers, whether or not the item exists.
@@ -283,6 +448,9 @@ pub struct DynamodbCheck {
 pub struct Policy {
     /// Consecutive failures that make a site's opinion down.
     pub fall: u32,
+    /// The 20 of `fall = "5 of 20"`: traffic also moves when `fall` of so many probes fail or are slow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fall_among: Option<u32>,
     /// How long `fall` failures take when the sites probe faster to confirm one; `None`: the probes keep their
     /// intervals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -332,6 +500,14 @@ pub struct Practice {
 }
 
 impl Policy {
+    /// How many lapses move traffic; `None` if only outages do.
+    pub fn tolerance(&self) -> Option<Tolerance> {
+        Some(Tolerance {
+            fall: self.fall,
+            among: self.fall_among?,
+        })
+    }
+
     /// How long after a decision its nameservers may answer something else before that is an alarm.
     pub fn publication_limit(&self) -> Duration {
         self.max_publication.unwrap_or(Duration::from_mins(1))

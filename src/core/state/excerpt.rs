@@ -46,6 +46,7 @@ impl State {
                     blind,
                     runs,
                     self_check,
+                    overdue: all.overdue.clone(),
                     ..*all
                 },
             );

@@ -34,9 +34,9 @@ impl ServiceState {
     }
 }
 
-/// Whether `these` has all of `those`, and more.
-pub(crate) fn is_more(these: &BTreeSet<NodeId>, those: &BTreeSet<NodeId>) -> bool {
-    these.len() > those.len() && these.is_superset(those)
+/// Whether `nodes` has all of `than`, and more.
+pub(crate) fn is_more(nodes: &BTreeSet<NodeId>, than: &BTreeSet<NodeId>) -> bool {
+    nodes.len() > than.len() && nodes.is_superset(than)
 }
 
 impl State {
@@ -181,7 +181,7 @@ impl State {
         let mut able = vec![];
         for node in self.voters.keys().filter(may_lead) {
             let Some(observations) = self
-                .current_observations(*node)
+                .live_observations(*node)
                 .filter(|it| it.blind.is_none())
             else {
                 continue;

@@ -176,9 +176,18 @@ impl State {
     ) -> String {
         let tally = self.tally(service, active);
         let failing = self.failing_probes(service, active);
-        let is_failing = failing.iter().any(|run| run.is_proven);
-        let is_healthy = tally.verdict() == Verdict::Up && !is_failing;
-        let health = if is_healthy {
+        let region = service.config.region(active);
+        let degradation = region.and_then(|region| self.degradation(service, region));
+        // A failure that `need` tolerates, or one of many short ones, is not the beginning of an outage.
+        let is_failing = degradation.is_none() && failing.iter().any(|run| run.is_proven);
+        let wants_to_leave = explanation
+            .intent
+            .as_ref()
+            .is_some_and(|it| it.cause == Cause::Degraded);
+        let is_healthy = tally.verdict() == Verdict::Up && !is_failing && !wants_to_leave;
+        let health = if let Some(why) = degradation {
+            format!("{active} is degraded: {why}")
+        } else if is_healthy {
             format!("{active} is up at {} of {} sites", tally.up, tally.sites)
         } else if is_failing {
             Sentence::SitesDown(active.clone(), tally).to_string()

@@ -95,12 +95,17 @@ impl State {
             self.forecast_probe(service, probe, *run, wanted)
         };
         let runs = self.probe_runs(id, service, region);
-        // One failing probe makes a region down, but all must pass to make it up. One that never passed may need a person.
-        match wanted {
-            Opinion::Down => runs.iter().filter(|run| run.is_proven).map(forecast).min(),
-            _ if runs.iter().any(|run| run.is_failing() && !run.is_proven) => None,
-            _ => runs.iter().map(forecast).max(),
-        }
+        // A probe that never passed may need a person.
+        let spare = service.spare_probes(region);
+        let can_help =
+            |run: &&ProbeRun<'_>| run.is_proven || wanted == Opinion::Up && !run.is_failing();
+        let needed = match wanted {
+            Opinion::Down => spare + 1,
+            _ => runs.len().saturating_sub(spare),
+        };
+        let mut instants: Vec<_> = runs.iter().filter(can_help).map(forecast).collect();
+        instants.sort_unstable();
+        instants.get(needed.checked_sub(1)?).copied()
     }
 
     fn forecast_probe(

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `service` | the status itself, from verdicts, decision and delivery |
 //! | `readiness`, `survivors` | whether traffic would move if the active region died now, also together with a node |
+//! | `warnings` | what the sites have noticed about probes that pass |
 //! | `explain`, `forecast` | why a switch comes, or does not come |
 //! | `news`, `notice` | what people should know, and which notices were sent |
 
@@ -14,3 +15,4 @@ pub(crate) mod notice;
 pub(crate) mod readiness;
 pub(crate) mod service;
 pub(crate) mod survivors;
+mod warnings;

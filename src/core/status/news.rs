@@ -6,6 +6,7 @@ use crate::decision::cause::Cause;
 use crate::decision::switch::{Switch, SwitchStatus};
 use crate::health::verdict::Verdict;
 use crate::model::names::{NodeId, RegionName, ServiceName};
+use crate::model::service::Region;
 use crate::model::text::human_duration;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
@@ -30,21 +31,7 @@ impl State {
         }
         for (name, service) in &self.services {
             for region in &service.config.regions {
-                if service.down_since(&region.name).is_some() {
-                    let tally = self.tally(service, &region.name);
-                    let topic = Topic::RegionDown {
-                        service: name.clone(),
-                        region: region.name.clone(),
-                    };
-                    let (region, down, sites) = (&region.name, tally.down, tally.sites);
-                    // After an election all sites report again, which takes a moment.
-                    let sites = if tally.verdict() == Verdict::Down {
-                        format!(" ({down} of {sites} sites report it down)")
-                    } else {
-                        String::new()
-                    };
-                    news.insert(topic, format!("{name}: region {region} is down{sites}"));
-                }
+                news.extend(self.news_of_region(service, region));
             }
             for switch in self.switches_to_announce(name, service) {
                 let topic = Topic::Switch {
@@ -91,6 +78,48 @@ impl State {
                     .into_iter()
                     .filter_map(|(topic, text)| Some((topic, format!("{name}: {}", text?)))),
             );
+        }
+        news
+    }
+
+    fn news_of_region(&self, state: &ServiceState, config: &Region) -> Vec<(Topic, String)> {
+        let (name, region) = (&state.config.name, &config.name);
+        let mut news = vec![];
+        if state.down_since(region).is_some() {
+            let topic = Topic::RegionDown {
+                service: name.clone(),
+                region: region.clone(),
+            };
+            let mut text = format!("{name}: region {region} is down");
+            // After an election all sites report again, which takes a moment.
+            let tally = self.tally(state, region);
+            if tally.verdict() == Verdict::Down {
+                text += &format!(" ({} of {} sites report it down)", tally.down, tally.sites);
+            }
+            let failing = self.failing_probes(state, region).into_iter();
+            let mut runs = failing.filter(|it| it.is_proven).filter_map(|it| it.run);
+            if let Some(run) = runs.find(|run| !run.reason.is_empty()) {
+                text += &format!(": {}", run.reason);
+            }
+            news.push((topic, text));
+        }
+        if let Some(why) = self.degradation(state, config) {
+            let topic = Topic::Degraded {
+                service: name.clone(),
+                region: region.clone(),
+            };
+            news.push((topic, format!("{name}: region {region} is degraded: {why}")));
+        }
+        for (kind, text) in self.warnings(state, region) {
+            let topic = Topic::Warning {
+                service: name.clone(),
+                region: region.clone(),
+                kind,
+            };
+            news.push((
+                topic,
+                format!("{name}: warning about region {region}: {text}"),
+            ));
         }
         news
     }
@@ -178,6 +207,10 @@ impl State {
                 service.config.observe_only
                     || defects.is_empty() && self.all_nodes_see() && risks.iter().all(is_layout)
             }
+            (Topic::Degraded { region, .. }, Some(service)) => self.has_recovered(service, region),
+            (Topic::Warning { region, .. }, Some(service)) => {
+                service.config.region(region).is_none() || self.knows_warnings(service, region)
+            }
             // It rests on what the sites report.
             (Topic::Rollout(_), Some(_)) => {
                 self.voters.keys().filter(|node| has_reported(node)).count() * 2 > self.voters.len()
@@ -186,6 +219,8 @@ impl State {
             (
                 Topic::RegionDown { .. }
                 | Topic::Switch { .. }
+                | Topic::Degraded { .. }
+                | Topic::Warning { .. }
                 | Topic::Stuck(_)
                 | Topic::Frozen(_)
                 | Topic::Drift(_)
@@ -213,7 +248,11 @@ impl State {
             return format!("{name}: the service was removed");
         };
         let text = match topic {
-            Topic::RegionDown { region, .. } if service.config.region(region).is_none() => {
+            Topic::RegionDown { region, .. }
+            | Topic::Degraded { region, .. }
+            | Topic::Warning { region, .. }
+                if service.config.region(region).is_none() =>
+            {
                 format!("region {region} was removed from the service")
             }
             Topic::RegionDown { region, .. } => {
@@ -221,6 +260,13 @@ impl State {
                 format!(
                     "region {region} is up again ({} of {} sites report it up)",
                     tally.up, tally.sites
+                )
+            }
+            Topic::Degraded { region, .. } => format!("region {region} is not degraded any more"),
+            Topic::Warning { region, kind, .. } => {
+                format!(
+                    "the warning `{}` about region {region} has ended",
+                    kind.word()
                 )
             }
             Topic::Switch { epoch, .. } => {

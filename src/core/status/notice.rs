@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::decision::switch::Stamp;
+use crate::health::warning::WarningKind;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
 
 /// How many notices are kept. A channel that fails for long misses the oldest.
@@ -46,6 +47,17 @@ pub enum Topic {
     Certificate(NodeId),
     /// No node can send to the channel of this name.
     Channel(String),
+    /// A region answers, but often fails or is slow.
+    Degraded {
+        service: ServiceName,
+        region: RegionName,
+    },
+    /// A region's probes pass with a warning.
+    Warning {
+        service: ServiceName,
+        region: RegionName,
+        kind: WarningKind,
+    },
 }
 
 impl Topic {
@@ -64,11 +76,13 @@ impl Topic {
             Self::Node(_) => "node",
             Self::Certificate(_) => "certificate",
             Self::Channel(_) => "channel",
+            Self::Degraded { .. } => "degraded",
+            Self::Warning { .. } => "warning",
         }
     }
 
     /// The words of all topics.
-    pub const WORDS: [&str; 12] = [
+    pub const WORDS: [&str; 14] = [
         "region-down",
         "switch",
         "stuck",
@@ -81,12 +95,17 @@ impl Topic {
         "node",
         "certificate",
         "channel",
+        "degraded",
+        "warning",
     ];
 
     /// The service that it is about.
     pub fn service(&self) -> Option<&ServiceName> {
         match self {
-            Self::RegionDown { service, .. } | Self::Switch { service, .. } => Some(service),
+            Self::RegionDown { service, .. }
+            | Self::Switch { service, .. }
+            | Self::Degraded { service, .. }
+            | Self::Warning { service, .. } => Some(service),
             Self::Stuck(service)
             | Self::Blocked(service)
             | Self::Drift(service)

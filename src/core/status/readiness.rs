@@ -37,9 +37,9 @@ pub enum Defect {
     /// A record cannot be read or written now, or its nameservers are late.
     Stalled,
     Drift,
-    /// A fence has a later epoch than the log. The command continues above it.
+    /// A fence has a later epoch than the log. The command continues above it; there is none until its region is known to be up.
     FenceAhead {
-        command: String,
+        command: Option<String>,
     },
     /// No majority of the sites has seen this probe pass.
     Unproven {
@@ -165,11 +165,11 @@ impl State {
                 .changes()
                 .filter_map(|change| change.region.as_ref());
             let mut regions = answered.chain([active]).chain(service.others());
-            let command = regions.find_map(|region| self.switch_command(service, region));
-            let explain = || format!("quoratectl explain {}", service.config.name);
-            defects.push(Defect::FenceAhead {
-                command: command.unwrap_or_else(explain),
-            });
+            let region = regions.find(|region| service.verdict(region) != Verdict::Down);
+            let command = region
+                .filter(|region| service.verdict(region) == Verdict::Up)
+                .and_then(|region| self.switch_command(service, region));
+            defects.push(Defect::FenceAhead { command });
         } else if service.has_drift() {
             defects.push(Defect::Drift);
         } else if self.stalled(service).is_some() {
@@ -200,6 +200,11 @@ impl State {
                     sites,
                     failure: runs
                         .map(|run| &run.reason)
+                        .chain(
+                            self.observations
+                                .values()
+                                .filter_map(|node| node.trouble(*id)),
+                        )
                         .find(|it| !it.is_empty())
                         .cloned(),
                     has_earlier: endpoint.replaces.is_some(),
@@ -383,11 +388,19 @@ impl fmt::Display for Described<'_> {
                 f,
                 "a record was changed outside Quorate: see `quoratectl explain {service}`"
             ),
-            Defect::FenceAhead { command } => write!(
-                f,
-                "a fence has a later epoch than this cluster knows, as after a return to older snapshots: make sure that no other \
-                 cluster of this name runs, then continue above it with `{command}`"
-            ),
+            Defect::FenceAhead { command } => {
+                f.write_str(
+                    "a fence has a later epoch than this cluster knows, as after a return to older snapshots: make sure that no other \
+                     cluster of this name runs, and look where DNS points",
+                )?;
+                match command {
+                    Some(command) => write!(f, ", then continue above it with `{command}`"),
+                    None => write!(
+                        f,
+                        "; `quoratectl explain {service}` names a command once that region is up"
+                    ),
+                }
+            }
             Defect::Unproven {
                 region,
                 probe,

@@ -138,12 +138,13 @@ impl State {
                 continue;
             };
             let runs = self.probe_runs(*id, service, active);
+            let noticing = runs.iter().filter(|it| it.is_proven && it.run.is_some());
             nodes.push(Survivor {
                 id: *id,
                 site,
                 observations,
                 followers: self.followers(*id),
-                would_notice: runs.iter().any(|it| it.is_proven && it.run.is_some()),
+                would_notice: noticing.count() > service.spare_probes(active),
                 standbys: standbys
                     .iter()
                     .map(|region| self.node_opinion(*id, service, region))

@@ -26,6 +26,8 @@ pub fn probe() -> Probe {
         interval: Duration::from_secs(2),
         timeout: Duration::from_secs(1),
         check: check.into(),
+        max_latency: None,
+        family: None,
     }
 }
 
@@ -39,6 +41,7 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
         .into(),
         probes: vec![probe()],
         dynamodb: None,
+        need: None,
     };
     let record = Record {
         provider: "main".parse().unwrap(),
@@ -68,6 +71,7 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
             reconcile: Duration::from_secs(30),
             windows: vec![],
             practice: None,
+            fall_among: None,
         },
         guards: vec![],
         observe_only: false,
@@ -202,6 +206,8 @@ impl Cluster {
             before: None,
             reason: "timeout".into(),
             dependencies: vec![],
+            recent: crate::Recent::default(),
+            warnings: crate::Warnings::default(),
         };
         self.report(node, vec![run], None)
     }

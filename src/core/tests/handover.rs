@@ -100,6 +100,13 @@ fn a_node_that_went_silent_comes_last() {
 }
 
 #[test]
+fn a_dead_node_does_not_get_it() {
+    let mut nodes = cluster(ABLE, FAILING);
+    nodes.silence(2, Duration::from_secs(20));
+    assert_eq!(target(&nodes, FAILING), None);
+}
+
+#[test]
 fn handovers_are_half_a_minute_apart() {
     let mut nodes = cluster(ABLE, ABLE);
     let transfer = |by| Action::Audited {

@@ -6,6 +6,7 @@ mod delivery;
 mod forecast;
 mod handover;
 mod mistakes;
+mod need;
 mod notice;
 mod observe;
 mod readiness;

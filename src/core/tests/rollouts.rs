@@ -9,6 +9,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 
 fn guard(unknown_returns: bool) -> Guard {
     let limit = Limit {
+        least: None,
         most: Some(Number(1.0)),
         times: None,
     };

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use crate::model::bounds::Bounds;
 use crate::model::service::Scalar;
 
 /// How many records a service may have.
@@ -41,6 +42,8 @@ pub struct GuardDraft {
     pub path: Option<String>,
     /// A JSON pointer to a number.
     pub value: Option<String>,
+    /// The least that the number may be.
+    pub min: Option<f64>,
     /// The most that the number may be.
     pub max: Option<f64>,
     /// The same, as a multiple of the old region's number.
@@ -75,6 +78,8 @@ pub struct RegionDraft {
     pub values: BTreeMap<String, Vec<String>>,
     /// At least one.
     pub probes: Vec<ProbeDraft>,
+    /// How many of them must pass. Default: all.
+    pub need: Option<i64>,
     /// `dynamodb = { … }`
     pub dynamodb: Option<TableDraft>,
 }
@@ -111,6 +116,10 @@ pub struct ProbeDraft {
     pub interval: Option<Duration>,
     /// Default: 1 s, or half of the interval if that is less.
     pub timeout: Option<Duration>,
+    /// A slower answer is a lapse. Default: no limit.
+    pub max_latency: Option<Duration>,
+    /// `ipv4` or `ipv6`. Default: any address of the name.
+    pub family: Option<String>,
     /// HTTP: the Host header.
     pub host: Option<String>,
     /// TLS: the name to send and to verify.
@@ -119,12 +128,28 @@ pub struct ProbeDraft {
     pub insecure: Option<bool>,
     /// TLS: how long the certificate must still be valid.
     pub min_cert_validity: Option<Duration>,
-    /// HTTP: GET or HEAD.
+    /// TLS: the name of the authorities to trust.
+    pub ca: Option<String>,
+    /// TLS: the name of the certificate to show.
+    pub client_certificate: Option<String>,
+    /// HTTP and gRPC: headers to send.
+    pub request_headers: BTreeMap<String, String>,
+    /// HTTP and gRPC: the names of secret headers to send.
+    pub secrets: Vec<String>,
+    /// HTTP and gRPC: the name of a proxy.
+    pub proxy: Option<String>,
+    /// HTTP: what a POST sends.
+    pub request_body: Option<String>,
+    /// HTTP: speak HTTP/2.
+    pub http2: Option<bool>,
+    /// HTTP: GET, HEAD or POST. Default: POST with a `request_body`, else GET.
     pub method: Option<String>,
     /// HTTP: the codes that pass. Default: 200.
     pub status: Option<Vec<StatusDraft>>,
     /// HTTP: JSON pointers and the values that they must have.
     pub json: BTreeMap<String, Scalar>,
+    /// HTTP: the entries of `json` that are limits: `{ min = …, max = … }`.
+    pub limits: BTreeMap<String, Bounds>,
     /// HTTP: response headers and their values.
     pub headers: BTreeMap<String, String>,
     /// HTTP: a text that the body must contain.
@@ -172,11 +197,18 @@ pub enum QuorumDraft {
     Word(String),
 }
 
+/// `fall = 3` or `fall = "5 of 20"`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FallDraft {
+    InARow(i64),
+    Words(String),
+}
+
 /// `[policy]`; every key has a default.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PolicyDraft {
     /// Default: 3.
-    pub fall: Option<i64>,
+    pub fall: Option<FallDraft>,
     /// Default: the probes keep their interval.
     pub confirm: Option<Duration>,
     /// Default: 3.

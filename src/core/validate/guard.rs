@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, time::Duration};
 use super::fields::GuardDraft;
 use super::policy::word;
 use super::problem::{Findings, Path};
-use crate::model::guard::{Guard, GuardSource, Limit, Number};
+use crate::model::bounds::Number;
+use crate::model::guard::{Guard, GuardSource, Limit};
 
 /// The guards in the order of the draft; `None` if one is refused.
 pub(super) fn validate(drafts: &[GuardDraft], findings: &mut Findings) -> Option<Vec<Guard>> {
@@ -50,6 +51,7 @@ fn one(at: &Path, draft: &GuardDraft, findings: &mut Findings) -> Option<Guard> 
     );
     let is_number = draft.path.is_some()
         || draft.value.is_some()
+        || draft.min.is_some()
         || draft.max.is_some()
         || draft.max_ratio.is_some();
     let source = if is_number {
@@ -84,20 +86,25 @@ fn number(at: &Path, draft: &GuardDraft, findings: &mut Findings) -> Option<Guar
         place("value", draft.value.as_deref()),
     );
     let is_number = draft.max.is_none_or(f64::is_finite)
+        && draft.min.is_none_or(f64::is_finite)
         && draft.max_ratio.is_none_or(|it| it.is_finite() && it > 0.0);
-    if !is_number || draft.max.is_none() && draft.max_ratio.is_none() {
+    if !is_number || draft.min.is_none() && draft.max.is_none() && draft.max_ratio.is_none() {
         let problem = findings.problem(&at.key("max"), "the guard needs a limit");
         problem.hint = Some(
             "write max = 1, or max_ratio = 1.5 to compare with the old region, or both".to_owned(),
         );
         return None;
     }
-    if draft.max.is_none() {
+    if draft.min.zip(draft.max).is_some_and(|(min, max)| min > max) {
+        findings.problem(&at.key("min"), "`min` is above `max`: no value would pass");
+    }
+    if draft.max.is_none() && draft.max_ratio.is_some() {
         let message = "after the last step the old region has no traffic to compare with: write `max` too, for what is always \
                        good enough";
         findings.warn(&at.key("max_ratio"), message);
     }
     let limit = Limit {
+        least: draft.min.map(Number),
         most: draft.max.map(Number),
         times: draft.max_ratio.map(Number),
     };

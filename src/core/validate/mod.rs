@@ -4,8 +4,10 @@
 //! defaults. It never reads a file, resolves a name or asks a provider: its answer depends on the draft alone. Numbers and
 //! durations arrive as they were written, however absurd.
 
+mod access;
 mod fields;
 mod guard;
+mod http;
 mod mode;
 mod policy;
 mod probe;
@@ -15,10 +17,11 @@ mod region;
 mod table;
 pub mod url;
 
+pub use self::access::{is_reserved_header, is_secret_header};
 pub use self::fields::{
-    Draft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES, MAX_WINDOWS,
-    PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft, RecordDraft, RegionDraft,
-    StatusDraft, TableDraft,
+    Draft, FallDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES,
+    MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft, RecordDraft,
+    RegionDraft, StatusDraft, TableDraft,
 };
 pub use self::problem::{Path, Problem, Segment, Warning};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fields::{MAX_WINDOWS, PolicyDraft, PracticeDraft, QuorumDraft};
+use super::fields::{FallDraft, MAX_WINDOWS, PolicyDraft, PracticeDraft, QuorumDraft};
 use super::problem::{Findings, Path};
 use crate::model::service::{DriftPolicy, Failback, GateUnknown, Policy, Practice, Quorum, Region};
 use crate::model::text::{clip, file_duration};
@@ -10,6 +10,8 @@ use crate::model::window::{self, Window};
 
 /// The most sites that a quorum may ask for; no cluster has more.
 const MAX_SITES: i64 = 15;
+/// The most checks that `fall` may count.
+const MAX_FALL: u32 = 100;
 /// How long a region that came back must stay up before it may take over.
 const STEADY: Duration = Duration::from_secs(15);
 /// The least time between two probes of an endpoint.
@@ -25,9 +27,10 @@ pub(super) fn validate(
     let at = Path::default().key("policy");
     let before = findings.count();
     let minutes = Duration::from_mins;
-    let fall = findings.number(&at.key("fall"), draft.fall, 3, 1, 100);
+    let (fall, fall_among) = fall(&at.key("fall"), draft.fall.as_ref(), findings);
     let policy = Policy {
         fall,
+        fall_among,
         confirm: confirm(&at.key("confirm"), draft.confirm, fall, regions, findings),
         rise: findings.number(&at.key("rise"), draft.rise, 3, 1, 100),
         quorum: quorum(&at.key("quorum"), draft.quorum.as_ref(), findings),
@@ -142,6 +145,33 @@ fn warn(at: &Path, policy: &Policy, findings: &mut Findings) {
             "while one site is blind or silent, no region is down and nothing fails over",
         );
     }
+}
+
+/// The failures, and among how many checks if they need not be in a row.
+fn fall(at: &Path, draft: Option<&FallDraft>, findings: &mut Findings) -> (u32, Option<u32>) {
+    const USUAL: u32 = 3;
+    let words = match draft {
+        None => return (USUAL, None),
+        Some(FallDraft::InARow(count)) => {
+            return (findings.number(at, Some(*count), USUAL, 1, MAX_FALL), None);
+        }
+        Some(FallDraft::Words(words)) => words,
+    };
+    let parts: Vec<_> = words.split_whitespace().collect();
+    if let [fall, "of", among] = parts[..]
+        && let (Ok(fall), Ok(among)) = (fall.parse(), among.parse())
+    {
+        if 2 <= fall && fall <= among && among <= MAX_FALL {
+            return (fall, Some(among));
+        }
+        let message = format!("in \"N of M\", N is at least 2, and M is between N and {MAX_FALL}");
+        findings.problem(at, message);
+    } else {
+        let message = format!("`{}` is not a number of failures", clip(words, 40));
+        findings.problem(at, message).hint =
+            Some("write 3, without quotes, for failures in a row, or \"5 of 20\"".to_owned());
+    }
+    (USUAL, None)
 }
 
 fn quorum(at: &Path, draft: Option<&QuorumDraft>, findings: &mut Findings) -> Quorum {

@@ -1,18 +1,20 @@
 //! The rules for probes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft, StatusDraft};
+use super::access::{self, tls, url_without_secret};
+use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft};
+use super::policy::word;
 use super::problem::{Findings, Path};
 use super::record::Records;
-use super::{table, url};
+use super::{http, table, url};
 use crate::model::record::{DomainName, RecordType, RecordValue};
 use crate::model::service::{
-    Check, DnsCheck, DynamodbCheck, GrpcCheck, HttpCheck, LONGEST_TIME, Probe, Scalar, Target,
-    TcpCheck, Tls,
+    Check, DnsCheck, DynamodbCheck, Family, GrpcCheck, Probe, Scalar, Target, TcpCheck,
 };
-use crate::model::text::{clip, file_duration};
+use crate::model::text::file_duration;
 
 /// The default interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
@@ -20,12 +22,8 @@ pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVALS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_mins(5));
 const MIN_TIMEOUT: Duration = Duration::from_millis(10);
-const MAX_VALIDITY: Duration = LONGEST_TIME;
 /// The longest text that is compared or sent, in bytes.
-const MAX_TEXT: usize = 4096;
-/// How many JSON pointers, headers or status ranges one probe may compare.
-const MAX_MATCHES: usize = 32;
-const MAX_REDIRECTS: u8 = 10;
+pub(super) const MAX_TEXT: usize = 4096;
 
 pub(super) fn validate(
     list: &Path,
@@ -63,7 +61,7 @@ pub(super) fn validate(
         }
         if let Some(j) = probes
             .iter()
-            .position(|earlier| earlier.check == probe.check)
+            .position(|earlier| earlier.check == probe.check && earlier.family == probe.family)
         {
             findings
                 .problem(&at, "the region has this probe already")
@@ -76,12 +74,37 @@ pub(super) fn validate(
 
 pub(super) fn one(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Probe> {
     let (interval, timeout) = times(at, draft, findings);
+    if let Some(limit) = draft.max_latency
+        && (limit.is_zero() || limit >= timeout)
+    {
+        let message = format!(
+            "{} is not between 0 and the timeout of {}, after which the probe fails",
+            file_duration(limit),
+            file_duration(timeout)
+        );
+        findings.problem(&at.key("max_latency"), message).because = vec![at.key("timeout")];
+    }
     let check = check(at, draft, findings)?;
     Some(Probe {
-        interval,
-        timeout,
-        check: check.into(),
+        max_latency: draft.max_latency,
+        family: family(&at.key("family"), draft, &check, findings),
+        ..Probe::new(interval, timeout, check)
     })
+}
+
+fn family(at: &Path, draft: &ProbeDraft, check: &Check, findings: &mut Findings) -> Option<Family> {
+    let words = [("ipv4", Family::V4), ("ipv6", Family::V6)];
+    let family = word(at, Some(draft.family.as_deref()?), &words, findings);
+    if check
+        .target()
+        .is_none_or(|target| target.host.parse::<IpAddr>().is_ok())
+    {
+        findings.problem(
+            at,
+            "`family` chooses among the addresses of a name, and this probe has none",
+        );
+    }
+    Some(family)
 }
 
 fn times(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> (Duration, Duration) {
@@ -203,7 +226,7 @@ fn check(at: &Path, draft: &ProbeDraft, findings: &mut Findings) -> Option<Check
     let before = findings.count();
     refuse_foreign_keys(at, key, draft, findings);
     let check = match key {
-        "http" => http(at, draft, text, findings).map(Check::Http),
+        "http" => http::validate(at, draft, text, findings).map(Check::Http),
         "tcp" => tcp(at, draft, text, findings).map(Check::Tcp),
         "dns" => dns(at, draft, text, findings).map(Check::Dns),
         "dynamodb" => dynamodb(at, draft, findings).map(Check::Dynamodb),
@@ -221,9 +244,24 @@ fn refuse_foreign_keys(at: &Path, kind: &str, draft: &ProbeDraft, findings: &mut
         ("sni", TLS, draft.sni.is_some()),
         ("insecure", TLS, draft.insecure.is_some()),
         ("min_cert_validity", TLS, draft.min_cert_validity.is_some()),
+        ("ca", TLS, draft.ca.is_some()),
+        (
+            "client_certificate",
+            TLS,
+            draft.client_certificate.is_some(),
+        ),
+        ("request_headers", TLS, !draft.request_headers.is_empty()),
+        ("secrets", TLS, !draft.secrets.is_empty()),
+        ("proxy", TLS, draft.proxy.is_some()),
+        ("request_body", HTTP, draft.request_body.is_some()),
+        ("http2", HTTP, draft.http2.is_some()),
         ("method", HTTP, draft.method.is_some()),
         ("status", HTTP, draft.status.is_some()),
-        ("json", HTTP, !draft.json.is_empty()),
+        (
+            "json",
+            HTTP,
+            !draft.json.is_empty() || !draft.limits.is_empty(),
+        ),
         ("headers", HTTP, !draft.headers.is_empty()),
         ("body", HTTP, draft.body.is_some()),
         ("redirects", HTTP, draft.redirects.is_some()),
@@ -242,11 +280,15 @@ fn refuse_foreign_keys(at: &Path, kind: &str, draft: &ProbeDraft, findings: &mut
     }
 }
 
-fn parsed<T>(at: &Path, result: Result<T, String>, findings: &mut Findings) -> Option<T> {
+pub(super) fn parsed<T>(
+    at: &Path,
+    result: Result<T, String>,
+    findings: &mut Findings,
+) -> Option<T> {
     result.map_err(|message| findings.problem(at, message)).ok()
 }
 
-fn text(at: &Path, written: Option<&String>, findings: &mut Findings) -> Option<String> {
+pub(super) fn text(at: &Path, written: Option<&String>, findings: &mut Findings) -> Option<String> {
     let text = written?;
     if text.is_empty() {
         findings.problem(at, "an empty text matches everything: leave it out");
@@ -254,248 +296,6 @@ fn text(at: &Path, written: Option<&String>, findings: &mut Findings) -> Option<
         findings.problem(at, format!("longer than {MAX_TEXT} bytes"));
     }
     Some(text.clone())
-}
-
-fn http(
-    at: &Path,
-    draft: &ProbeDraft,
-    text_of: &str,
-    findings: &mut Findings,
-) -> Option<HttpCheck> {
-    let url = url_without_secret(&at.key("http"), text_of, findings);
-    let host = draft.host.as_ref().and_then(|host| {
-        let target = parsed(&at.key("host"), url::target(host, Some(0)), findings)?;
-        Some((host.clone(), target.host))
-    });
-    let method = draft.method.clone().unwrap_or_else(|| "GET".to_owned());
-    if method != "GET" && method != "HEAD" {
-        findings.problem(
-            &at.key("method"),
-            format!(
-                "`{}` is not a method of probes: use GET or HEAD",
-                clip(&method, 80)
-            ),
-        );
-    }
-    let body = text(&at.key("body"), draft.body.as_ref(), findings);
-    for (key, given) in [("json", !draft.json.is_empty()), ("body", body.is_some())] {
-        if given && method == "HEAD" {
-            findings
-                .problem(&at.key(key), "the answer to HEAD has no body")
-                .because = vec![at.key("method")];
-        }
-    }
-    let check = HttpCheck {
-        statuses: statuses(&at.key("status"), draft.status.as_deref(), findings),
-        json: json(&at.key("json"), &draft.json, findings),
-        headers: headers(&at.key("headers"), &draft.headers, findings),
-        redirects: findings.number(&at.key("redirects"), draft.redirects, 0, 0, MAX_REDIRECTS),
-        tls: tls(
-            at,
-            "http",
-            draft,
-            url.as_ref(),
-            host.as_ref().map(|(_, name)| name.as_str()),
-            findings,
-        ),
-        host: host.map(|(host, _)| host),
-        method,
-        body,
-        path: String::new(),
-        target: Target {
-            host: String::new(),
-            port: 0,
-        },
-    };
-    let url = url?;
-    Some(HttpCheck {
-        target: url.target,
-        path: url.path,
-        ..check
-    })
-}
-
-/// Reads a URL, and refuses a secret in it: viewers can read service files.
-fn url_without_secret(at: &Path, text: &str, findings: &mut Findings) -> Option<url::Url> {
-    const HINT: &str =
-        "probe a page that needs no secret, and let only the addresses of your nodes reach it";
-    match url::parse(text) {
-        Ok(url) => {
-            if let Some(parameter) = url::secret_parameter(&url.path) {
-                let message = format!(
-                    "`{}` looks like a secret, and every viewer could read it",
-                    clip(parameter, 40)
-                );
-                findings.problem(at, message).hint = Some(HINT.to_owned());
-            }
-            Some(url)
-        }
-        Err(message) => {
-            findings.problem(at, message).hint = text.contains('@').then(|| HINT.to_owned());
-            None
-        }
-    }
-}
-
-/// Without https, the TLS keys would be ignored silently.
-fn tls(
-    at: &Path,
-    key: &str,
-    draft: &ProbeDraft,
-    url: Option<&url::Url>,
-    host: Option<&str>,
-    findings: &mut Findings,
-) -> Option<Tls> {
-    let sni = draft
-        .sni
-        .as_ref()
-        .and_then(|name| parsed(&at.key("sni"), url::host(name), findings));
-    let zero = Duration::ZERO;
-    let min_validity = findings.span(
-        &at.key("min_cert_validity"),
-        draft.min_cert_validity,
-        zero,
-        zero,
-        MAX_VALIDITY,
-    );
-    let url = url?;
-    if !url.tls {
-        let given = [
-            ("sni", draft.sni.is_some()),
-            ("insecure", draft.insecure == Some(true)),
-            ("min_cert_validity", draft.min_cert_validity.is_some()),
-        ];
-        for (option, _) in given.into_iter().filter(|(_, given)| *given) {
-            findings
-                .problem(&at.key(option), format!("`{option}` needs an https URL"))
-                .because = vec![at.key(key)];
-        }
-        return None;
-    }
-    let insecure = draft.insecure.unwrap_or(false);
-    let server_name = sni.or_else(|| host.map(str::to_owned));
-    if insecure {
-        findings.warn(
-            &at.key("insecure"),
-            "the certificate is not verified: anybody who answers at this address passes",
-        );
-    } else if server_name.is_none() && url.target.host.parse::<std::net::IpAddr>().is_ok() {
-        let message = format!(
-            "the certificate must be valid for the address {}: set `host` or `sni`",
-            url.target.host
-        );
-        findings.warn(&at.key(key), message);
-    }
-    Some(Tls {
-        server_name: server_name.unwrap_or_else(|| url.target.host.clone()),
-        insecure,
-        min_validity,
-    })
-}
-
-fn statuses(at: &Path, drafts: Option<&[StatusDraft]>, findings: &mut Findings) -> BTreeSet<u16> {
-    let Some(drafts) = drafts else {
-        return BTreeSet::from([200]);
-    };
-    if drafts.is_empty() {
-        findings.problem(at, "no status would ever pass");
-    }
-    if drafts.len() > MAX_MATCHES {
-        findings.problem(at, format!("more than {MAX_MATCHES} codes or ranges"));
-    }
-    let mut statuses = BTreeSet::new();
-    for (i, draft) in drafts.iter().enumerate().take(MAX_MATCHES) {
-        let range = match draft {
-            StatusDraft::Code(code) => u16::try_from(*code).ok().map(|code| code..=code),
-            StatusDraft::Range(text) => status_range(text),
-        };
-        match range.filter(|range| {
-            range.start() <= range.end() && *range.start() >= 100 && *range.end() <= 599
-        }) {
-            Some(range) => statuses.extend(range),
-            None => {
-                findings.problem(
-                    &at.index(i),
-                    "this is no status: write 204, \"2xx\" or \"200-204\" (100 to 599)",
-                );
-            }
-        }
-    }
-    statuses
-}
-
-fn status_range(text: &str) -> Option<std::ops::RangeInclusive<u16>> {
-    let number = |text: &str| {
-        text.bytes()
-            .all(|c| c.is_ascii_digit())
-            .then(|| text.parse::<u16>().ok())
-            .flatten()
-    };
-    if let Some(class) = text.strip_suffix("xx") {
-        let low = number(class).filter(|class| (1..=5).contains(class))? * 100;
-        return Some(low..=low + 99);
-    }
-    let (low, high) = text.split_once('-').unwrap_or((text, text));
-    Some(number(low)?..=number(high)?)
-}
-
-/// RFC 6901: empty for the whole, else `/`-separated; `~` only as `~0` or `~1`.
-fn json(
-    at: &Path,
-    drafts: &BTreeMap<String, Scalar>,
-    findings: &mut Findings,
-) -> BTreeMap<String, Scalar> {
-    if drafts.len() > MAX_MATCHES {
-        findings.problem(at, format!("more than {MAX_MATCHES} JSON pointers"));
-    }
-    for pointer in drafts.keys().take(MAX_MATCHES) {
-        let escapes_ok = pointer
-            .split('~')
-            .skip(1)
-            .all(|rest| rest.starts_with(['0', '1']));
-        if !(pointer.is_empty() || pointer.starts_with('/')) || !escapes_ok {
-            let problem = findings.problem(
-                &at.key(pointer),
-                format!("`{}` is not a JSON pointer (RFC 6901)", clip(pointer, 80)),
-            );
-            problem.hint = Some("write \"/status\" for the field `status`".to_owned());
-        }
-    }
-    drafts.clone()
-}
-
-/// Header names in lower case (RFC 9110 §5.1: they compare without regard to case).
-fn headers(
-    at: &Path,
-    drafts: &BTreeMap<String, String>,
-    findings: &mut Findings,
-) -> BTreeMap<String, String> {
-    if drafts.len() > MAX_MATCHES {
-        findings.problem(at, format!("more than {MAX_MATCHES} headers"));
-    }
-    let mut headers = BTreeMap::new();
-    for (name, value) in drafts.iter().take(MAX_MATCHES) {
-        let at = at.key(name);
-        let token = |c: u8| c.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&c);
-        if name.is_empty() || name.len() > 128 || !name.bytes().all(token) {
-            findings.problem(
-                &at,
-                format!("`{}` is not the name of a header", clip(name, 80)),
-            );
-        } else if !value
-            .bytes()
-            .all(|c| c == b'\t' || (b' '..=b'~').contains(&c))
-            || value.len() > MAX_TEXT
-        {
-            findings.problem(&at, "a header's value is one line of ASCII");
-        } else if headers
-            .insert(name.to_ascii_lowercase(), value.trim().to_owned())
-            .is_some()
-        {
-            findings.problem(&at, format!("`{name}` is there already in other letters"));
-        }
-    }
-    headers
 }
 
 fn tcp(at: &Path, draft: &ProbeDraft, target: &str, findings: &mut Findings) -> Option<TcpCheck> {
@@ -578,10 +378,12 @@ fn grpc(at: &Path, draft: &ProbeDraft, text: &str, findings: &mut Findings) -> O
             "this is not the name of a gRPC service such as shop.v1.Cart",
         );
     }
+    let access = access::validate(at, draft, findings);
     Some(GrpcCheck {
         target: url?.target,
         tls,
         service,
+        access,
     })
 }
 

@@ -18,6 +18,7 @@ struct Parts {
     name: Option<RegionName>,
     values: Option<Values>,
     probes: Option<Vec<Probe>>,
+    need: Option<usize>,
     dynamodb: Option<Table>,
     /// Whether the draft has one, valid or not.
     dynamodb_written: bool,
@@ -32,6 +33,7 @@ impl Parts {
             name: self.name?,
             values: self.values?,
             probes: self.probes?,
+            need: self.need,
             dynamodb: self.dynamodb,
         })
     }
@@ -87,6 +89,7 @@ pub(super) fn validate(
             name: findings.required::<RegionName>(&path.key("name"), draft.name.as_deref()),
             values: values(&path.key("values"), &draft.values, records, findings),
             probes: probe::validate(&path.key("probe"), &draft.probes, records, findings),
+            need: need(&path, draft, findings),
             dynamodb: draft
                 .dynamodb
                 .as_ref()
@@ -109,6 +112,21 @@ pub(super) fn validate(
     }
     ungated(&list, &regions, findings);
     regions.into_iter().map(Parts::complete).collect()
+}
+
+/// `None` if all probes must pass.
+fn need(region: &Path, draft: &RegionDraft, findings: &mut Findings) -> Option<usize> {
+    let written = draft.need?;
+    let all = draft.probes.len();
+    let need = usize::try_from(written)
+        .ok()
+        .filter(|need| (1..=all).contains(need));
+    if need.is_none() && all > 0 {
+        let message =
+            format!("{written} is not between 1 and {all}, the number of the region's probes");
+        findings.problem(&region.key("need"), message).because = vec![region.key("probe")];
+    }
+    need.filter(|need| *need < all)
 }
 
 /// The region's values: at least one for each type in use, and none for other types.

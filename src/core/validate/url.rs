@@ -57,6 +57,19 @@ pub fn parse(text: &str) -> Result<Url, String> {
 
 /// The first parameter of a path's query whose name says that its value is a secret, such as `token` or `X-Amz-Signature`.
 pub(super) fn secret_parameter(path: &str) -> Option<&str> {
+    let parameters = path
+        .split_once('?')?
+        .1
+        .split(['&', ';'])
+        .filter_map(|parameter| parameter.split_once('='));
+    parameters
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, _)| name)
+        .find(|name| is_secret_name(name))
+}
+
+/// Whether the name of a parameter or header says that its value is a secret.
+pub(super) fn is_secret_name(name: &str) -> bool {
     const SECRETS: [&str; 14] = [
         "accesskey",
         "accesstoken",
@@ -73,20 +86,9 @@ pub(super) fn secret_parameter(path: &str) -> Option<&str> {
         "signature",
         "token",
     ];
-    let parameters = path
-        .split_once('?')?
-        .1
-        .split(['&', ';'])
-        .filter_map(|parameter| parameter.split_once('='));
-    let is_secret = |name: &str| {
-        name.to_ascii_lowercase()
-            .split(['-', '_', '.'])
-            .any(|word| SECRETS.contains(&word))
-    };
-    parameters
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(name, _)| name)
-        .find(|name| is_secret(name))
+    name.to_ascii_lowercase()
+        .split(['-', '_', '.'])
+        .any(|word| SECRETS.contains(&word))
 }
 
 /// Reads `host:port`, or `host` where there is a default port. IPv6 addresses are in brackets.

@@ -284,7 +284,7 @@ pub(crate) fn nameservers(data: &[RData]) -> Result<Vec<ServerAddress>, String> 
 }
 
 /// The system's resolvers from resolv.conf(5), at most three.
-async fn system_resolvers() -> Result<Vec<ServerAddress>, String> {
+pub(crate) async fn system_resolvers() -> Result<Vec<ServerAddress>, String> {
     let text = tokio::fs::read_to_string(RESOLV_CONF)
         .await
         .map_err(|error| format!("{RESOLV_CONF}: {error}"))?;

@@ -3,7 +3,7 @@
 //! Two things cannot be checked: the results of rules that need more than the evidence (gates, and most of `steady`), and whether
 //! a site really saw what it reported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Fault;
 use crate::core::{
@@ -223,20 +223,46 @@ impl Judge<'_> {
         let policy = &self.service.policy;
         let passes = |run: &RunEvidence| run.outcome == Outcome::Pass && run.count >= policy.rise;
         let fails = |run: &RunEvidence| run.outcome == Outcome::Fail && run.count >= policy.fall;
-        let is_complete = vote.runs.len() == region.probes.len();
+        let count = |is_such: &dyn Fn(&RunEvidence) -> bool| {
+            vote.runs.iter().filter(|run| is_such(run)).count()
+        };
+        let spare = region.spare_probes();
+        let needed = region.probes.len() - spare;
         match vote.opinion {
-            Opinion::Up if vote.runs.len() < region.probes.len() => {
-                Some("up without a run of each probe")
-            }
-            Opinion::Up if vote.runs.iter().any(fails) => {
-                Some("up with enough failures to be down")
-            }
-            Opinion::Down if vote.runs.is_empty() => Some("down without a run"),
-            Opinion::Down if is_complete && vote.runs.iter().all(passes) => {
+            Opinion::Up if vote.runs.len() < needed => Some("up without a run of each probe"),
+            Opinion::Up if count(&fails) > spare => Some("up with enough failures to be down"),
+            Opinion::Down if vote.runs.len() <= spare => Some("down without a run"),
+            Opinion::Down if count(&passes) >= needed => {
                 Some("down with enough successes to be up")
             }
             _ => None,
         }
+    }
+
+    /// Whether a quorum of the sites has runs that exceed the policy's tolerance.
+    fn is_degraded(&self, name: &RegionName) -> bool {
+        let (Some(tolerance), Some(region), Some(votes)) = (
+            self.service.policy.tolerance(),
+            self.service.region(name),
+            self.switch.evidence.regions.get(name),
+        ) else {
+            return false;
+        };
+        let sees_it = |vote: &&Vote| {
+            let exceeding = vote
+                .runs
+                .iter()
+                .filter(|run| tolerance.is_exceeded(run.recent));
+            // The evidence does not say which probes were down, and had used up what `need` spares.
+            exceeding.count() > 0 || region.spare_probes() > 0 && vote.opinion == Opinion::Down
+        };
+        let sites: BTreeSet<_> = votes
+            .votes
+            .iter()
+            .filter(sees_it)
+            .map(|vote| &vote.site)
+            .collect();
+        sites.len() >= self.count(votes).needed as usize
     }
 
     /// Every rule was checked and permits the switch, and the rules that depend on votes agree with them.
@@ -287,6 +313,7 @@ impl Judge<'_> {
                 Rule::CandidateUp => {
                     self.follows_from_votes(result, Some(to), RuleResult::candidate_up)
                 }
+                Rule::ActiveDegraded => from.as_ref().is_some_and(|from| self.is_degraded(from)),
                 _ => true,
             };
             self.expect(agrees, at, format!("`{rule}` contradicts the votes"));

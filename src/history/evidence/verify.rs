@@ -191,10 +191,7 @@ fn check_files(files: &Value, faults: &mut Vec<Fault>) -> Files {
         if digest(text.as_bytes()) != *hash {
             faults.push(Fault::new(&at, "the service file does not have this hash"));
         }
-        services.insert(
-            hash.clone(),
-            service_file::parse(text).ok().map(|(service, _)| service),
-        );
+        services.insert(hash.clone(), service_file::parse_stored(text).ok());
     }
     services
 }

@@ -40,6 +40,10 @@ pub enum CandidateError {
         /// The first difference.
         difference: String,
     },
+    #[error(
+        "service {0}: the nodes count a `fall` such as \"5 of 20\" themselves, so a replay can only use the recorded one; try it with mode = \"observe\""
+    )]
+    OtherTolerance(ServiceName),
 }
 
 fn list(services: &[ServiceName]) -> String {
@@ -108,6 +112,12 @@ impl CandidatePolicies {
             }
             policies.insert(service.name, service.policy);
         }
+        for (name, policy) in &policies {
+            let wanted = policy.tolerance();
+            if wanted.is_some() && wanted != find(name)?.policy.tolerance() {
+                return Err(CandidateError::OtherTolerance(name.clone()));
+            }
+        }
         Ok(policies)
     }
 }
@@ -149,12 +159,15 @@ fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String>
                 other("an interval", old.interval, new.interval)
             } else if old.timeout != new.timeout {
                 other("a timeout", old.timeout, new.timeout)
-            } else if old.check != new.check {
+            } else if old != new {
                 "checks something else than the recorded one".to_owned()
             } else {
                 continue;
             };
             return Some(format!("probe {} of region {region} {difference}", i + 1));
+        }
+        if old.need != new.need {
+            return Some(format!("`need` of region {region} is not the recorded one"));
         }
         if old.dynamodb != new.dynamodb {
             return Some(format!(
@@ -181,6 +194,7 @@ fn settings(policy: &Policy) -> [Setting; 16] {
     // No `..` here, so that a new field causes a compile error.
     let Policy {
         fall,
+        fall_among,
         confirm,
         rise,
         quorum,
@@ -207,7 +221,10 @@ fn settings(policy: &Policy) -> [Setting; 16] {
         span.map_or_else(|| otherwise.to_owned(), human_duration)
     };
     [
-        ("fall", fall.to_string()),
+        (
+            "fall",
+            fall_among.map_or_else(|| fall.to_string(), |among| format!("{fall} of {among}")),
+        ),
         ("confirm", or(confirm, "from the probes")),
         ("rise", rise.to_string()),
         ("quorum", quorum),

@@ -48,6 +48,8 @@ fn report(node: u64, length: usize) -> Report {
         before: None,
         reason: "x".repeat(length),
         dependencies: vec![],
+        recent: crate::core::Recent::default(),
+        warnings: crate::core::Warnings::default(),
     };
     Report {
         node,

@@ -70,6 +70,8 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         before: None,
         reason: String::new(),
         dependencies: vec![],
+        recent: crate::core::Recent::default(),
+        warnings: crate::core::Warnings::default(),
     };
     let catalogue = world.log.with_state(State::catalogue);
     let runs = catalogue

@@ -7,6 +7,7 @@ mod book;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use tracing::{info, warn};
 
 use self::book::{Book, Calls, Pace, Target};
 use super::Node;
+use super::handover::Unwritable;
 use crate::core::ProviderName;
 use crate::inspect::write_check::WriteFailure;
 
@@ -38,14 +40,15 @@ impl Node {
         let mut handover = JoinSet::new();
         let mut ticks = interval(CHECK_PAUSE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Failures wait here while a handover is tried. If they were dropped, one record's attempts could hide another for good.
+        let mut failed: Vec<Unwritable> = vec![];
         loop {
-            let mut failed = None;
             tokio::select! {
                 biased;
                 Some(done) = checks.join_next() => {
                     let (provider, results) = done.expect("a check does not panic");
                     busy.remove(&provider);
-                    failed = note_results(&mut book, results);
+                    failed.extend(note_results(&mut book, results));
                 }
                 _ = ticks.tick() => {
                     self.raft.with_state(|state| book.follow(state, |provider| self.pace(provider, state.voters().len())));
@@ -63,15 +66,11 @@ impl Node {
 
             while handover.try_join_next().is_some() {}
             let is_leader = self.raft.leadership().borrow().is_leader;
-            if let Some((target, error)) = failed
-                && is_leader
-                && handover.is_empty()
-            {
-                handover.spawn(self.clone().hand_over_for_record(
-                    target.service,
-                    target.record,
-                    error,
-                ));
+            if !is_leader {
+                failed.clear();
+            } else if !failed.is_empty() && handover.is_empty() {
+                let records = std::mem::take(&mut failed);
+                handover.spawn(self.clone().hand_over_for_records(records));
             }
         }
     }
@@ -128,8 +127,8 @@ impl Node {
     }
 }
 
-/// Returns the record that asks most for a handover, with its error.
-fn note_results(book: &mut Book, results: Results) -> Option<(Target, String)> {
+/// Returns the records that ask for a handover, the most urgent first.
+fn note_results(book: &mut Book, results: Results) -> Vec<Unwritable> {
     let mut certain = vec![];
     for (target, result) in results {
         let had_failed = book.has_failed(&target.record);
@@ -147,5 +146,11 @@ fn note_results(book: &mut Book, results: Results) -> Option<(Target, String)> {
             certain.push((target, failure.text));
         }
     }
-    certain.into_iter().max_by_key(|(target, _)| target.rank)
+    certain.sort_by_key(|(target, _)| Reverse(target.rank));
+    let unwritable = |(target, error): (Target, String)| Unwritable {
+        service: target.service,
+        record: target.record,
+        error,
+    };
+    certain.into_iter().map(unwritable).collect()
 }

@@ -99,6 +99,8 @@ fn seeds() -> Vec<Vec<u8>> {
         probe: 0,
         failure: Some("timeout".into()),
         took: Duration::from_millis(9),
+        slowness: None,
+        warnings: vec![],
     }];
     let new_records = vec![
         Ok(NewRecord {

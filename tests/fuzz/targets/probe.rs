@@ -1,18 +1,24 @@
-//! Fuzz targets for answers of probed endpoints: HTTP and gRPC conversations, DNS messages, redirects and certificates.
+//! Fuzz targets for answers of probed endpoints: HTTP, proxy and gRPC conversations, compressed bodies, DNS messages, redirects and certificates.
 //!
 //! Included as `quorate::probe::fuzz` with the feature `testing`, because it calls private functions.
 
-use std::{cell::RefCell, time::Duration};
+use std::{cell::RefCell, io::Read, time::Duration};
 
-use hyper_util::rt::TokioIo;
+use flate2::Compression;
+use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::Runtime;
 
-use super::answer::{Answer, Failure, Progress};
-use super::{dns, grpc, http, tls};
+use super::answer::{Answer, BODY_LIMIT, Failure, Progress};
+use super::http::body::{Body, Encoding};
+use super::http::request::{self, Step};
+use super::http::{Expectation, ParseJson, Reply, exchange};
+use super::proxy::ProxyRoute;
+use super::route::Route;
+use super::{dns, grpc, tls};
 use crate::core::{
-    DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Observation, RecordType, RecordValue, Scalar,
-    Target as Endpoint,
+    Bounds, DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Number, Observation, RecordType,
+    RecordValue, Scalar, Target as Endpoint,
 };
 use crate::fuzz::{Target, split_kind, with_kind};
 
@@ -21,6 +27,21 @@ pub(crate) const TARGETS: &[Target] = &[
         name: "probe-http",
         run: http_answer,
         seeds: http_answers,
+    },
+    Target {
+        name: "probe-http2",
+        run: http2_answer,
+        seeds: http2_answers,
+    },
+    Target {
+        name: "probe-body",
+        run: encoded_body,
+        seeds: encoded_bodies,
+    },
+    Target {
+        name: "probe-proxy",
+        run: proxy_answer,
+        seeds: proxy_answers,
     },
     Target {
         name: "probe-redirect",
@@ -48,11 +69,7 @@ fn endpoint() -> Endpoint {
 
 fn http_check() -> HttpCheck {
     HttpCheck {
-        target: endpoint(),
-        tls: None,
         host: Some("app.example.com".to_owned()),
-        path: "/health/ready?x=1".to_owned(),
-        method: "GET".to_owned(),
         statuses: [200, 204].into(),
         json: [
             ("/status".to_owned(), Scalar::Text("UP".to_owned())),
@@ -62,6 +79,15 @@ fn http_check() -> HttpCheck {
         headers: [("x-region".to_owned(), "eu-west-3".to_owned())].into(),
         body: Some("UP".to_owned()),
         redirects: 3,
+        limits: [(
+            "/load".to_owned(),
+            Bounds {
+                least: None,
+                most: Some(Number(0.5)),
+            },
+        )]
+        .into(),
+        ..HttpCheck::get(endpoint(), "/health/ready?x=1")
     }
 }
 
@@ -116,27 +142,104 @@ fn converse<F: Future>(input: &[u8], ask: impl FnOnce(DuplexStream) -> F) -> F::
 }
 
 fn http_answer(input: &[u8]) {
-    let check = http_check();
-    let other_regions = ["us-east-1".parse().expect("a name")];
-    let answer = converse(input, |stream| async move {
-        let request = http::request(&check, &check.path)?;
-        http::exchange(
-            TokioIo::new(stream),
-            request,
-            &check,
-            &other_regions,
-            http::ParseJson::IfIndicated,
-            &Progress::default(),
-        )
-        .await
+    http_conversation(input, false);
+}
+
+fn http2_answer(input: &[u8]) {
+    http_conversation(input, true);
+}
+
+fn http_conversation(input: &[u8], is_http2: bool) {
+    let check = HttpCheck {
+        is_http2,
+        ..http_check()
+    };
+    let expectation = Expectation {
+        check: &check,
+        other_regions: &["us-east-1".parse().expect("a name")],
+        parse: ParseJson::IfIndicated,
+        progress: &Progress::default(),
+    };
+    let reply = converse(input, async |stream| {
+        let request = request::build(&check, &Step::first(&check)?, &Route::default(), None)?;
+        if !is_http2 {
+            return exchange::http1(Box::new(stream), request, &expectation).await;
+        }
+        // HTTP/2 keeps a connection open while the frames are valid.
+        let asked = exchange::http2(Box::new(stream), request, &expectation);
+        let ended = tokio::time::timeout(Duration::from_millis(20), asked).await;
+        ended.unwrap_or_else(|_| Ok(Reply::Answer(Answer::default())))
     });
-    match answer {
-        Ok(http::Exchange::Answer(answer)) => check_observation(Ok(answer)),
-        Ok(http::Exchange::Redirect(location)) => {
-            drop(http::redirected(&http_check(), "/a/b", &location))
+    match reply {
+        Ok(Reply::Answer(answer)) => check_observation(Ok(answer)),
+        Ok(Reply::Redirect(_, location)) => drop(request::redirected(&check, "/a/b", &location)),
+        Err(failure) => check_observation(Err(failure)),
+    }
+}
+
+fn http2_answers() -> Vec<Vec<u8>> {
+    // `:status: 200`, `x-region: eu-west-3`
+    let head = b"\x88\x00\x08x-region\x09eu-west-3";
+    let body = br#"{"status":"UP","load":"0.25","deep":[{"/":3}]}"#;
+    vec![[settings(), frame(1, 4, 1, head), frame(0, 1, 1, body)].concat()]
+}
+
+/// The first byte is the encoding that the head names, the rest the body.
+fn encoded_body(input: &[u8]) {
+    let Some((kind, bytes)) = split_kind(input) else {
+        return;
+    };
+    let encoding = [Encoding::Gzip, Encoding::Deflate, Encoding::None][usize::from(kind) % 3];
+    let body = Body {
+        bytes: bytes[..bytes.len().min(BODY_LIMIT)].to_vec(),
+        is_cut: bytes.len() > BODY_LIMIT,
+        was_compressed: false,
+    };
+    match body.decode(encoding) {
+        Ok(body) => {
+            assert!(body.bytes.len() <= BODY_LIMIT && body.bytes.capacity() <= 4 * BODY_LIMIT)
         }
         Err(failure) => check_observation(Err(failure)),
     }
+}
+
+fn encoded_bodies() -> Vec<Vec<u8>> {
+    let packed = |mut encoder: Box<dyn Read + '_>| {
+        let mut bytes = vec![];
+        encoder.read_to_end(&mut bytes).expect("it is in memory");
+        bytes
+    };
+    let (json, zeros) = (&br#"{"status":"UP"}"#[..], &vec![0; 4 * BODY_LIMIT][..]);
+    let level = Compression::default();
+    let gzip = |bytes| packed(Box::new(GzEncoder::new(bytes, level)));
+    vec![
+        with_kind(0, [gzip(json), gzip(json)].concat()),
+        with_kind(0, gzip(zeros)),
+        with_kind(1, packed(Box::new(ZlibEncoder::new(json, level)))),
+        with_kind(1, packed(Box::new(DeflateEncoder::new(zeros, level)))),
+        with_kind(2, b"\xff\xfe{\0}\0"),
+    ]
+}
+
+fn proxy_answer(input: &[u8]) {
+    let proxy = ProxyRoute {
+        name: "egress".parse().expect("a name"),
+        addresses: vec![],
+        authorization: None,
+    };
+    let tunnel = converse(input, |stream| {
+        proxy.ask_for_tunnel(Box::new(stream), "192.0.2.1:443")
+    });
+    check_observation(tunnel.map(|_| Answer::default()));
+}
+
+fn proxy_answers() -> Vec<Vec<u8>> {
+    [
+        "HTTP/1.0 200 Connection established\r\nVia: x\r\n\r\n",
+        "HTTP/1.1 503 No\n\n",
+    ]
+    .map(Vec::from)
+    .to_vec()
 }
 
 fn http_answers() -> Vec<Vec<u8>> {
@@ -163,6 +266,7 @@ fn http_answers() -> Vec<Vec<u8>> {
         .into(),
         "HTTP/1.1 302 Found\r\nLocation: https://app.example.com/x?y\r\n\r\n".into(),
         "HTTP/1.0 200 OK\r\n\r\nUP".into(),
+        "http/1.0   200\nX-Region : eu-west-3\nA: b\n c\nAge: 3\nno colon\n\n\u{feff}{\"load\":\"NaN\"}".into(),
     ]
 }
 
@@ -170,9 +274,20 @@ fn redirect(input: &[u8]) {
     let Ok(location) = std::str::from_utf8(input) else {
         return;
     };
-    match http::redirected(&http_check(), "/health/ready?x=1", location) {
+    match request::redirected(&http_check(), "/health/ready?x=1", location) {
         // A valid path must give a request or an error.
-        Ok(path) => drop(http::request(&http_check(), &path)),
+        Ok(path) => {
+            let step = Step {
+                path,
+                ..Step::first(&http_check()).expect("GET")
+            };
+            drop(request::build(
+                &http_check(),
+                &step,
+                &Route::default(),
+                None,
+            ));
+        }
         Err(failure) => check_observation(Err(failure)),
     }
 }
@@ -227,9 +342,10 @@ fn grpc_answer(input: &[u8]) {
         target: endpoint(),
         tls: None,
         service: "app".to_owned(),
+        access: crate::core::Access::default(),
     };
     let asked = |stream| async move {
-        let asked = grpc::ask(stream, &check);
+        let asked = grpc::ask(stream, &check, ::http::HeaderMap::new());
         // HTTP/2 keeps a connection open while the frames are valid.
         tokio::time::timeout(Duration::from_millis(20), asked).await
     };
@@ -238,12 +354,18 @@ fn grpc_answer(input: &[u8]) {
     }
 }
 
+/// A frame of HTTP/2.
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).expect("short").to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+fn settings() -> Vec<u8> {
+    [frame(4, 0, 0, &[]), frame(4, 1, 0, &[])].concat()
+}
+
 fn grpc_answers() -> Vec<Vec<u8>> {
-    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
-        let length = u32::try_from(payload.len()).expect("short").to_be_bytes();
-        [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-    };
-    let settings = [frame(4, 0, 0, &[]), frame(4, 1, 0, &[])].concat();
+    let settings = settings();
     // `:status: 200`, `content-type: application/grpc`; then SERVING; then `grpc-status: 0`.
     let head = b"\x88\x5f\x10application/grpc";
     let trailer = b"\x00\x0bgrpc-status\x010";
@@ -268,7 +390,7 @@ fn grpc_answers() -> Vec<Vec<u8>> {
 /// The dates of a certificate.
 pub(crate) fn certificate(der: &[u8]) {
     let now = Duration::from_secs(1_795_424_645);
-    if let Err(failure) = tls::check_validity(&der.into(), now, Duration::from_hours(24)) {
+    if let Err(failure) = tls::validity_left(&der.into(), now) {
         check_observation(Err(failure));
     }
 }

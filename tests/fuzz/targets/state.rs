@@ -218,8 +218,11 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         before: Some(4),
         reason: "timeout".to_owned(),
         dependencies: vec!["db".to_owned()],
+        recent: crate::core::Recent::default(),
+        warnings: crate::core::Warnings::default(),
     };
     let self_check = SelfCheck {
+        troubles: [(EndpointId(0), "no route".to_owned())].into(),
         controls: vec![("peers".to_owned(), Some("timeout".to_owned()))],
         peers: [(2, false)].into(),
         zones: [("example.com at main".to_owned(), Some("BADSIG".to_owned()))].into(),

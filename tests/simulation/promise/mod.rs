@@ -17,7 +17,7 @@ use self::defects::{ClusterDefect, ServiceDefect};
 use self::stage::{INTERVAL, NODES, Stage};
 use crate::simulation::random::Random;
 use crate::simulation::services::{Policy, SimulatedService};
-use crate::simulation::{break_named_rule, number};
+use crate::simulation::{break_named_rule, log_if_asked, number};
 
 const SERVICES: usize = 24;
 /// All times are in ms. Defects begin within this one.
@@ -249,6 +249,7 @@ fn print_defects(trials: &[Trial]) {
 #[test]
 fn dns_moves_in_time_if_the_service_was_called_protected() {
     break_named_rule();
+    log_if_asked();
     let trials = run_rounds();
     print_defects(&trials);
 

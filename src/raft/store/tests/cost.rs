@@ -32,6 +32,8 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
         interval: Duration::from_secs(2),
         timeout: Duration::from_secs(1),
         check: check.into(),
+        max_latency: None,
+        family: None,
     };
     let mut now = Instant::now();
     for id in 0..ENDPOINTS {
@@ -45,6 +47,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
             confirm_interval: probe.interval,
             report_threshold: 3,
             rise: 2,
+            tolerance: None,
         });
     }
     let mut last = 0;

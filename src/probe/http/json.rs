@@ -2,8 +2,12 @@
 
 use serde_json::Value;
 
-use super::answer::{Failure, quote};
-use crate::core::{HttpCheck, RegionName, Scalar};
+use super::body::Body;
+use crate::core::{Bounds, HttpCheck, RegionName, Scalar};
+use crate::probe::answer::{Failure, quote};
+
+/// The deepest nesting that `serde_json` reads.
+const DEPTH_LIMIT: usize = 127;
 
 /// The statuses of a working dependency, in lower case.
 const HEALTHY: [&str; 9] = [
@@ -18,18 +22,83 @@ const HEALTHY: [&str; 9] = [
     "true",
 ];
 
+/// As in a browser, bytes that are not UTF-8 are replaced.
+pub(super) fn parse(body: &Body) -> Result<Value, Failure> {
+    if body.is_cut {
+        return Err(Failure::JsonTooLong {
+            was_compressed: body.was_compressed,
+        });
+    }
+    let text = String::from_utf8_lossy(&body.bytes);
+    serde_json::from_str(&text).map_err(|error| {
+        let cause = match text.trim_start().chars().next() {
+            None => "it is empty".to_owned(),
+            Some('<') => "it is HTML or XML".to_owned(),
+            _ if body.bytes.starts_with(&[0x1f, 0x8b]) => {
+                "it is gzip, and no Content-Encoding says so".to_owned()
+            }
+            _ if depth(&text) > DEPTH_LIMIT => return Failure::JsonTooDeep(DEPTH_LIMIT),
+            _ if error.is_eof() => "it ends early".to_owned(),
+            _ => format!("see line {}, column {}", error.line(), error.column()),
+        };
+        Failure::NotJson(cause)
+    })
+}
+
+/// The deepest nesting of brackets outside strings.
+fn depth(text: &str) -> usize {
+    let (mut open, mut deepest, mut is_in_string) = (0_usize, 0, false);
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => drop(bytes.next()),
+            (b'[' | b'{', false) => open += 1,
+            (b']' | b'}', false) => open = open.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(open);
+    }
+    deepest
+}
+
+/// The number at a pointer. It may stand in a string, as Prometheus writes it.
+pub fn number_at(json: &Value, pointer: &str) -> Result<f64, Failure> {
+    let found = json
+        .pointer(pointer)
+        .ok_or_else(|| Failure::JsonMissing(pointer.to_owned()))?;
+    let number = found
+        .as_f64()
+        .or_else(|| found.as_str()?.trim().parse().ok());
+    number
+        .filter(|number| !number.is_nan())
+        .ok_or_else(|| Failure::Json {
+            pointer: pointer.to_owned(),
+            wanted: "a number".to_owned(),
+        })
+}
+
+fn limit_mismatch(json: &Value, pointer: &str, bounds: Bounds) -> Option<Failure> {
+    match number_at(json, pointer) {
+        Ok(number) if bounds.contain(number) => None,
+        Ok(number) => Some(Failure::JsonLimit {
+            pointer: pointer.to_owned(),
+            comparison: bounds.compare(number),
+        }),
+        Err(failure) => Some(failure),
+    }
+}
+
 /// The first mismatch: the body names another region of the service, or a value is not as configured.
 pub(super) fn mismatch(
     json: &Value,
     check: &HttpCheck,
     other_regions: &[RegionName],
 ) -> Option<Failure> {
-    wrong_region(json, other_regions).or_else(|| {
-        check
-            .json
-            .iter()
-            .find_map(|(pointer, wanted)| value_mismatch(json, pointer, wanted))
-    })
+    let (mut values, mut limits) = (check.json.iter(), check.limits.iter());
+    wrong_region(json, other_regions)
+        .or_else(|| values.find_map(|(pointer, wanted)| value_mismatch(json, pointer, wanted)))
+        .or_else(|| limits.find_map(|(pointer, bounds)| limit_mismatch(json, pointer, *bounds)))
 }
 
 fn value_mismatch(json: &Value, pointer: &str, wanted: &Scalar) -> Option<Failure> {

@@ -1,0 +1,103 @@
+//! The HTTP probe: one request on a new connection, as a new user would make it. No connection, TLS session or cookie is
+//! reused.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `request` | what is sent, and where a redirect leads |
+//! | `exchange`, `tolerant` | HTTP/1.1 and HTTP/2 on a connection, and the irregularities that curl and browsers accept |
+//! | `response`, `body`, `json` | whether the answer is as configured |
+
+pub(super) mod body;
+pub(super) mod exchange;
+mod json;
+pub(super) mod request;
+mod response;
+mod tolerant;
+
+use http::{Method, StatusCode};
+
+pub(super) use self::json::number_at;
+use self::request::Step;
+pub(super) use self::response::{Expectation, ParseJson, Reply};
+use super::answer::{Answer, Failure, Progress};
+use super::connect::{bounded, connect};
+use super::route::Route;
+use crate::core::{HttpCheck, RegionName};
+
+/// Sends the request, and follows as many redirects within the same host as configured.
+pub(super) async fn check(
+    route: &Route,
+    check: &HttpCheck,
+    other_regions: &[RegionName],
+    parse: ParseJson,
+    progress: &Progress,
+) -> Result<Answer, Failure> {
+    let expectation = Expectation {
+        check,
+        other_regions,
+        parse,
+        progress,
+    };
+    let mut step = Step::first(check)?;
+    loop {
+        match ask(route, &step, &expectation).await? {
+            Reply::Answer(mut answer) => {
+                if step.redirects > 0 && !route.secrets.is_empty() {
+                    answer.mismatch = answer
+                        .mismatch
+                        .map(|it| Failure::WithoutSecrets(Box::new(it)));
+                }
+                return Ok(answer);
+            }
+            Reply::Redirect(..) if step.redirects == check.redirects => {
+                return Err(Failure::RedirectLoop(step.redirects));
+            }
+            Reply::Redirect(status, location) => {
+                step.path = request::redirected(check, &step.path, &location)?;
+                step.redirects += 1;
+                // RFC 9110 §15.4
+                let keeps_method = [
+                    StatusCode::TEMPORARY_REDIRECT,
+                    StatusCode::PERMANENT_REDIRECT,
+                ]
+                .contains(&status);
+                if step.method == Method::POST && !keeps_method {
+                    step.method = Method::GET;
+                }
+            }
+        }
+    }
+}
+
+async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Result<Reply, Failure> {
+    let Expectation {
+        check, progress, ..
+    } = *expectation;
+
+    // Many proxies open tunnels only to port 443. But without a tunnel they choose the address and the Host header by the URL.
+    let is_plain = check.tls.is_none() && !check.is_http2 && check.host.is_none();
+    let is_url_enough =
+        || route.addresses.is_empty() || check.target.host.parse::<std::net::IpAddr>().is_ok();
+    if let Some(proxy) = &route.proxy
+        && is_plain
+        && is_url_enough()
+    {
+        let request = request::build(check, step, route, Some(proxy))?;
+        let stream = bounded(Box::pin(proxy.connect(progress)).await?, progress);
+        return match Box::pin(exchange::http1(stream, request, expectation)).await? {
+            Reply::Answer(Answer {
+                mismatch: Some(Failure::Status { got: 407, .. }),
+                ..
+            }) => Err(proxy.refusal(407)),
+            reply => Ok(reply),
+        };
+    }
+
+    let request = request::build(check, step, route, None)?;
+    let stream = connect(route, &check.target, check.tls.as_ref(), progress).await?;
+    if check.is_http2 {
+        Box::pin(exchange::http2(stream, request, expectation)).await
+    } else {
+        exchange::http1(stream, request, expectation).await
+    }
+}

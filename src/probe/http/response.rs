@@ -1,0 +1,157 @@
+//! Whether a response is as configured.
+//!
+//! A body that is cut or cannot be decoded fails the probe only if it could matter: a text or JSON is expected.
+
+use http::{HeaderMap, Response, StatusCode, header};
+use hyper::body::Incoming;
+
+use super::body::{Body, Encoding};
+use super::json;
+use crate::core::{HttpCheck, RegionName, WarningKind};
+use crate::probe::answer::{Answer, Failure, Progress, Stage};
+use crate::probe::tcp::contains;
+
+/// When a body is read as JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ParseJson {
+    /// If its Content-Type says so, or the check compares values in it.
+    IfIndicated,
+    Always,
+}
+
+pub enum Reply {
+    Answer(Answer),
+    /// To this location.
+    Redirect(StatusCode, String),
+}
+
+#[derive(Clone, Copy)]
+pub struct Expectation<'a> {
+    pub check: &'a HttpCheck,
+    pub other_regions: &'a [RegionName],
+    pub parse: ParseJson,
+    pub progress: &'a Progress,
+}
+
+impl Expectation<'_> {
+    pub(super) async fn read(&self, response: Response<Incoming>) -> Result<Reply, Failure> {
+        self.progress.enter(Stage::Reading);
+        let check = self.check;
+        let (head, body) = response.into_parts();
+        let status_matches = check.statuses.contains(&head.status.as_u16());
+        if check.redirects > 0
+            && !status_matches
+            && head.status.is_redirection()
+            && let Some(Ok(location)) = head.headers.get(header::LOCATION).map(|it| it.to_str())
+        {
+            return Ok(Reply::Redirect(head.status, location.to_owned()));
+        }
+        if is_from_cache(&head.headers) {
+            let text = "the answer comes from a cache (it has an `Age`), which may hide an outage";
+            self.progress.warn(WarningKind::Cache, text.to_owned());
+        }
+
+        let mismatch = if status_matches {
+            header_mismatch(check, &head.headers)
+        } else {
+            Some(Failure::Status {
+                got: head.status.as_u16(),
+                wanted: expected_statuses(check),
+            })
+        };
+        let reads_json = self.needs_json() || is_json(&head.headers);
+        if mismatch.is_some() && !reads_json {
+            return Ok(Reply::Answer(Answer::new(mismatch)));
+        }
+        let body = match Body::read(body).await {
+            Ok(body) => body,
+            // The head already failed the probe.
+            Err(_) if mismatch.is_some() => return Ok(Reply::Answer(Answer::new(mismatch))),
+            Err(failure) => return Err(failure),
+        };
+
+        let mut answer = Answer::default();
+        if reads_json || check.body.is_some() {
+            answer = self.judge(body, Encoding::of(&head.headers), reads_json);
+        }
+        answer.mismatch = mismatch.or(answer.mismatch);
+        Ok(Reply::Answer(answer))
+    }
+
+    fn needs_json(&self) -> bool {
+        self.parse == ParseJson::Always || self.check.needs_json()
+    }
+
+    fn judge(&self, body: Body, encoding: Encoding, reads_json: bool) -> Answer {
+        let body = match body.decode(encoding) {
+            Ok(body) => body,
+            Err(failure) => {
+                return Answer::new(
+                    (self.needs_json() || self.check.body.is_some()).then_some(failure),
+                );
+            }
+        };
+        let unreadable = |failure| match encoding {
+            Encoding::Other(name) => Failure::Encoding(name),
+            _ => failure,
+        };
+
+        let mut answer = Answer::default();
+        if let Some(wanted) = &self.check.body
+            && !contains(&body.bytes, wanted.as_bytes())
+        {
+            answer.mismatch = Some(unreadable(Failure::Body {
+                is_cut: body.is_cut,
+            }));
+        }
+        if reads_json {
+            let mismatch = match json::parse(&body) {
+                Ok(json) => {
+                    answer.dependencies = json::failing_dependencies(&json);
+                    json::mismatch(answer.json.insert(json), self.check, self.other_regions)
+                }
+                Err(failure) => self.needs_json().then(|| unreadable(failure)),
+            };
+            answer.mismatch = answer.mismatch.or(mismatch);
+        }
+        answer
+    }
+}
+
+/// Varnish also sends `Age: 0` with what it has just passed through.
+fn is_from_cache(headers: &HeaderMap) -> bool {
+    let age = headers
+        .get(header::AGE)
+        .and_then(|age| age.to_str().ok()?.parse::<u64>().ok());
+    age.is_some_and(|seconds| seconds > 0)
+}
+
+fn header_mismatch(check: &HttpCheck, headers: &HeaderMap) -> Option<Failure> {
+    check.headers.iter().find_map(|(name, wanted)| {
+        let mut values = headers.get_all(name.as_str()).iter().peekable();
+        if values.peek().is_none() {
+            return Some(Failure::HeaderMissing(name.clone()));
+        }
+        let found = values.any(|value| value.as_bytes() == wanted.as_bytes());
+        (!found).then(|| Failure::Header(name.clone()))
+    })
+}
+
+fn is_json(headers: &HeaderMap) -> bool {
+    let Some(content_type) = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+    else {
+        return false;
+    };
+    let essence = content_type.split(';').next().unwrap_or_default().trim();
+    let has_suffix = |(_, suffix): (&str, &str)| suffix.eq_ignore_ascii_case("json");
+    essence.eq_ignore_ascii_case("application/json")
+        || essence.rsplit_once('+').is_some_and(has_suffix)
+}
+
+fn expected_statuses(check: &HttpCheck) -> String {
+    let statuses: Vec<String> = check.statuses.iter().take(8).map(u16::to_string).collect();
+    let more = if check.statuses.len() > 8 { " …" } else { "" };
+    format!("{}{more}", statuses.join(" or "))
+}
