@@ -134,7 +134,7 @@
 //! 2. Every provider write belongs to a committed intent. A quorum confirmed its sender as leader after that commit. A service with
 //!    `mode = "observe"` has no writes.
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
-//!    and fresh.
+//!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean.
 //! 4. Silent or expired is never down. Nor is blind, unless the site has reached the region since its controls began to fail.
 //! 5. A record is never emptied, and never gets a value that belongs to no region. The shares of a rollout add up to all traffic.
 //! 6. A write of a superseded epoch never lasts: the provider refuses it (grades A and B), or the leader finds and corrects it (grade C).

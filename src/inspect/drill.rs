@@ -363,9 +363,20 @@ fn probe(region: &RegionName, probes: &[ProbeResult], context: &str) -> Finding 
         let detail = format!("this node knows no probe of {region} yet{context}");
         return Finding::unknown(PROBE, detail, "try again in a moment");
     }
-    for ProbeResult { probe, failure, .. } in probes {
+    for ProbeResult {
+        probe,
+        failure,
+        is_unknown,
+        ..
+    } in probes
+    {
         if let Some(why) = failure {
-            let detail = format!("probe {} of {region} fails now: {why}{context}", probe + 1);
+            let what = if *is_unknown {
+                "has no result"
+            } else {
+                "fails now"
+            };
+            let detail = format!("probe {} of {region} {what}: {why}{context}", probe + 1);
             let hint = "try it from that machine; if other sites reach the region, check its firewall and routes";
             return Finding::fail(PROBE, detail, hint);
         }

@@ -14,6 +14,9 @@ pub struct ProbeResult {
     pub probe: usize,
     /// Why it did not pass; `None` if it did.
     pub failure: Option<String>,
+    /// Whether that failure says nothing about the endpoint.
+    #[serde(default)]
+    pub is_unknown: bool,
     /// Why it was too slow, if it was.
     #[serde(default)]
     pub slowness: Option<String>,
@@ -36,6 +39,7 @@ impl ProbeResult {
         let mut result = Self {
             probe: index,
             failure: None,
+            is_unknown: !matches!(ended, Ok(Ok(_))),
             slowness: None,
             warnings: vec![],
             took: began.elapsed(),
@@ -54,7 +58,7 @@ impl ProbeResult {
             Ok(Err(why)) => result.failure = Some(why),
             Err(_) => {
                 result.failure = Some(format!(
-                    "not known: this trial was cut after {}, and the probe's own timeout is {} ({})",
+                    "this trial was cut after {}, and the probe's own timeout is {} ({})",
                     human_duration(limit),
                     human_duration(probe.timeout),
                     probe.check

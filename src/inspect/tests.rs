@@ -205,6 +205,7 @@ impl World {
                 failure,
                 took: Duration::from_millis(12),
                 slowness: None,
+                is_unknown: false,
                 warnings: vec![],
             }];
             let found = if node == 3 {
@@ -587,5 +588,8 @@ async fn a_probe_with_a_long_timeout_does_not_delay_a_preview() {
         .remove(0)
         .failure
         .expect("the probe fails");
-    assert!(failure.contains("within 6s"), "{failure}");
+    assert!(
+        failure.contains("was cut after 6 s, and the probe's own timeout is 25 s"),
+        "{failure}"
+    );
 }

@@ -59,6 +59,8 @@ pub(super) enum Failure {
     Broken(io::Error),
     #[error("not HTTP: {0}")]
     NotHttp(String),
+    #[error("no answer in HTTP/2, which `http2` asks for ({0})")]
+    NotHttp2(Box<Self>),
     #[error("status {got}, expected {wanted}")]
     Status { got: u16, wanted: String },
     #[error("{0}, after a redirect, which no secret follows")]

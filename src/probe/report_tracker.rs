@@ -288,12 +288,19 @@ impl ReportTracker {
     }
 
     /// Whether only some more passes stand between this node and an opinion on the endpoint.
+    ///
+    /// That is not so in grey failure, where extra probes would only make runs of failures more likely.
     pub fn awaits_passes(&self, id: EndpointId) -> bool {
         self.endpoints
             .get(&id)
             .is_some_and(|runs| match &runs.current {
                 None => true,
-                Some(run) => run.outcome == Outcome::Pass && run.count < runs.rise && !runs.is_down,
+                Some(run) => {
+                    run.outcome == Outcome::Pass
+                        && run.count < runs.rise
+                        && !runs.is_down
+                        && run.details.recent.lapses < 2
+                }
             })
     }
 

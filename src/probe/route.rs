@@ -182,15 +182,16 @@ impl Route {
             let permit = permit(binding, check);
             self.addresses.retain(|address| permit.allows(*address));
             if permit != Permit::Anywhere && (self.addresses.is_empty() || named.proxy.is_some()) {
-                let ca = check
-                    .tls()
-                    .and_then(|tls| tls.ca.as_ref())
-                    .filter(|ca| Some(*ca) != binding.ca.as_ref());
-                let ca = ca
-                    .map(|ca| format!(", with ca = \"{ca}\""))
-                    .unwrap_or_default();
+                let has_other_ca = check.tls().is_some_and(|tls| tls.ca != binding.ca);
+                let rule = if named.proxy.is_some() && permit != Permit::Refused {
+                    "through a proxy, `for` must have a verified name"
+                } else if has_other_ca {
+                    "the table and the probe must have the same `ca`, and `for` must fit"
+                } else {
+                    "`for` must fit its scheme, port, path, and verified name or address"
+                };
                 return Err(Failure::NodeAtFault(format!(
-                    "[probes.{kind}.{name}] in node.toml is not for this probe: `for` must name its scheme, port, and verified name or address{ca}"
+                    "[probes.{kind}.{name}] in node.toml is not for this probe: {rule}"
                 )));
             }
         }

@@ -39,6 +39,7 @@ fn answer(node: u64, site: &str, rights: Finding) -> NodeAnswer {
         failure: None,
         took: Duration::from_millis(12),
         slowness: None,
+        is_unknown: false,
         warnings: vec![],
     }];
     let found = Ok(NodeFindings {

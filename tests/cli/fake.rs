@@ -281,6 +281,7 @@ impl Fake {
                 failure: failure.clone(),
                 took: Duration::from_millis(12),
                 slowness: None,
+                is_unknown: false,
                 warnings: vec![],
             };
             let found = NodeFindings {

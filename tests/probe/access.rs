@@ -169,11 +169,11 @@ async fn a_probe_sends_headers_and_a_body_and_speaks_http2() {
             https(tls, "/echo", &format!("ca = 'ours'\n{is_http2}")),
             "pass",
         ),
-        (http(h2c, "/ok", ""), "not HTTP"),
         (
-            http(plain, "/ok", "http2 = true"),
-            "not HTTP: the server does not speak HTTP/2",
+            http(h2c, "/ok", ""),
+            "not HTTP: the server speaks only HTTP/2",
         ),
+        (http(plain, "/ok", "http2 = true"), "no answer in HTTP/2"),
         (
             https(own, "/ok", "ca = 'own'\nhttp2 = true"),
             "TLS: received fatal alert: NoApplicationProtocol: see `http2`",

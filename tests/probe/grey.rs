@@ -129,6 +129,22 @@ impl World {
 }
 
 #[test]
+fn a_node_does_not_hasten_its_probes_in_grey_failure() {
+    let World {
+        mut trackers,
+        endpoints,
+        now,
+        ..
+    } = World::new(false);
+    let (tracker, id) = (&mut trackers[0], endpoints[0].id);
+    for is_hastened in [true, false] {
+        tracker.observe(id, Observation::fail("status 502"), now, now);
+        tracker.observe(id, Observation::pass(), now, now);
+        assert_eq!(tracker.awaits_passes(id), is_hastened);
+    }
+}
+
+#[test]
 fn by_default_a_region_is_only_called_degraded_and_an_outage_is_not() {
     for (is_slow, loss) in [(false, 0.15), (true, 1.0)] {
         let mut world = World {

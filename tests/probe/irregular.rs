@@ -63,6 +63,9 @@ async fn irregular_heads_pass() {
         "HTTP/1.1 200 OK\r\nX-Firewall: a\x01b\r\nX-City: Z\u{fc}rich\r\n",
         "HTTP/1.1 200\nServer: old\n",
         "http/1.0   200 OK\r\n",
+        "HTTP/1.1 100 Continue\r\n\r\n\r\nHTTP/2  200\tOK\r\n",
+        "HTTP/1.1 200 OK\r\nContent-Length: +15;\r\n",
+        "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Length: 15\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 15\r\nContent-Length: 15\r\n",
         &format!("HTTP/1.1 200 OK\r\n{cookies}"),
     ];
@@ -74,6 +77,14 @@ async fn irregular_heads_pass() {
             b"HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nf\r\n",
             UP,
             b"\r\n0\r\n\r\n",
+        ]
+        .concat(),
+    );
+    answers.push(
+        [
+            b"HTTP/1.1 200 OK\nTransfer-Encoding: Chunked\n\n0F ;a=b\n",
+            UP,
+            b"\n0\n",
         ]
         .concat(),
     );
@@ -101,6 +112,7 @@ async fn bodies_are_unpacked_and_decoded() {
             &[gzip(&UP[..5]), gzip(&UP[5..]), b"\n".to_vec()].concat(),
         ),
         encoded("gzip", UP),
+        plain(r#"{"cut":"\ud83d\ude00\\ud83d\ud83d","status":"UP"}"#),
         encoded("deflate", &all(ZlibEncoder::new(UP, Compression::best()))),
         encoded(
             "deflate",

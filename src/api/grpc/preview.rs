@@ -643,6 +643,9 @@ impl Plan {
             };
             let passes = results().filter(|(answer, _)| answer.voter).count()
                 - failures().filter(|(answer, _)| answer.voter).count();
+            let is_unknown = failures().next().is_some()
+                && results()
+                    .all(|(_, it)| it.is_unknown || it.failure.is_none() && it.slowness.is_none());
             let is_only_slow = results().all(|(_, result)| result.failure.is_none());
             let failures = by_reason(failures().map(|(answer, why)| (&answer.site, why)));
             let passes_at_most = passes * 2 > voters;
@@ -661,6 +664,8 @@ impl Plan {
                 + 1;
             let detail = if failures.is_empty() {
                 format!("too few nodes have tried new probe {number} of {region}")
+            } else if is_unknown {
+                format!("new probe {number} of {region} has no result: {failures}")
             } else {
                 format!("new probe {number} of {region} fails: {failures}")
             };
@@ -674,7 +679,12 @@ impl Plan {
             } else {
                 "a probe that has never passed causes no failover"
             };
-            let hint = format!("correct the probe or repair {region}: {consequence}");
+            let remedy = if is_unknown {
+                "these nodes".to_owned()
+            } else {
+                region.to_string()
+            };
+            let hint = format!("correct the probe or repair {remedy}: {consequence}");
             changes.push(change("probe", None, detail, &hint, !passes_at_most));
         }
         if passing > 0 {

@@ -171,6 +171,9 @@ impl Observation {
         {
             place = format!("{place} at {address}");
         }
+        if let Some(proxy) = check.access().and_then(|access| access.proxy.as_ref()) {
+            place = format!("{place}, through the proxy {proxy}");
+        }
         for text in self.warnings.values_mut().chain([&mut self.reason]) {
             if !text.is_empty() {
                 *text = cut(&format!("{} ({place})", clean(text)), REASON_LIMIT);

@@ -60,7 +60,7 @@ impl Gap {
                 )
             }
             Self::Unnoticed { region, sites } => format!(
-                "too few sites would notice an outage, because {region} has not passed its probes from {}: see `quoratectl verdict get {service}`",
+                "too few sites would notice an outage, because {} cannot probe {region} or never saw it pass: see `quoratectl verdict get {service}`",
                 names(sites)
             ),
             Self::NoStandby { region: None, .. } => "no other region can take over".to_owned(),

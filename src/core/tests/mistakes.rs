@@ -291,7 +291,7 @@ fn a_probe_that_never_passed_hides_no_failures_of_another_one() {
     let votes = cluster
         .state
         .site_votes(cluster.service("app"), &app.regions[0].name);
-    assert_eq!(votes[0].reason, "1 of 3 failures: timeout");
+    assert_eq!(votes[0].reason, "probe 2: 1 of 3 failures: timeout");
 }
 
 #[test]

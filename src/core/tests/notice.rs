@@ -39,7 +39,7 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     }
     assert_eq!(
         tell(&mut cluster),
-        ["app: region west is down (3 of 3 sites report it down)"]
+        ["app: region west is down (3 of 3 sites report it down): timeout"]
     );
     cluster.elect();
     assert_eq!(tell(&mut cluster), [""; 0]);

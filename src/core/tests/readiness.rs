@@ -227,7 +227,7 @@ fn a_new_site_that_the_region_shuts_out_does_not_count() {
     cluster.sees(4, EU, Outcome::Fail, 3);
     cluster.pass_time(Duration::from_secs(4));
     assert!(
-        called(&cluster).contains("eu has not passed its probes from d"),
+        called(&cluster).contains("d cannot probe eu or never saw it pass"),
         "{}",
         called(&cluster)
     );

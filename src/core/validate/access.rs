@@ -5,9 +5,8 @@
 use std::time::Duration;
 
 use super::fields::{Draft, ProbeDraft};
-use super::http::headers;
-use super::probe::parsed;
 use super::problem::{Findings, Path, Problem};
+use super::texts::{headers, parsed};
 use super::url;
 use crate::model::names::AccessName;
 use crate::model::service::{Access, LONGEST_TIME, Tls};

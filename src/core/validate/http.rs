@@ -1,18 +1,16 @@
 //! The rules for HTTP probes: the request, and what its answer must be.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::access::{self, tls, url_without_secret};
 use super::fields::{ProbeDraft, StatusDraft};
-use super::probe::{MAX_TEXT, parsed, text};
 use super::problem::{Findings, Path};
+use super::texts::{MAX_MATCHES, MAX_TEXT, headers, parsed, text};
 use super::url;
 use crate::model::bounds::{Bounds, Number};
 use crate::model::service::HttpCheck;
 use crate::model::text::clip;
 
-/// How many JSON pointers, headers or status ranges one probe may have.
-const MAX_MATCHES: usize = 32;
 const MAX_REDIRECTS: u8 = 10;
 
 pub(super) fn validate(
@@ -181,38 +179,4 @@ fn limits(at: &Path, Bounds { least, most }: Bounds, findings: &mut Findings) {
         _ => return,
     };
     findings.problem(at, message).because = vec![at.clone()];
-}
-
-/// Header names in lower case (RFC 9110 §5.1: they compare without regard to case).
-pub(super) fn headers(
-    at: &Path,
-    drafts: &BTreeMap<String, String>,
-    findings: &mut Findings,
-) -> BTreeMap<String, String> {
-    if drafts.len() > MAX_MATCHES {
-        findings.problem(at, format!("more than {MAX_MATCHES} headers"));
-    }
-    let mut headers = BTreeMap::new();
-    for (name, value) in drafts.iter().take(MAX_MATCHES) {
-        let at = at.key(name);
-        let token = |c: u8| c.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&c);
-        if name.is_empty() || name.len() > 128 || !name.bytes().all(token) {
-            findings.problem(
-                &at,
-                format!("`{}` is not the name of a header", clip(name, 80)),
-            );
-        } else if !value
-            .bytes()
-            .all(|c| c == b'\t' || (b' '..=b'~').contains(&c))
-            || value.len() > MAX_TEXT
-        {
-            findings.problem(&at, "a header's value is one line of ASCII");
-        } else if headers
-            .insert(name.to_ascii_lowercase(), value.trim().to_owned())
-            .is_some()
-        {
-            findings.problem(&at, format!("`{name}` is there already in other letters"));
-        }
-    }
-    headers
 }

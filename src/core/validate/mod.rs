@@ -15,6 +15,7 @@ mod problem;
 mod record;
 mod region;
 mod table;
+mod texts;
 pub mod url;
 
 pub use self::access::{is_reserved_header, is_secret_header};

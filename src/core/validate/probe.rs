@@ -9,6 +9,7 @@ use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft};
 use super::policy::word;
 use super::problem::{Findings, Path};
 use super::record::Records;
+use super::texts::{parsed, text};
 use super::{http, table, url};
 use crate::model::record::{DomainName, RecordType, RecordValue};
 use crate::model::service::{
@@ -22,8 +23,6 @@ pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVALS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_mins(5));
 const MIN_TIMEOUT: Duration = Duration::from_millis(10);
-/// The longest text that is compared or sent, in bytes.
-pub(super) const MAX_TEXT: usize = 4096;
 
 pub(super) fn validate(
     list: &Path,
@@ -278,24 +277,6 @@ fn refuse_foreign_keys(at: &Path, kind: &str, draft: &ProbeDraft, findings: &mut
             );
         }
     }
-}
-
-pub(super) fn parsed<T>(
-    at: &Path,
-    result: Result<T, String>,
-    findings: &mut Findings,
-) -> Option<T> {
-    result.map_err(|message| findings.problem(at, message)).ok()
-}
-
-pub(super) fn text(at: &Path, written: Option<&String>, findings: &mut Findings) -> Option<String> {
-    let text = written?;
-    if text.is_empty() {
-        findings.problem(at, "an empty text matches everything: leave it out");
-    } else if text.len() > MAX_TEXT {
-        findings.problem(at, format!("longer than {MAX_TEXT} bytes"));
-    }
-    Some(text.clone())
 }
 
 fn tcp(at: &Path, draft: &ProbeDraft, target: &str, findings: &mut Findings) -> Option<TcpCheck> {

@@ -6,10 +6,7 @@ use std::io::Read;
 
 use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
 use http::{HeaderMap, header};
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
 
-use super::exchange::not_http;
 use crate::probe::answer::{BODY_LIMIT, Failure};
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
@@ -52,21 +49,15 @@ impl Encoding {
 }
 
 impl Body {
-    pub(super) async fn read(mut body: Incoming) -> Result<Self, Failure> {
-        let mut bytes = Vec::new();
-        let mut is_cut = false;
-        while !is_cut && let Some(frame) = body.frame().await {
-            if let Ok(data) = frame.map_err(not_http)?.into_data() {
-                let room = BODY_LIMIT - bytes.len();
-                bytes.extend_from_slice(&data[..data.len().min(room)]);
-                is_cut = data.len() > room;
-            }
-        }
-        Ok(Self {
+    /// Cuts what is above the limit.
+    pub fn new(mut bytes: Vec<u8>) -> Self {
+        let is_cut = bytes.len() > BODY_LIMIT;
+        bytes.truncate(BODY_LIMIT);
+        Self {
             bytes,
             is_cut,
             was_compressed: false,
-        })
+        }
     }
 
     pub fn decode(self, encoding: Encoding) -> Result<Self, Failure> {

@@ -30,12 +30,14 @@ pub(super) fn parse(body: &Body) -> Result<Value, Failure> {
         });
     }
     let text = String::from_utf8_lossy(&body.bytes);
-    serde_json::from_str(&text).map_err(|error| {
+    let parsed = serde_json::from_str(&text)
+        .or_else(|_| serde_json::from_str(&without_lone_surrogates(&text)));
+    parsed.map_err(|error| {
         let cause = match text.trim_start().chars().next() {
             None => "it is empty".to_owned(),
             Some('<') => "it is HTML or XML".to_owned(),
             _ if body.bytes.starts_with(&[0x1f, 0x8b]) => {
-                "it is gzip, and no Content-Encoding says so".to_owned()
+                "it is gzip, packed twice or without a Content-Encoding".to_owned()
             }
             _ if depth(&text) > DEPTH_LIMIT => return Failure::JsonTooDeep(DEPTH_LIMIT),
             _ if error.is_eof() => "it ends early".to_owned(),
@@ -43,6 +45,29 @@ pub(super) fn parse(body: &Body) -> Result<Value, Failure> {
         };
         Failure::NotJson(cause)
     })
+}
+
+/// Replaces half of a pair such as `\ud83d\ude00`, which remains where a program has cut a text. JavaScript accepts it.
+fn without_lone_surrogates(text: &str) -> String {
+    let unit = |text: &str| u16::from_str_radix(text.strip_prefix("\\u")?.get(..4)?, 16).ok();
+    let mut mended = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(backslash) = rest.find('\\') {
+        mended.push_str(&rest[..backslash]);
+        rest = &rest[backslash..];
+        let length = match (unit(rest), rest.get(6..).and_then(unit)) {
+            (Some(0xd800..=0xdbff), Some(0xdc00..=0xdfff)) => 12,
+            (Some(0xd800..=0xdfff), _) => {
+                mended.push_str("\\ufffd");
+                rest = &rest[6..];
+                continue;
+            }
+            _ => rest.ceil_char_boundary(2),
+        };
+        mended.push_str(&rest[..length]);
+        rest = &rest[length..];
+    }
+    mended + rest
 }
 
 /// The deepest nesting of brackets outside strings.

@@ -4,15 +4,15 @@
 //! | file | contents |
 //! |---|---|
 //! | `request` | what is sent, and where a redirect leads |
-//! | `exchange`, `tolerant` | HTTP/1.1 and HTTP/2 on a connection, and the irregularities that curl and browsers accept |
+//! | `http1`, `http2` | one exchange on a connection |
 //! | `response`, `body`, `json` | whether the answer is as configured |
 
 pub(super) mod body;
-pub(super) mod exchange;
+pub(super) mod http1;
+pub(super) mod http2;
 mod json;
 pub(super) mod request;
 mod response;
-mod tolerant;
 
 use http::{Method, StatusCode};
 
@@ -84,7 +84,7 @@ async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Resul
     {
         let request = request::build(check, step, route, Some(proxy))?;
         let stream = bounded(Box::pin(proxy.connect(progress)).await?, progress);
-        return match Box::pin(exchange::http1(stream, request, expectation)).await? {
+        return match Box::pin(http1::exchange(stream, request, expectation)).await? {
             Reply::Answer(Answer {
                 mismatch: Some(Failure::Status { got: 407, .. }),
                 ..
@@ -96,8 +96,8 @@ async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Resul
     let request = request::build(check, step, route, None)?;
     let stream = connect(route, &check.target, check.tls.as_ref(), progress).await?;
     if check.is_http2 {
-        Box::pin(exchange::http2(stream, request, expectation)).await
+        Box::pin(http2::exchange(stream, request, expectation)).await
     } else {
-        exchange::http1(stream, request, expectation).await
+        http1::exchange(stream, request, expectation).await
     }
 }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Uri, header};
-use http_body_util::Full;
 
 use crate::core::HttpCheck;
 use crate::probe::answer::{Failure, quote};
@@ -34,7 +33,7 @@ pub fn build(
     step: &Step,
     route: &Route,
     proxy: Option<&ProxyRoute>,
-) -> Result<Request<Full<Bytes>>, Failure> {
+) -> Result<Request<Bytes>, Failure> {
     let mut request = Request::builder().method(step.method.clone());
     request = if check.is_http2 || proxy.is_some() {
         request.uri(format!(
@@ -79,7 +78,7 @@ pub fn build(
     }
 
     let mut request = request
-        .body(Full::new(body))
+        .body(body)
         .map_err(|error| Failure::Unsendable(error.to_string()))?;
     // These replace the usual ones.
     request

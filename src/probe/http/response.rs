@@ -2,14 +2,16 @@
 //!
 //! A body that is cut or cannot be decoded fails the probe only if it could matter: a text or JSON is expected.
 
-use http::{HeaderMap, Response, StatusCode, header};
-use hyper::body::Incoming;
+use http::{HeaderMap, StatusCode, header};
 
 use super::body::{Body, Encoding};
 use super::json;
 use crate::core::{HttpCheck, RegionName, WarningKind};
 use crate::probe::answer::{Answer, Failure, Progress, Stage};
 use crate::probe::tcp::contains;
+
+/// The longest head of a response that is read, in bytes.
+pub(super) const HEAD_LIMIT: usize = 128 * 1024;
 
 /// When a body is read as JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,36 +36,40 @@ pub struct Expectation<'a> {
 }
 
 impl Expectation<'_> {
-    pub(super) async fn read(&self, response: Response<Incoming>) -> Result<Reply, Failure> {
+    pub(super) async fn read(
+        &self,
+        status: StatusCode,
+        headers: &HeaderMap,
+        body: impl Future<Output = Result<Body, Failure>>,
+    ) -> Result<Reply, Failure> {
         self.progress.enter(Stage::Reading);
         let check = self.check;
-        let (head, body) = response.into_parts();
-        let status_matches = check.statuses.contains(&head.status.as_u16());
+        let status_matches = check.statuses.contains(&status.as_u16());
         if check.redirects > 0
             && !status_matches
-            && head.status.is_redirection()
-            && let Some(Ok(location)) = head.headers.get(header::LOCATION).map(|it| it.to_str())
+            && status.is_redirection()
+            && let Some(Ok(location)) = headers.get(header::LOCATION).map(|it| it.to_str())
         {
-            return Ok(Reply::Redirect(head.status, location.to_owned()));
+            return Ok(Reply::Redirect(status, location.to_owned()));
         }
-        if is_from_cache(&head.headers) {
+        if is_from_cache(headers) {
             let text = "the answer comes from a cache (it has an `Age`), which may hide an outage";
             self.progress.warn(WarningKind::Cache, text.to_owned());
         }
 
         let mismatch = if status_matches {
-            header_mismatch(check, &head.headers)
+            header_mismatch(check, headers)
         } else {
             Some(Failure::Status {
-                got: head.status.as_u16(),
+                got: status.as_u16(),
                 wanted: expected_statuses(check),
             })
         };
-        let reads_json = self.needs_json() || is_json(&head.headers);
+        let reads_json = self.needs_json() || is_json(headers);
         if mismatch.is_some() && !reads_json {
             return Ok(Reply::Answer(Answer::new(mismatch)));
         }
-        let body = match Body::read(body).await {
+        let body = match body.await {
             Ok(body) => body,
             // The head already failed the probe.
             Err(_) if mismatch.is_some() => return Ok(Reply::Answer(Answer::new(mismatch))),
@@ -72,7 +78,7 @@ impl Expectation<'_> {
 
         let mut answer = Answer::default();
         if reads_json || check.body.is_some() {
-            answer = self.judge(body, Encoding::of(&head.headers), reads_json);
+            answer = self.judge(body, Encoding::of(headers), reads_json);
         }
         answer.mismatch = mismatch.or(answer.mismatch);
         Ok(Reply::Answer(answer))

@@ -100,6 +100,7 @@ fn seeds() -> Vec<Vec<u8>> {
         failure: Some("timeout".into()),
         took: Duration::from_millis(9),
         slowness: None,
+        is_unknown: false,
         warnings: vec![],
     }];
     let new_records = vec![

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use super::answer::{Answer, BODY_LIMIT, Failure, Progress};
 use super::http::body::{Body, Encoding};
 use super::http::request::{self, Step};
-use super::http::{Expectation, ParseJson, Reply, exchange};
+use super::http::{Expectation, ParseJson, Reply, http1, http2};
 use super::proxy::ProxyRoute;
 use super::route::Route;
 use super::{dns, grpc, tls};
@@ -163,10 +163,10 @@ fn http_conversation(input: &[u8], is_http2: bool) {
     let reply = converse(input, async |stream| {
         let request = request::build(&check, &Step::first(&check)?, &Route::default(), None)?;
         if !is_http2 {
-            return exchange::http1(Box::new(stream), request, &expectation).await;
+            return http1::exchange(Box::new(stream), request, &expectation).await;
         }
         // HTTP/2 keeps a connection open while the frames are valid.
-        let asked = exchange::http2(Box::new(stream), request, &expectation);
+        let asked = http2::exchange(Box::new(stream), request, &expectation);
         let ended = tokio::time::timeout(Duration::from_millis(20), asked).await;
         ended.unwrap_or_else(|_| Ok(Reply::Answer(Answer::default())))
     });
@@ -190,11 +190,7 @@ fn encoded_body(input: &[u8]) {
         return;
     };
     let encoding = [Encoding::Gzip, Encoding::Deflate, Encoding::None][usize::from(kind) % 3];
-    let body = Body {
-        bytes: bytes[..bytes.len().min(BODY_LIMIT)].to_vec(),
-        is_cut: bytes.len() > BODY_LIMIT,
-        was_compressed: false,
-    };
+    let body = Body::new(bytes[..bytes.len().min(BODY_LIMIT + 1)].to_vec());
     match body.decode(encoding) {
         Ok(body) => {
             assert!(body.bytes.len() <= BODY_LIMIT && body.bytes.capacity() <= 4 * BODY_LIMIT)
@@ -266,7 +262,7 @@ fn http_answers() -> Vec<Vec<u8>> {
         .into(),
         "HTTP/1.1 302 Found\r\nLocation: https://app.example.com/x?y\r\n\r\n".into(),
         "HTTP/1.0 200 OK\r\n\r\nUP".into(),
-        "http/1.0   200\nX-Region : eu-west-3\nA: b\n c\nAge: 3\nno colon\n\n\u{feff}{\"load\":\"NaN\"}".into(),
+        "http/1.0   200\nX-Region : eu-west-3\nA: b\n c\nAge: 3\nno colon\n\n\u{feff}{\"load\":\"NaN\",\"a\":\"\\ud83d\\\\\\ud83d\\ude00\"}".into(),
     ]
 }
 
