@@ -95,7 +95,12 @@ async fn alerts_and_panels_show_a_live_outage() {
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
         for metric in metrics(rule["query"].as_str().unwrap()) {
-            assert!(!prometheus.query(&metric).is_empty(), "{metric} of {rule}");
+            // It exists only during a warning, as in `probes::grey`.
+            let is_optional = metric == "quorate_region_warning";
+            assert!(
+                is_optional || !prometheus.query(&metric).is_empty(),
+                "{metric} of {rule}"
+            );
         }
     }
 

@@ -30,7 +30,7 @@ const FIRST_TIMING: &str =
 const FIRST_POLICY: &str =
     "fall = 2\nrise = 2\ncooldown = '1s'\nbudget = 100\nreconcile = '5s'\nopinion_ttl = '4s'\n";
 /// The first release probes private addresses without this, and does not know it.
-const PRIVATE_PROBES: &str = "[probes]\nallow = ['0.0.0.0/0']\n";
+const PRIVATE_PROBES: &str = "[probes]\nallow = ['0.0.0.0/0', 'fd71::/16']\n";
 /// A region that came back must be up for the default `steady` if the policy names none.
 const FAILOVER: Duration = Duration::from_secs(60);
 
