@@ -39,9 +39,9 @@ impl World {
         let endpoints = state.catalogue().endpoints;
         let tracker = |node| {
             let mut tracker = ReportTracker::new(node);
-            endpoints
-                .iter()
-                .for_each(|endpoint| tracker.track(endpoint));
+            for endpoint in &endpoints {
+                tracker.track(endpoint);
+            }
             tracker
         };
         Self {
