@@ -198,7 +198,7 @@ fn each_broken_rule_is_detected() {
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn a_broken_promise_is_detected() {
-    let violated = programs::promise(Sabotage::NoHandover, 4);
+    let violated = programs::promise(Sabotage::NoHandover, 12);
     println!(
         "TABLE: without handovers: {}",
         violated.expect("a protected service to stay on its dead region")
