@@ -145,7 +145,8 @@
 //! 10. A leader lost at any moment of a switch costs time. It never causes a second epoch, a half-written record or a stuck service.
 //! 11. One outage causes one switch. A region that came back takes over only after it was up for a while, longer after recent switches.
 //! 12. Live traffic: while the active region is down for a quorum and another one is up, traffic moves. Only a freeze, a maintenance
-//!     window or a configured gate holds a switch without a time limit.
+//!     window or a configured gate holds a switch without a time limit. So does a tolerance, while the other region is unreliable and
+//!     the active one still passes once in each window.
 //! 13. No surprise: a configuration change moves no traffic unless a person confirmed that change.
 //! 14. Fresh decisions: an automatic decision whose reason is gone, or that a freeze has overtaken, is withdrawn before anything is
 //!     sent. A later leader cannot know what was sent, so it delivers it, unless that would lead from a live region to a dead one.
