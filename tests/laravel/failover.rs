@@ -26,7 +26,7 @@ pub fn service(regions: &[(&str, &str); 2], apps: &[App; 2]) -> String {
         let _ = write!(
             text,
             "[[region]]\nname = '{name}'\nvalues = {{ A = ['{value}'] }}\nprobe = {{ http = 'http://{}/health', \
-             interval = '3s', timeout = '2500ms', json = {{ '/status' = 'UP' }} }}\n",
+             interval = '5s', timeout = '4s', json = {{ '/status' = 'UP' }} }}\n",
             app.address
         );
     }

@@ -29,8 +29,8 @@ return [
         'checks' => explode(',', env('QUORATE_HEALTH_CHECKS', 'auto')),
         // Seconds that a check waits for one answer of its dependency.
         'limit' => 1.0,
-        // Seconds that a whole check may take; a slower dependency is DOWN. Once one has failed, no further check begins after this
-        // time. Keep the sum of both below the timeout of Quorate's probe.
+        // Seconds that a whole check may wait; a dependency that is slower twice in a row is DOWN. Once one has failed, no further
+        // check begins after this time. Keep the sum of both below the timeout of Quorate's probe.
         'budget' => 1.5,
     ],
 
@@ -67,7 +67,7 @@ return [
         'table' => env('QUORATE_DYNAMODB_TABLE', env('DYNAMODB_CACHE_TABLE')),
         // The item that is read, as the API writes it. It need not exist; what is asked is whether the table answers.
         'key' => ['key' => ['S' => 'quorate-health']],
-        // Seconds that the read may take in all. It is never repeated.
+        // Seconds that the read may take in all. Only a read that is late is repeated, once.
         'timeout' => 1.0,
         // For a stand-in in tests; empty: AWS's own for the region.
         'endpoint' => env('QUORATE_DYNAMODB_ENDPOINT', env('DYNAMODB_ENDPOINT')),

@@ -127,6 +127,7 @@ final class QuorateServiceProvider extends ServiceProvider
             $app->make(CheckList::class)->checks(),
             (float) $app->make('config')->get('quorate.health.budget'),
             $app->make(LoggerInterface::class),
+            (float) $app->make('config')->get('quorate.health.limit'),
         ));
     }
 

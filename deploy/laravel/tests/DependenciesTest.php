@@ -25,9 +25,6 @@ final class DependenciesTest extends TestCase
     /** The limit of one check and of all, and some air for a busy machine. */
     private const BOUND = 6.0;
 
-    /** For how many seconds /health is asked again while it names a healthy server. */
-    private const PATIENCE = 30;
-
     /** What /health may name when a server fails. */
     private const NEEDED_BY = ['redis' => ['session', 'redis'], 'database' => ['cache', 'database']];
 
@@ -120,8 +117,17 @@ final class DependenciesTest extends TestCase
     {
         $this->app = new App($this->env());
         $this->relays['database']->mode('slow 400');
-        self::assertSame('DOWN', $this->dependencies(503, self::NEEDED_BY['database'])['database'], 'though each answer is within the limit');
+        // A slow check runs twice.
+        self::assertSame('DOWN', $this->dependencies(503, 2 * self::BOUND)['database'], 'though each answer is within the limit');
         self::assertGreaterThan(1.5, $this->app->get('/count')['seconds'], 'the page is slow, too');
+    }
+
+    public function test_a_database_that_hangs_for_the_whole_budget_gets_no_second_attempt(): void
+    {
+        $this->app = new App($this->env());
+        $this->relays['database']->mode('hang');
+        self::assertSame('DOWN', $this->dependencies(503)['database']);
+        self::assertStringNotContainsString('a health check was late', $this->app->log());
     }
 
     public function test_health_keeps_no_connection_open(): void
@@ -139,7 +145,7 @@ final class DependenciesTest extends TestCase
     /** /health names what needs this server and nothing else, and the page, which needs both servers, does not work. */
     private function onlyFails(string $server): void
     {
-        $failed = array_keys($this->dependencies(503, self::NEEDED_BY[$server]), 'DOWN', true);
+        $failed = array_keys($this->dependencies(503), 'DOWN', true);
         self::assertNotEmpty($failed);
         self::assertSame([], array_diff($failed, self::NEEDED_BY[$server]), $this->app->log());
         self::assertFalse($this->pageWorks());
@@ -169,7 +175,7 @@ final class DependenciesTest extends TestCase
     public function test_a_dynamodb_that_fails(string $mode): void
     {
         $this->app = new App($this->dynamoDb($mode));
-        $answer = $this->dependencies(503, ['session', 'cache']);
+        $answer = $this->dependencies(503);
         self::assertSame('DOWN', $answer['session']);
         self::assertNotSame('UP', $answer['cache']);
         $page = $this->app->get('/count');
@@ -190,25 +196,17 @@ final class DependenciesTest extends TestCase
     public function test_a_dependency_that_there_was_no_time_for_is_null(): void
     {
         $this->app = new App($this->dynamoDb('hang') + ['DB_CONNECTION' => 'sqlite', 'QUORATE_HEALTH_CHECKS' => 'session,cache,database']);
-        $answer = $this->dependencies(503, ['session', 'cache']);
+        $answer = $this->dependencies(503);
         self::assertSame('DOWN', $answer['session']);
         self::assertNull($answer['database']);
     }
 
-    /**
-     * @param  list<string>  $mayFail  the checks that need a server which the test has broken
-     * @return array<string, ?string>
-     */
-    private function dependencies(int $status, array $mayFail = []): array
+    /** @return array<string, ?string> */
+    private function dependencies(int $status, float $bound = self::BOUND): array
     {
         $answer = $this->app->get('/health');
-        // On a busy machine, a check of a healthy server is too slow now and then.
-        $end = microtime(true) + self::PATIENCE;
-        while (array_diff(array_keys($answer['json']['dependencies'] ?? [], 'DOWN', true), $mayFail) !== [] && microtime(true) < $end) {
-            $answer = $this->app->get('/health');
-        }
         self::assertSame($status, $answer['status'], $answer['body'].$this->app->log());
-        self::assertLessThan(self::BOUND, $answer['seconds']);
+        self::assertLessThan($bound, $answer['seconds']);
 
         return $answer['json']['dependencies'];
     }

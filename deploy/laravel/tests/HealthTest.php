@@ -92,14 +92,14 @@ final class HealthTest extends TestCase
 
     /** @dataProvider outages */
     #[DataProvider('outages')]
-    public function test_an_outage_is_reported_in_time_after_one_request(string $mode): void
+    public function test_an_outage_is_reported_in_time(string $mode, bool $isLate = false): void
     {
-        $this->start($mode);
+        $this->start($mode, $isLate ? [] : ['TEST_PATIENT' => '1']);
         $answer = $this->app->get('/health');
         self::assertSame(503, $answer['status']);
         self::assertSame(self::DOWN, $answer['body'], 'names and words, and nothing that an error said');
         self::assertLessThan(self::BOUND, $answer['seconds']);
-        self::assertCount(1, $this->dynamo->requests(), 'a health check is not repeated');
+        self::assertContains(count($this->dynamo->requests()), $isLate ? [1, 2] : [1], 'only a late check is repeated, and only once');
         self::assertStringContainsString('a health check failed', $this->app->log());
         $this->nothingSecretIn($this->app->log());
     }
@@ -107,9 +107,9 @@ final class HealthTest extends TestCase
     public static function outages(): array
     {
         return [
-            'hung' => ['hang'],
-            'a byte now and then' => ['trickle'],
-            'slower than the limit' => ['slow 3000'],
+            'hung' => ['hang', true],
+            'a byte now and then' => ['trickle', true],
+            'slower than the limit' => ['slow 3000', true],
             'failing' => ['error 500 InternalServerError'],
             'throttled' => ['error 400 ProvisionedThroughputExceededException'],
             'no such table' => ['error 400 ResourceNotFoundException'],
@@ -117,6 +117,14 @@ final class HealthTest extends TestCase
             'no JSON' => ['body <html>welcome</html>'],
             'another service' => ['body {"hello":"world"}'],
         ];
+    }
+
+    public function test_a_timeout_beyond_the_budget_is_not_awaited_twice(): void
+    {
+        App::write("config(['quorate.dynamodb.timeout' => 2.5]);");
+        $this->start('hang');
+        self::assertSame(self::DOWN, $this->app->get('/health')['body']);
+        self::assertCount(1, $this->dynamo->requests());
     }
 
     public function test_a_table_that_is_slow_within_the_limit_is_up(): void

@@ -8,6 +8,7 @@ namespace Quorate\Laravel\Health;
  * One dependency that this region cannot serve without.
  *
  * A check must limit its own time, because PHP cannot interrupt it. It must not cache a success, which would hide an outage.
+ * A check that is late may run twice for one answer.
  */
 interface Check
 {

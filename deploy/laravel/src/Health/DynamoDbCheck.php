@@ -32,10 +32,15 @@ final class DynamoDbCheck implements Check
         return ($this->config['table'] ?? null) !== null && $this->config['table'] !== '';
     }
 
+    /** Seconds that the read may take in all. */
+    public function timeout(): float
+    {
+        return (float) ($this->config['timeout'] ?? 1.0);
+    }
+
     public function run(): void
     {
-        $timeout = (float) ($this->config['timeout'] ?? 1.0);
-        $this->client ??= $this->clients->make(DynamoDb::class, $this->config['endpoint'] ?? null, $timeout, 0);
+        $this->client ??= $this->clients->make(DynamoDb::class, $this->config['endpoint'] ?? null, $this->timeout(), 0);
         $answer = $this->client->call('GetItem', [
             'TableName' => $this->config['table'],
             'Key' => $this->config['key'] ?? [],

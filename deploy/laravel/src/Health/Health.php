@@ -8,25 +8,27 @@ use Psr\Log\LoggerInterface;
 use Quorate\Laravel\Region;
 use Quorate\Laravel\Upgrade\EarlierHealthMethods;
 
-/** Runs every check once and reports the results. Nothing is cached. */
+/** Runs every check and reports the results. Nothing is cached. */
 final class Health
 {
     use EarlierHealthMethods;
 
     /**
      * @param  list<\Closure(): Check>  $checks
-     * @param  float  $budget  seconds that one check may take; after this time in all, no further check begins if one has failed
+     * @param  float  $budget  seconds that one check may wait; after this time in all, no further check begins if one has failed
+     * @param  float  $limit  seconds that a check waits for one answer
      */
     public function __construct(
         private readonly Region $region,
         private readonly array $checks,
         private readonly float $budget,
         private readonly LoggerInterface $log,
+        private readonly float $limit = 1.0,
     ) {}
 
     public function report(): Report
     {
-        $end = microtime(true) + $this->budget;
+        $total = new Stopwatch;
         $dependencies = [];
         $broken = false;
         foreach ($this->checks as $make) {
@@ -35,9 +37,7 @@ final class Health
                 if (! $check->applies()) {
                     continue;
                 }
-                // After a failure the answer is DOWN in any case, and must arrive before the probe gives up.
-                $isOver = microtime(true) > $end && in_array(false, $dependencies, true);
-                $dependencies[$check->name()] = $isOver ? null : $this->isHealthy($check);
+                $dependencies[$check->name()] = $this->judge($check, $total, in_array(false, $dependencies, true));
             } catch (\Throwable $error) {
                 // There is no check, so there is no name to list.
                 $broken = true;
@@ -55,25 +55,54 @@ final class Health
         return new Report($this->region->name, $dependencies, $broken);
     }
 
-    private function isHealthy(Check $check): bool
+    /**
+     * @param  Stopwatch  $total  runs since the first check began
+     * @param  bool  $isRegionDown  whether an earlier check has failed
+     * @return ?bool whether the dependency works; null when there is no time to find out
+     */
+    private function judge(Check $check, Stopwatch $total, bool $isRegionDown): ?bool
     {
-        $start = microtime(true);
-        try {
-            $check->run();
-            // Each answer came within its limit, but connecting takes several of them, and so does every page.
-            if (microtime(true) - $start > $this->budget) {
-                throw new \RuntimeException('it works, but too slowly');
+        // After a failure the answer is DOWN in any case, and must arrive before the probe gives up.
+        $isOver = fn (): bool => $isRegionDown && $total->elapsedSeconds() > $this->budget;
+        if ($isOver()) {
+            return null;
+        }
+
+        $attempt = Attempt::run($check);
+        if ($this->needsSecondAttempt($attempt, $total)) {
+            $this->log->notice('quorate: a health check was late, which does not count the first time', $attempt->describeFailure());
+            if ($isOver()) {
+                return null;
             }
+            $attempt = Attempt::run($check);
+        }
 
+        if ($attempt->passedWithin($this->budget)) {
             return true;
-        } catch (\Throwable $error) {
-            $this->log->warning('quorate: a health check failed', [
-                'dependency' => $check->name(),
-                'after_ms' => (int) round((microtime(true) - $start) * 1000),
-                'error' => $error::class.': '.$error->getMessage(),
-            ]);
+        }
+        $this->log->warning('quorate: a health check failed', $attempt->describeFailure());
 
+        return false;
+    }
+
+    /** A pause of this process, as in a machine that swaps, looks like a slow dependency. Only a second attempt tells them apart. */
+    private function needsSecondAttempt(Attempt $attempt, Stopwatch $total): bool
+    {
+        if ($attempt->error === null) {
+            return ! $attempt->passedWithin($this->budget);
+        }
+
+        $limit = $attempt->check instanceof DynamoDbCheck ? $attempt->check->timeout() : $this->limit;
+
+        // An error that comes at once is a refusal, and no timeout.
+        if ($attempt->elapsedSeconds < $limit / 2) {
             return false;
         }
+
+        // The dependency may hang, and /health must name it before the probe gives up. A bounded request takes longer than its
+        // limit only if this process paused, so the second one will be shorter.
+        $pause = $attempt->failedInBoundedRequest() ? max(0.0, $attempt->waitedSeconds - $limit) : 0.0;
+
+        return $total->waitedSeconds() - $pause <= $this->budget;
     }
 }

@@ -94,6 +94,11 @@ $code
         ];
     }
 
+    public function pid(): int
+    {
+        return $this->process->pid();
+    }
+
     public function log(): string
     {
         return (string) file_get_contents(TEST_APP.'/storage/logs/laravel.log');

@@ -39,6 +39,8 @@ final class MariaDb
         $this->process = new Process([
             'mariadbd', ...$common, "--port=$this->port", '--bind-address=127.0.0.1', "--socket=$this->directory/socket",
             "--init-file=$this->directory/tables.sql",
+            // A write that waits for a busy disk would make this server slow when a test needs it healthy.
+            '--innodb-flush-log-at-trx-commit=0',
         ], $env);
         Process::until('MariaDB listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
     }

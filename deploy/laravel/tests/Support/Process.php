@@ -34,6 +34,11 @@ final class Process
         return (string) file_get_contents($this->log);
     }
 
+    public function pid(): int
+    {
+        return proc_get_status($this->process)['pid'];
+    }
+
     public function runs(): bool
     {
         return proc_get_status($this->process)['running'];

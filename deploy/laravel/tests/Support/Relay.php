@@ -16,7 +16,8 @@ final class Relay
     public function __construct(int $target)
     {
         $this->modeFile = tempnam(sys_get_temp_dir(), 'quorate-relay-');
-        $this->mode('open');
+        file_put_contents($this->modeFile, 'open');
+        touch("$this->modeFile.applied");
         $this->port = Process::freePort();
         $this->process = new Process(['php', __DIR__.'/relay.php', (string) $this->port, (string) $target, $this->modeFile]);
         Process::until('the relay listens', fn (): bool => is_resource(@stream_socket_client("tcp://127.0.0.1:$this->port")));
@@ -26,13 +27,13 @@ final class Relay
     public function mode(string $mode): void
     {
         file_put_contents($this->modeFile, $mode);
-        // The relay reads the file every 20 ms.
-        usleep(100_000);
+        Process::until("the relay's mode is $mode", fn (): bool => file_get_contents("$this->modeFile.applied") === $mode);
     }
 
     public function stop(): void
     {
         $this->process->stop();
         @unlink($this->modeFile);
+        @unlink("$this->modeFile.applied");
     }
 }

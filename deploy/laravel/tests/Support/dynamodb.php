@@ -5,6 +5,7 @@
 // It answers each request in the mode that MODE-FILE names at that moment, and appends the request to REQUESTS-FILE as JSON.
 //
 // Modes: ok, slow MS, hang, trickle, error STATUS TYPE, body TEXT, refuse TEXT, and `fail N TYPE`: N errors, then ok.
+// `pause PID MS` stops the client's process for that time, and lets this one request time out. Then the mode is ok.
 
 declare(strict_types=1);
 
@@ -40,9 +41,9 @@ function respond($stream, int $status, string $body): void
 }
 
 while (true) {
-    $ready = [$server, ...array_column($open, 'stream')];
+    $ready = [$server];
     $none = null;
-    if (stream_select($ready, $none, $none, 0, 100_000) > 0 && in_array($server, $ready, true)) {
+    if (stream_select($ready, $none, $none, 0, 100_000) > 0) {
         $stream = stream_socket_accept($server);
         [$head, $body] = request($stream);
         if ($head === '') {
@@ -64,6 +65,12 @@ while (true) {
                 break;
             case 'slow': usleep((int) $mode[1] * 1000);
                 respond($stream, 200, '{}');
+                break;
+            case 'pause': posix_kill((int) $mode[1], SIGSTOP);
+                file_put_contents($modeFile, 'ok');
+                usleep((int) $mode[2] * 1000);
+                posix_kill((int) $mode[1], SIGCONT);
+                $open[] = ['stream' => $stream, 'trickles' => false];
                 break;
             case 'error': respond($stream, (int) $mode[1], $error($mode[2]));
                 break;

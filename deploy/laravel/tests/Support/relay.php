@@ -3,6 +3,7 @@
 // A relay to a server, which can fail.   php relay.php PORT TARGET-PORT MODE-FILE
 //
 // MODE-FILE names the mode at each moment: open, refuse, hang, or `slow MS`, which delays each answer.
+// The relay writes the mode to MODE-FILE.applied when it is in effect.
 
 declare(strict_types=1);
 
@@ -14,15 +15,21 @@ $streams = [];
 $peers = [];
 /** @var array<int, true> $servers the ids of the streams to the server */
 $servers = [];
+$applied = null;
 
 while (true) {
-    [$mode, $delay] = explode(' ', trim(file_get_contents($modeFile))) + [1 => '0'];
+    $wanted = trim(file_get_contents($modeFile));
+    [$mode, $delay] = explode(' ', $wanted) + [1 => '0'];
     if ($mode === 'refuse') {
         // PHP closes what no variable holds any longer.
         $listener = null;
         $ready = $streams = $peers = $servers = [];
     } else {
         $listener ??= stream_socket_server("tcp://127.0.0.1:$port") ?: exit(1);
+    }
+    if ($wanted !== $applied) {
+        file_put_contents("$modeFile.applied", $wanted);
+        $applied = $wanted;
     }
     if ($mode !== 'open' && $mode !== 'slow') {
         // It hangs: the kernel accepts connections, and their data stays unread.
