@@ -195,32 +195,27 @@
 //! * **A nameserver.** Quorate is not in the path of queries or traffic.
 //! * **Invented lag.** What AWS does not report during an outage is unknown, never zero.
 
-pub mod actions;
-pub mod api;
-pub mod aws;
-pub mod cli;
-pub mod config;
 pub mod demo;
-pub mod dns;
 #[cfg(feature = "testing")]
 #[path = "../tests/fuzz/targets/mod.rs"]
 pub mod fuzz;
-pub mod history;
-pub mod inspect;
-pub mod leader;
 pub mod node;
-pub mod notify;
-pub mod probe;
-pub mod proto;
-pub mod providers;
-pub mod raft;
-pub mod recording;
-pub mod runtime;
-pub mod secret;
-pub mod settings;
-pub mod text_file;
-pub mod tls;
-pub mod upgrade;
+pub mod trial;
 
-#[doc(inline)]
+pub use quorate_actions as actions;
+pub use quorate_api as api;
+pub use quorate_aws as aws;
+pub use quorate_base::{dns, runtime, secret, settings, text_file, tls};
+pub use quorate_cli as cli;
+pub use quorate_config as config;
 pub use quorate_core as core;
+pub use quorate_history as history;
+pub use quorate_inspect as inspect;
+pub use quorate_leader as leader;
+pub use quorate_notify as notify;
+pub use quorate_probe as probe;
+pub use quorate_proto as proto;
+pub use quorate_providers as providers;
+pub use quorate_raft as raft;
+pub use quorate_service_file as service_file;
+pub use quorate_stored::{recording, upgrade};

@@ -12,7 +12,6 @@ const RULES: &[Rule] = &[
     nothing_is_unfinished,
     only_the_store_names_its_engine,
     the_core_is_pure,
-    dependencies_run_one_way,
     inspections_cannot_write,
     nothing_is_unwrapped,
     text_has_one_way_in_and_out,
@@ -196,89 +195,6 @@ fn the_core_is_pure(name: &str, text: &str) -> Vec<String> {
     wrong
 }
 
-/// The top-level modules: each uses only those before it.
-const LAYERS: &str = "core text_file secret proto upgrade runtime tls recording raft aws dns settings providers notify actions config history probe \
-                      leader inspect api node demo cli";
-/// The modules that may use consensus. The others get the log through traits, so that tests can replace it.
-const USERS_OF_RAFT: [&str; 4] = ["raft", "node", "demo", "cli"];
-
-fn dependencies_run_one_way(name: &str, text: &str) -> Vec<String> {
-    let module = name
-        .trim_start_matches("src/")
-        .split(['/', '.'])
-        .next()
-        .unwrap_or_default();
-    let above = LAYERS
-        .split(' ')
-        .skip_while(|layer| *layer != module)
-        .skip(1);
-    let is_layer = LAYERS.split(' ').any(|layer| layer == module);
-    let mut wrong = Vec::new();
-    for (i, used) in used_modules(name, text) {
-        if above.clone().any(|layer| layer == used) {
-            wrong.push(format!(
-                "{name}:{i}: {module} must not use {used}, which is above it in LAYERS"
-            ));
-        } else if used == "raft" && is_layer && !USERS_OF_RAFT.contains(&module) {
-            wrong.push(format!(
-                "{name}:{i}: {module} must not use raft: give it a trait"
-            ));
-        }
-    }
-    wrong
-}
-
-/// The top-level modules that the code names, as `crate::module` or in `use crate::{…}`, with their lines.
-fn used_modules(name: &str, text: &str) -> Vec<(usize, String)> {
-    let mut used = Vec::new();
-    // How many braces are open in `use crate::{…}`; 0 outside of it.
-    let mut depth = 0;
-    for (i, line) in code(name, text) {
-        let mut rest = line;
-        while let Some((_, path)) = rest.split_once("crate::") {
-            if !path.starts_with('{') {
-                used.push((i, first_word(path)));
-            }
-            rest = path;
-        }
-        let list = match line.split_once("crate::{") {
-            Some((_, list)) => {
-                depth = 1;
-                list
-            }
-            None => line,
-        };
-        if depth == 0 {
-            continue;
-        }
-        let mut begins_item = true;
-        for (at, c) in list.char_indices() {
-            match c {
-                '{' => depth += 1,
-                '}' => depth -= 1,
-                ',' => begins_item = true,
-                c if c.is_alphabetic() && begins_item => {
-                    if depth == 1 {
-                        used.push((i, first_word(&list[at..])));
-                    }
-                    begins_item = false;
-                }
-                _ => {}
-            }
-            if depth == 0 {
-                break;
-            }
-        }
-    }
-    used
-}
-
-fn first_word(text: &str) -> String {
-    text.chars()
-        .take_while(|c| c.is_alphanumeric() || *c == '_')
-        .collect()
-}
-
 /// What looks has no way to write: not a provider, only what can be asked of one, and no proposal.
 fn inspections_cannot_write(name: &str, text: &str) -> Vec<String> {
     if !name.starts_with("src/inspect/") {
@@ -319,15 +235,19 @@ fn text_has_one_way_in_and_out(name: &str, text: &str) -> Vec<String> {
     let reads_people_s_files = [
         "src/cli/",
         "src/config/",
-        "src/settings/",
-        "src/tls/",
-        "src/secret.rs",
+        "src/base/settings/",
+        "src/service_file/",
+        "src/trial/",
+        "src/probe/access.rs",
+        "src/base/tls/",
+        "src/base/secret.rs",
     ]
     .iter()
     .any(|place| name.starts_with(place));
     let mut wrong = Vec::new();
     for (i, line) in code(name, text) {
-        if name.starts_with("src/") && (line.contains("println!") || line.contains("print!")) {
+        let is_program = name.starts_with("src/") && !name.ends_with("/build.rs");
+        if is_program && (line.contains("println!") || line.contains("print!")) {
             wrong.push(format!(
                 "{name}:{i}: write to a `Screen`, or use `cli::terminal`"
             ));
@@ -444,36 +364,6 @@ fn each_rule_finds_what_it_looks_for() {
             0,
         ),
         (
-            dependencies_run_one_way,
-            "src/dns/tsig.rs",
-            "use crate::raft::Node;",
-            1,
-        ),
-        (
-            dependencies_run_one_way,
-            "src/raft/mod.rs",
-            "use crate::config::Config;",
-            1,
-        ),
-        (
-            dependencies_run_one_way,
-            "src/node/mod.rs",
-            "use crate::raft::Node;",
-            0,
-        ),
-        (
-            dependencies_run_one_way,
-            "src/raft/mod.rs",
-            "use crate::{\n    core::node::{a, node},\n    node::Node,\n};",
-            1,
-        ),
-        (
-            dependencies_run_one_way,
-            "src/proto.rs",
-            "use crate::{core::node, cli::run};\nlet cli = 1;",
-            1,
-        ),
-        (
             inspections_cannot_write,
             "src/inspect/a.rs",
             "use crate::providers::Provider;\nprovider.write(&change);",
@@ -574,10 +464,14 @@ fn each_threat_has_a_test() {
 fn test_exists(root: &Path, test: &str) -> bool {
     let (module, name) = test.rsplit_once("::").expect("a module and a function");
     let module = module.replace("::", "/");
-    let files = ["tests", "src"].map(|directory| root.join(directory).join(&module));
-    let files = files
-        .iter()
-        .flat_map(|file| [file.with_extension("rs"), file.join("mod.rs")]);
+    let files = ["tests", "src", "src/base"].map(|directory| root.join(directory).join(&module));
+    let files = files.iter().flat_map(|file| {
+        [
+            file.with_extension("rs"),
+            file.join("mod.rs"),
+            file.join("lib.rs"),
+        ]
+    });
     let mut texts = files.filter_map(|file| std::fs::read_to_string(file).ok());
     texts.any(|text| text.contains(&format!("fn {name}()")))
 }

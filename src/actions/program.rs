@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use super::question::{EXAMPLE, Question};
 use super::redaction::Redaction;
 use super::reply::{Ending, Reply, parse_json};
-use crate::providers::custom::process::{self, Extras, RunResult};
-use crate::secret::{Environment, Secret};
-use crate::settings::{Table, Value, absolute};
+use quorate_base::process::{self, Extras, RunResult};
+use quorate_base::secret::{Environment, Secret};
+use quorate_base::settings::{Table, Value, absolute};
 
 /// The keys that only a program has.
 pub(super) const KEYS: [&str; 3] = ["program", "arguments", "environment"];

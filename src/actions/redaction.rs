@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use data_encoding::{BASE64, BASE64_NOPAD};
 
 use super::http::template::Escape;
-use crate::secret::{Environment, Secret};
-use crate::settings::Table;
-use crate::settings::secret::secret;
+use quorate_base::secret::{Environment, Secret};
+use quorate_base::settings::Table;
+use quorate_base::settings::secret::secret;
 
 const MARK: &str = "[secret]";
 

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::grpc::{Cluster, Consistency, Standing};
-use crate::core::{
+use quorate_core::{
     Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState, State,
     millis,
 };
@@ -209,8 +209,8 @@ fn find<'s>(
 mod tests {
     use std::time::Duration;
 
-    use crate::core::Outcome;
-    use crate::core::fixtures::{Cluster, service};
+    use quorate_core::Outcome;
+    use quorate_core::fixtures::{Cluster, service};
 
     #[test]
     fn the_gap_lasts_from_the_outage_or_the_switch_to_the_first_lease() {

@@ -35,8 +35,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::{Connected, TcpConnectInfo, TlsConnectInfo};
 use tracing::{debug, warn};
 
-use crate::runtime::{AcceptedConnection, Listener};
-use crate::tls::{Identity, PeerTls};
+use quorate_base::runtime::{AcceptedConnection, Listener};
+use quorate_base::tls::{Identity, PeerTls};
 
 /// How long a TLS handshake may take.
 const HANDSHAKE: Duration = Duration::from_secs(5);

@@ -29,7 +29,7 @@ use tracing::debug;
 use super::connections::{Places, accept};
 use super::reads::compute;
 use super::tokens::Tokens;
-use crate::runtime::{AcceptedConnection, Listener};
+use quorate_base::runtime::{AcceptedConnection, Listener};
 
 /// The longest that a connection may last.
 pub(super) const LIFETIME: Duration = Duration::from_secs(60);

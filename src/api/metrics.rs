@@ -10,11 +10,11 @@ use metrics::{
 };
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
 
-use crate::api::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
-use crate::api::http::Answers;
-use crate::core::{Cause, FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict};
-use crate::proto::v1::{MemberHealth, MemberStatus};
-use crate::upgrade::names::metrics::publish_earlier_name;
+use crate::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
+use crate::http::Answers;
+use quorate_core::{Cause, FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict};
+use quorate_proto::v1::{MemberHealth, MemberStatus};
+use quorate_stored::upgrade::names::metrics::publish_earlier_name;
 
 /// The upper ends of the buckets of durations, in seconds.
 const BUCKETS: [f64; 13] = [

@@ -16,7 +16,7 @@ use axum::response::Response;
 use axum::routing::get;
 
 use super::grpc::{Cluster, Standing};
-use crate::core::{RegionName, ServiceName, State};
+use quorate_core::{RegionName, ServiceName, State};
 
 type Answer = (StatusCode, &'static str);
 
@@ -25,11 +25,6 @@ const STANDBY: Answer = (StatusCode::SERVICE_UNAVAILABLE, "standby\n");
 const UNKNOWN: Answer = (StatusCode::SERVICE_UNAVAILABLE, "unknown\n");
 /// The same for a service with records as for one that does not exist.
 const NOT_FOUND: Answer = (StatusCode::NOT_FOUND, "not found\n");
-
-/// The path at which a health check asks about a region.
-pub fn path(service: &ServiceName, region: &RegionName) -> String {
-    format!("/v1/services/{service}/regions/{region}/active")
-}
 
 /// The one route.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {

@@ -7,7 +7,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use crate::secret::Secret;
+use quorate_base::secret::Secret;
 
 /// The SHA-256 of each valid token. Without any, every request passes.
 #[derive(Debug, Clone, Default)]

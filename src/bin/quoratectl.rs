@@ -1,15 +1,20 @@
-//! The admin CLI; everything is in `quorate::cli`.
+//! The admin CLI; everything is in `quorate_cli`.
 
 use std::{io, process::ExitCode};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    if let Some(code) = quorate::cli::lease::run_internal(std::env::args_os()).await {
+    if let Some(code) = quorate_cli::lease::run_internal(std::env::args_os()).await {
         return ExitCode::from(code);
     }
 
     // Fails only when a provider is installed already, which is as good.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let exit = quorate::cli::run(std::env::args_os(), &mut io::stdout(), &mut io::stderr()).await;
+    let exit = quorate_cli::run(
+        std::env::args_os().collect(),
+        &mut io::stdout(),
+        &mut io::stderr(),
+    )
+    .await;
     ExitCode::from(exit as u8)
 }

@@ -6,10 +6,10 @@ use anyhow::Context;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use quorate::cli::setup::{self, Setup};
 use quorate::cli::terminal::{note, say};
-use quorate::cli::trial::{self, TryArguments};
 use quorate::cli::{documents, reach};
 use quorate::config::{self, NodeSection};
 use quorate::runtime::telemetry;
+use quorate::trial::{self, TryArguments};
 use quorate::{node, secret};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -108,7 +108,8 @@ fn main() -> ExitCode {
         }),
         Command::Run(args) => run(&args),
         Command::Setup { setup, config } => {
-            setup::run(setup, &config.config).map(|()| ExitCode::SUCCESS)
+            setup::run(setup, &config.config, |config| Ok(node::check(config)?))
+                .map(|()| ExitCode::SUCCESS)
         }
         Command::Init(args) => init(&args),
         Command::CheckConfig(args) => check_config(&args),
@@ -184,7 +185,7 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
                 _ = int.recv() => {}
             }
         };
-        Box::pin(node::run(config, args.config.clone(), shutdown)).await?;
+        node::run(config, args.config.clone(), Box::pin(shutdown)).await?;
         Ok(ExitCode::SUCCESS)
     })
 }

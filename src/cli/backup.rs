@@ -16,11 +16,11 @@ use super::connect::{Histories, Session};
 use super::failure::{Exit, Failure, usage};
 use super::files;
 use super::output::{Screen, printable, table};
-use crate::config::{self, NodeSection};
-use crate::core::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
-use crate::proto::v1;
-use crate::raft::{Backup, Member, Restoration, StoppedNode};
-use crate::runtime::WallClock;
+use quorate_base::runtime::WallClock;
+use quorate_config::{self as config, NodeSection};
+use quorate_core::{Actor, NodeId, RegionName, ServiceName, ServiceState, clip, instant, millis};
+use quorate_proto::v1;
+use quorate_raft::{Backup, Member, Restoration, StoppedNode};
 
 /// The longest backup that is read, in bytes.
 const BACKUP_LIMIT: u64 = 512 << 20;

@@ -23,14 +23,14 @@ use tonic_types::StatusExt;
 use super::context::{self, Consistency, Context};
 use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::cannot;
-use crate::api::grpc::errors::{LEADER_ADDRESS, NOT_INITIALISED};
-use crate::core::{human_duration, innermost, is_host_and_port};
-use crate::proto::Reply;
-use crate::proto::v1;
-use crate::proto::v1::admin_service_client::AdminServiceClient;
-use crate::proto::v1::history_service_client::HistoryServiceClient;
-use crate::proto::v1::verdict_service_client::VerdictServiceClient;
-use crate::tls::{ANY_NODE, pem};
+use quorate_base::tls::{ANY_NODE, pem};
+use quorate_core::{human_duration, innermost, is_host_and_port};
+use quorate_proto::Reply;
+use quorate_proto::errors::{LEADER_ADDRESS, NOT_INITIALISED};
+use quorate_proto::v1;
+use quorate_proto::v1::admin_service_client::AdminServiceClient;
+use quorate_proto::v1::history_service_client::HistoryServiceClient;
+use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
 
 /// How long one node may take to answer.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -191,7 +191,7 @@ impl Session {
 
     /// Asks each node in turn until one answers. When a node names the leader, that is asked next: only the leader makes changes.
     /// The leader too must have a node's certificate of this cluster, whatever its address.
-    pub async fn call<C: From<Channel>, M: Clone, T>(
+    pub async fn call<C: Client, M: Clone, T>(
         &self,
         kind: Kind,
         message: M,
@@ -242,7 +242,7 @@ impl Session {
     }
 
     /// The answers of all nodes that give one.
-    pub async fn ask_all<C: From<Channel>, M: Clone, T>(
+    pub async fn ask_all<C: Client, M: Clone, T>(
         &self,
         message: M,
         method: impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
@@ -260,13 +260,13 @@ impl Session {
             .collect()
     }
 
-    async fn ask<C: From<Channel>, M, T>(
+    async fn ask<C: Client, M, T>(
         &self,
         node: &str,
         message: M,
         method: &impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
     ) -> Result<Result<T, Status>, NoAnswer> {
-        let mut client = C::from(self.connect(node, |endpoint| endpoint).await?);
+        let mut client = C::on(self.connect(node, |endpoint| endpoint).await?);
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
         let late = || NoAnswer::Lost(format!("no answer within {}", human_duration(self.timeout)));
@@ -347,7 +347,7 @@ impl Session {
     }
 
     /// A stream of answers from the first node that gives one, without a time limit.
-    pub async fn stream<C: From<Channel>, M: Clone, T>(
+    pub async fn stream<C: Client, M: Clone, T>(
         &self,
         message: M,
         method: impl AsyncFn(&mut C, Request<M>) -> Reply<Streaming<T>>,
@@ -381,20 +381,25 @@ pub type Verdicts = VerdictServiceClient<Channel>;
 pub type Admin = AdminServiceClient<Channel>;
 pub type Histories = HistoryServiceClient<Channel>;
 
-impl From<Channel> for Verdicts {
-    fn from(channel: Channel) -> Self {
+/// The client of one service.
+pub trait Client {
+    fn on(channel: Channel) -> Self;
+}
+
+impl Client for Verdicts {
+    fn on(channel: Channel) -> Self {
         Self::new(channel).max_decoding_message_size(ANSWER_LIMIT)
     }
 }
 
-impl From<Channel> for Admin {
-    fn from(channel: Channel) -> Self {
+impl Client for Admin {
+    fn on(channel: Channel) -> Self {
         Self::new(channel).max_decoding_message_size(ANSWER_LIMIT)
     }
 }
 
-impl From<Channel> for Histories {
-    fn from(channel: Channel) -> Self {
+impl Client for Histories {
+    fn on(channel: Channel) -> Self {
         Self::new(channel).max_decoding_message_size(ANSWER_LIMIT)
     }
 }

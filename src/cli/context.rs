@@ -8,9 +8,9 @@ use clap::{Args, ValueEnum};
 
 use super::failure::{Exit, Failure, usage};
 use super::files::{expand_home, read_text};
-use crate::config::{self, ConfigError};
-use crate::settings::diagnostic::Problems;
-use crate::settings::{Document, Table};
+use quorate_base::settings::diagnostic::Problems;
+use quorate_base::settings::{Document, Table};
+use quorate_config::{self as config, ConfigError};
 
 /// How old an answer may be.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]

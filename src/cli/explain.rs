@@ -10,8 +10,8 @@ use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
 use super::verdict::{age, headline, opinions, without_leader};
-use crate::core::{Rule, earliest};
-use crate::proto::v1::{self, ExplainResponse, RuleResult};
+use quorate_core::{Rule, earliest};
+use quorate_proto::v1::{self, ExplainResponse, RuleResult};
 
 /// What to explain.
 #[derive(Debug, Args)]

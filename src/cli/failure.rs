@@ -9,11 +9,11 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
 use super::output::{Output, printable};
-use crate::api::grpc::Violation;
-use crate::api::grpc::errors::{self, LEADER, LEADER_ADDRESS, RULE};
-use crate::core::Rule;
-use crate::core::{printable_json, printable_lines};
-use crate::settings::diagnostic::Problems;
+use quorate_base::settings::diagnostic::Problems;
+use quorate_core::Rule;
+use quorate_core::{printable_json, printable_lines};
+use quorate_proto::errors::Violation;
+use quorate_proto::errors::{self, LEADER, LEADER_ADDRESS, RULE};
 
 /// A change that a leader has logged without a quorum is made as soon as one answers, which may be much later.
 pub(super) const UNKNOWN_OUTCOME_HINT: &str = "it may still take effect, even when missing nodes return: once a quorum answers, read the state before you try again";
@@ -121,12 +121,14 @@ impl Failure {
     }
 
     /// Adds what to do about it.
+    #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.more.hint = Some(hint.into());
         self
     }
 
     /// Adds the reason for programs, as a node would name it.
+    #[must_use]
     pub fn reason(mut self, reason: &str) -> Self {
         self.more.reason = Some(reason.to_owned());
         self
@@ -137,7 +139,13 @@ impl Failure {
         let count = problems.count();
         let noun = if count == 1 { "mistake" } else { "mistakes" };
         let mut failure = Self::new(exit, format!("{} has {count} {noun}", problems.file()));
-        failure.more.violations = problems.iter().map(Violation::from).collect();
+        failure.more.violations = problems
+            .iter()
+            .map(|problem| Violation {
+                field: problem.place(),
+                description: problem.description(),
+            })
+            .collect();
         failure
     }
 
@@ -286,7 +294,7 @@ impl From<io::Error> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::grpc::errors::status;
+    use quorate_proto::errors::status;
 
     #[test]
     fn each_code_has_its_exit() {

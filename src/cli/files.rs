@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
 use super::failure::{Failure, usage};
-use crate::text_file;
+use quorate_base::text_file;
 
 /// The largest text that is read, in bytes.
 const TEXT_LIMIT: u64 = 1 << 20;

@@ -8,8 +8,8 @@ use serde_json::json;
 use super::connect::{Admin, Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, printable};
-use crate::core::{human_duration, millis};
-use crate::proto::v1::{self, ServiceVerdict};
+use quorate_core::{human_duration, millis};
+use quorate_proto::v1::{self, ServiceVerdict};
 
 /// What to freeze, and why.
 #[derive(Debug, Args)]

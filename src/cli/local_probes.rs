@@ -6,12 +6,12 @@ use futures::future::join_all;
 use ipnet::IpNet;
 
 use super::failure::{Exit, Failure};
-use crate::aws::{self, dynamodb::DynamoDb};
-use crate::config::networks::Networks;
-use crate::config::service_file::{self, starter::Starter};
-use crate::core::{Probe, RegionName, Service};
-use crate::probe::{self, Client, probe_once};
-use crate::settings::diagnostic::Diagnostic;
+use quorate_aws::{self as aws, dynamodb::DynamoDb};
+use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_core::{Probe, RegionName, Service};
+use quorate_probe::networks::Networks;
+use quorate_probe::{self as probe, Client, probe_once};
+use quorate_service_file::{self as service_file, starter::Starter};
 
 /// On their own machine, people may probe private addresses too.
 pub const ALL_NETWORKS: [&str; 2] = ["0.0.0.0/0", "::/0"];
@@ -25,8 +25,8 @@ pub struct Tried {
 
 pub struct LocalProbes(Arc<Client>);
 
-impl LocalProbes {
-    pub fn new() -> Self {
+impl Default for LocalProbes {
+    fn default() -> Self {
         let all: Vec<IpNet> = ALL_NETWORKS
             .iter()
             .filter_map(|text| text.parse().ok())
@@ -38,7 +38,9 @@ impl LocalProbes {
             dynamodb,
         ))
     }
+}
 
+impl LocalProbes {
     /// The results in the order of the file.
     pub async fn run(&self, service: &Service) -> Vec<Tried> {
         let regions = service.regions.iter();

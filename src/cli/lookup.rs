@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use clap::Args;
 
 use super::failure::{Exit, Failure, usage};
-use crate::core::{DomainName, RecordType, RrSet};
-use crate::dns::nameservers::present::Lookup;
-use crate::dns::wire::ServerAddress;
+use quorate_base::dns::nameservers::present::Lookup;
+use quorate_base::dns::wire::ServerAddress;
+use quorate_core::{DomainName, RecordType, RrSet};
 
 #[derive(Debug, Args)]
 pub struct LookupOptions {

@@ -9,9 +9,9 @@ use serde_json::json;
 use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, printable, table};
-use crate::core::{Site, is_host_and_port};
-use crate::proto::rfc3339;
-use crate::proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
+use quorate_core::{Site, is_host_and_port};
+use quorate_proto::rfc3339;
+use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
 
 /// What a person may do with a node that knows no members.
 const NO_MEMBERS: &str = "This node is in no cluster yet. `quoratectl member init` forms a new one. To join one that exists, the node needs an id \

@@ -6,7 +6,7 @@ use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, table};
 use super::provider::silent;
-use crate::proto::v1;
+use quorate_proto::v1;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

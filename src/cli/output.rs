@@ -9,10 +9,10 @@ use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use super::failure::{Exit, Failure};
-use crate::config::service_file;
-pub use crate::core::printable;
-use crate::core::{human_duration, printable_json, printable_lines};
-use crate::upgrade::names::json::OutdatedKeys;
+pub use quorate_core::printable;
+use quorate_core::{human_duration, printable_json, printable_lines};
+use quorate_service_file as service_file;
+use quorate_stored::upgrade::names::json::OutdatedKeys;
 
 /// The format of an answer.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -9,10 +9,10 @@ use clap::{ArgGroup, Args, Subcommand};
 use super::connect::{Admin, Kind, Options, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, printable, table};
-use crate::core::ClusterId;
-use crate::proto::{rfc3339, v1};
-use crate::tls::pki::{self, CaStep, CertificateFiles, PkiError, Renewal, Renewed};
-use crate::tls::{Identity, Role, pem};
+use quorate_base::tls::pki::{self, CaStep, CertificateFiles, PkiError, Renewal, Renewed};
+use quorate_base::tls::{Identity, Role, pem};
+use quorate_core::ClusterId;
+use quorate_proto::{rfc3339, v1};
 
 /// How long a CA is valid, in days.
 pub(super) const CA_DAYS: u32 = 3650;

@@ -9,9 +9,9 @@ use super::failure::{Exit, Failure, usage};
 use super::output::{Screen, ms, printable, table};
 use super::provider_test;
 use super::switch::drill::{Step, final_report, findings, hints};
-use crate::core::{DomainName, Record, RecordType};
-use crate::proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNode};
-use crate::providers::kind::{PolicyOptions, least_privilege, names_with_policy};
+use quorate_core::{DomainName, Record, RecordType};
+use quorate_proto::v1::{self, Grant, ProviderFindings, ProviderStatus, SilentNode};
+use quorate_providers::kind::{PolicyOptions, least_privilege, names_with_policy};
 
 /// The commands.
 #[derive(Debug, Subcommand)]

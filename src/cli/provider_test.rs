@@ -10,10 +10,10 @@ use super::output::{Screen, printable, table};
 use super::provider::describe_policy;
 use super::switch::drill::{Step, final_report, hints};
 use super::terminal::confirm;
-use crate::api::grpc::SCRATCH_LABEL;
-use crate::core::{DomainName, millis};
-use crate::proto::v1::test_provider_response::Message;
-use crate::proto::v1::{self, Finding, ProviderTestReport};
+use quorate_core::{DomainName, millis};
+use quorate_proto::SCRATCH_LABEL;
+use quorate_proto::v1::test_provider_response::Message;
+use quorate_proto::v1::{self, Finding, ProviderTestReport};
 
 /// Where to test.
 #[derive(Debug, Args)]

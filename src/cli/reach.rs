@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::core::human_duration;
+use quorate_core::human_duration;
 
 /// How many connections are timed.
 const SAMPLES: usize = 5;

@@ -11,8 +11,8 @@ use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::verdict::{age, without_leader};
-use crate::core::{RegionName, human_duration, millis};
-use crate::proto::v1::{self, Consistency, DrainStatus, DrainedService, RegionStatus};
+use quorate_core::{RegionName, human_duration, millis};
+use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService, RegionStatus};
 
 /// How often a drain asks for its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

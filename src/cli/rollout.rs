@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 use super::connect::{Admin, Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
-use crate::core::{human_duration, millis};
-use crate::proto::v1::{self, GuardResult, Phase, Rollout, RolloutStatus};
+use quorate_core::{human_duration, millis};
+use quorate_proto::v1::{self, GuardResult, Phase, Rollout, RolloutStatus};
 
 /// How often `--wait` asks for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

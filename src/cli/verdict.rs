@@ -9,9 +9,9 @@ use super::connect::{Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
-use crate::api::grpc::MAX_STATE_AGE;
-use crate::core::{FLAPPING, Rule};
-use crate::proto::v1::{
+use quorate_core::{FLAPPING, Rule};
+use quorate_proto::MAX_STATE_AGE;
+use quorate_proto::v1::{
     self, Phase, ReadInfo, RegionVerdict, RolloutStatus, ServiceVerdict, Verdict,
 };
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use crate::aws::Settings;
-use crate::core::FASTEST_HEARTBEAT;
-use crate::secret::Environment;
-use crate::settings::{Table, Value, aws::aws};
+use quorate_aws::Settings;
+use quorate_aws::settings::aws;
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, Value};
+use quorate_core::FASTEST_HEARTBEAT;
 
 /// The default of [`DynamodbSection::heartbeat`].
 pub const HEARTBEAT: Duration = Duration::from_secs(1);

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::core::validate::{Path, Warning};
-use crate::secret::{Environment, Secret};
-use crate::settings::Table;
-use crate::settings::absolute;
-use crate::settings::secret::{is_written, secret, secrets};
+use quorate_base::secret::{Environment, Secret};
+use quorate_base::settings::Table;
+use quorate_base::settings::absolute;
+use quorate_base::settings::secret::{is_written, secret, secrets};
+use quorate_core::validate::{Path, Warning};
 
 const PASSWORD: &str = "http_password";
 const TOKEN: &str = "http_token";

@@ -1,11 +1,11 @@
 //! `[notify.NAME]`: channels on which people get notices.
 
-use crate::core::Topic;
-use crate::notify::{Channel, ChannelConfig, SecretUrl, Target};
-use crate::secret::Environment;
-use crate::settings::absolute;
-use crate::settings::secret::{is_written, secret};
-use crate::settings::{Table, Value};
+use quorate_base::secret::Environment;
+use quorate_base::settings::absolute;
+use quorate_base::settings::secret::{is_written, secret};
+use quorate_base::settings::{Table, Value};
+use quorate_core::Topic;
+use quorate_notify::{Channel, ChannelConfig, SecretUrl, Target};
 
 const TYPES: &str = "the types are slack, pagerduty, ntfy, webhook, exec and heartbeat";
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::core::ProviderName;
-use crate::dns::wire::ServerAddress;
-use crate::providers::KINDS;
-use crate::providers::budget::Limit;
-use crate::providers::config::ProviderConfig;
-use crate::secret::Environment;
-use crate::settings::{Table, Value};
+use quorate_base::dns::wire::ServerAddress;
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, Value};
+use quorate_core::ProviderName;
+use quorate_providers::KINDS;
+use quorate_providers::budget::Limit;
+use quorate_providers::config::ProviderConfig;
 
 /// All valid providers.
 pub(super) fn all(

@@ -19,7 +19,8 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::{dns::wire::read_text, runtime::unix_time};
+use quorate_base::dns::wire::read_text;
+use quorate_base::runtime::unix_time;
 
 /// The seconds by which the clocks of signer and server may differ (RFC 8945 §10).
 const FUDGE: u16 = 300;
@@ -52,7 +53,7 @@ impl Zone {
     pub(super) fn of(record: &str, values: &[&str], fence: &str) -> Self {
         use hickory_proto::rr::rdata::{A, TXT};
         let mut zone = Self::default();
-        let fence_name = format!("{}.{record}", crate::core::FENCE_LABEL);
+        let fence_name = format!("{}.{record}", quorate_core::FENCE_LABEL);
         let records = values
             .iter()
             .map(|value| (record, RData::A(A(value.parse().unwrap()))));

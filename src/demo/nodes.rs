@@ -16,13 +16,15 @@ use tokio::process::{Child, Command};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::core::{ClusterId, NodeId};
-use crate::proto::v1::admin_service_client::AdminServiceClient;
-use crate::proto::v1::verdict_service_client::VerdictServiceClient;
-use crate::proto::v1::{ListMembersRequest, ListMembersResponse};
-use crate::runtime::telemetry;
-use crate::tls::{ANY_NODE, Identity, PeerTls, Role, pki};
-use crate::{config, node, raft};
+use crate::node;
+use quorate_base::runtime::telemetry;
+use quorate_base::tls::{ANY_NODE, Identity, PeerTls, Role, pki};
+use quorate_config as config;
+use quorate_core::{ClusterId, NodeId};
+use quorate_proto::v1::admin_service_client::AdminServiceClient;
+use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
+use quorate_proto::v1::{ListMembersRequest, ListMembersResponse};
+use quorate_raft as raft;
 
 /// The cluster's id, which its fences carry.
 pub const CLUSTER: &str = "demo";
@@ -297,7 +299,7 @@ pub async fn run_node(config: &Path) -> Result<ExitCode> {
     });
     let (file, (config, _)) = (config.to_owned(), config::load(config)?);
     telemetry::init(&config.log)?;
-    node::run(config, file, std::future::pending()).await?;
+    node::run(config, file, Box::pin(std::future::pending())).await?;
     Ok(ExitCode::SUCCESS)
 }
 

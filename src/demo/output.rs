@@ -7,7 +7,8 @@ use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{core::millis, proto::v1};
+use quorate_core::millis;
+use quorate_proto::v1;
 
 /// How the demo prints events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

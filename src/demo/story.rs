@@ -15,10 +15,10 @@ use super::nodes::{CLUSTER, KEY_NAME, Node, Nodes, PROVIDER, is_transient};
 use super::output::{Kind, Output, Summary, SwitchLine};
 use super::region::{Health, Region};
 use super::verdicts::{VerdictWatch, print_changes};
-use crate::config::service_file;
-use crate::core::{NodeId, Record, millis};
-use crate::dns::nameservers::{Answer, NameserverClient};
-use crate::proto::v1::{self, Consistency, RuleOutcome, SwitchStatus, Verdict};
+use quorate_base::dns::nameservers::{Answer, NameserverClient};
+use quorate_core::{NodeId, Record, millis};
+use quorate_proto::v1::{self, Consistency, RuleOutcome, SwitchStatus, Verdict};
+use quorate_service_file as service_file;
 
 /// The service that fails over.
 const SERVICE: &str = "app";
@@ -659,7 +659,7 @@ impl Story {
 
     /// Asks the DNS server as any resolver does, and checks the answer.
     async fn check_dns(&mut self, (region, address): (&str, Ipv4Addr)) -> Result<()> {
-        let provider: crate::core::ProviderName = PROVIDER.parse()?;
+        let provider: quorate_core::ProviderName = PROVIDER.parse()?;
         let servers = [(provider.clone(), vec![self.dns.address().into()])];
         let record = Record {
             provider,

@@ -8,8 +8,8 @@ use tokio::{sync::mpsc, task::JoinSet};
 use tonic::transport::Channel;
 
 use super::output::{Kind, Output};
-use crate::proto::v1::verdict_service_client::VerdictServiceClient;
-use crate::proto::v1::{
+use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
+use quorate_proto::v1::{
     Opinion, Phase, RegionVerdict, ServiceVerdict, Verdict, WatchVerdictsRequest,
 };
 
@@ -121,7 +121,7 @@ pub fn print_changes(
         let old = find(before, name);
         for vote in &region.opinions {
             let old = old.and_then(|old| old.opinions.iter().find(|other| other.site == vote.site));
-            if old.map_or(Opinion::Unknown, crate::proto::v1::SiteOpinion::opinion)
+            if old.map_or(Opinion::Unknown, quorate_proto::v1::SiteOpinion::opinion)
                 == vote.opinion()
             {
                 continue;

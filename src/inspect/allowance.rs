@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::InspectionRequest;
-use crate::core::ProviderName;
-use crate::providers::budget::{Budget, Limit, Usage};
-use crate::providers::inspect::Inspectors;
+use quorate_core::ProviderName;
+use quorate_providers::budget::{Budget, Limit, Usage};
+use quorate_providers::inspect::Inspectors;
 
 /// Why a record was not inspected.
 pub(super) const NO_CALLS_LEFT: &str =

@@ -5,11 +5,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, public_port};
-use crate::core::{
+use quorate_core::{
     Defect, Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
     human_duration,
 };
-use crate::providers::Finding;
+use quorate_providers::Finding;
 
 /// What is known when a switch is rehearsed.
 #[derive(Debug)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
-use crate::core::{Probe, RegionName, human_duration};
-use crate::probe::{Client, probe_once};
+use quorate_core::{Probe, RegionName, human_duration};
+use quorate_probe::{Client, probe_once};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeResult {

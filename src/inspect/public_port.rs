@@ -1,7 +1,7 @@
 //! Whether a provider's health checks have enough nodes to ask about a service without records.
 
 use super::NodeAnswer;
-use crate::providers::Finding;
+use quorate_providers::Finding;
 
 const SUBJECT: &str = "public-port";
 

@@ -12,12 +12,12 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::{InspectedServices, RecordFindings};
-use crate::aws::dynamodb::status::explain_status;
-use crate::aws::dynamodb::{Description, HeartbeatKey, Tables};
-use crate::aws::{AwsError, CLOCK_LIMIT, SET_THE_CLOCK};
-use crate::core::{Check, ClusterId, Scalar, Table};
-use crate::providers::inspect::subject;
-use crate::providers::{Finding, Grant};
+use quorate_aws::dynamodb::status::explain_status;
+use quorate_aws::dynamodb::{Description, HeartbeatKey, Tables};
+use quorate_aws::{AwsError, CLOCK_LIMIT, SET_THE_CLOCK};
+use quorate_core::{Check, ClusterId, Scalar, Table};
+use quorate_providers::inspect::subject;
+use quorate_providers::{Finding, Grant};
 
 /// What the findings about a table itself are called.
 pub const TABLE: &str = "table";

@@ -8,16 +8,18 @@ use async_trait::async_trait;
 
 use super::drill::{DrillFinding, Rehearsal, conclusion};
 use super::*;
-use crate::aws::dynamodb::DynamoDb;
-use crate::aws::{Access, Settings};
-use crate::config::networks::Networks;
-use crate::core::Outcome::Fail;
-use crate::core::fixtures::{Cluster, service};
-use crate::core::{
+use quorate_aws::dynamodb::DynamoDb;
+use quorate_aws::{Access, Settings};
+use quorate_core::Outcome::Fail;
+use quorate_core::fixtures::{Cluster, service};
+use quorate_core::{
     Action, Check, Epoch, Fence, Freeze, RecordValue, RuleOutcome, Target, TcpCheck,
 };
-use crate::providers::inspect::read_only;
-use crate::providers::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt};
+use quorate_probe::networks::Networks;
+use quorate_providers::inspect::read_only;
+use quorate_providers::{
+    ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt,
+};
 
 /// Counts its calls.
 #[derive(Debug)]
@@ -50,7 +52,7 @@ impl Provider for CountingProvider {
 
     async fn read(&self, record: &Record) -> Result<Reading, ProviderError> {
         // An inspection also looks for an IPv6 address beside the record.
-        if record.rtype == crate::core::RecordType::Aaaa {
+        if record.rtype == quorate_core::RecordType::Aaaa {
             return Ok(Reading {
                 rrset: None,
                 fence: FenceReading::Absent,
@@ -134,7 +136,7 @@ impl World {
             is_silent: false.into(),
             record,
         });
-        let providers = crate::providers::Providers::new([(
+        let providers = quorate_providers::Providers::new([(
             "main".parse().unwrap(),
             provider.clone() as Arc<dyn Provider>,
         )]);
@@ -382,7 +384,7 @@ async fn a_raised_ttl_is_a_finding_that_passes() {
 #[tokio::test]
 async fn a_provider_that_is_not_configured_is_a_finding() {
     let mut world = World::new(Grade::A, 0);
-    world.context.providers = read_only(&crate::providers::Providers::new([]));
+    world.context.providers = read_only(&quorate_providers::Providers::new([]));
     let inspected = world.look().await;
     let seen = &inspected.providers[0];
     assert_eq!(

@@ -3,8 +3,8 @@
 use tokio::time::timeout;
 
 use super::{InspectContext, RECORD_TIMEOUT};
-use crate::core::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
-use crate::providers::subject;
+use quorate_core::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
+use quorate_providers::subject;
 
 /// Why it could not.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
-use crate::core::{
+use quorate_core::{
     Action, Cause, Epoch, Intent, Record, Response, RrSet, ServiceName, ServiceState, State, clip,
 };
-use crate::providers::budget::Lane;
-use crate::providers::{FenceReading, Reading};
+use quorate_providers::budget::Lane;
+use quorate_providers::{FenceReading, Reading};
 
 /// After so many rounds without an adoption, the pause between two doubles.
 const QUICK_ROUNDS: u32 = 3;

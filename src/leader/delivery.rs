@@ -19,11 +19,11 @@ use super::tenure::WriteOutcomes;
 use super::turns::WriteTurn;
 use super::write::{Interruption, Obstacle, Order};
 use super::{Leader, Log, UNCONFIRMED_PAUSE, telemetry};
-use crate::core::{
+use quorate_core::{
     Action, DomainName, Epoch, Fence, NameserverLine, Progress, ProviderName, Record, RecordReport,
     Response, RrSet, Sabotage, ServiceName, ServiceState, State, Switch, human_duration,
 };
-use crate::providers::budget::Lane;
+use quorate_providers::budget::Lane;
 
 /// The first pause after a write has failed, and the longest.
 const WRITE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));

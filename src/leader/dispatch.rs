@@ -11,7 +11,7 @@ use tracing::{info, warn};
 use super::delivery::Place;
 use super::pace::{Pace, rest_after_reading};
 use super::{Leader, LeadershipLost, Log};
-use crate::core::{
+use quorate_core::{
     Action, ActionName, Intent, Record, RegionName, Response, RolloutChange, Sabotage, ServiceName,
     ServiceState, State,
 };

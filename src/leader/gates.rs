@@ -3,7 +3,7 @@
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, Log};
-use crate::core::{Action, ActionName, GateSample, RegionName, ServiceName, State};
+use quorate_core::{Action, ActionName, GateSample, RegionName, ServiceName, State};
 
 impl<L: Log> Leader<L> {
     /// The loop of one gate and region. It ends when the service file lacks one of them.

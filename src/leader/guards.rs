@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Leader, LeadershipLost, Log, rest_after_reading};
-use crate::core::{
+use quorate_core::{
     Action, Guard, GuardName, GuardResult, Region, Rollout, RolloutChange, ServiceName,
     ServiceState, State,
 };

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 use super::{Leader, LeadershipLost, Log};
-use crate::aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
-use crate::core::{
+use quorate_aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
+use quorate_core::{
     Action, Lag, LogTime, RegionName, ReplicationSample, ServiceName, ServiceState, State,
 };
 

@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::turns::Turn;
 use super::{Leader, Log};
-use crate::core::{Epoch, Phase, ServiceName, ServiceState, State, Verdict};
-use crate::providers::Grade;
-use crate::providers::budget::Ticket;
+use quorate_core::{Epoch, Phase, ServiceName, ServiceState, State, Verdict};
+use quorate_providers::Grade;
+use quorate_providers::budget::Ticket;
 
 /// How often the leader reads the records of a service that it has not adopted yet.
 pub(super) const ADOPTION_INTERVAL: Duration = Duration::from_secs(2);

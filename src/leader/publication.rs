@@ -5,7 +5,7 @@ use futures::future::join_all;
 use super::delivery::{AssignedRecord, Assignment};
 use super::write::Interruption;
 use super::{Leader, Log};
-use crate::core::{NameserverLine, RecordReport, Sabotage, ServiceName, ServiceState};
+use quorate_core::{NameserverLine, RecordReport, Sabotage, ServiceName, ServiceState};
 
 impl<L: Log> Leader<L> {
     /// One round of questions about these records. The state says what follows from the answers.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tracing::warn;
 
-use crate::core::{RegionName, ServiceName, ServiceState, State};
+use quorate_core::{RegionName, ServiceName, ServiceState, State};
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
 
@@ -80,7 +80,7 @@ impl Reminder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::fixtures::{Cluster, service};
+    use quorate_core::fixtures::{Cluster, service};
 
     #[test]
     fn a_forgotten_switch_is_a_reminder_each_week_whoever_leads() {

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::{Leader, LeadershipLost, Log, UNCONFIRMED_PAUSE};
-use crate::core::{
+use quorate_core::{
     Action, ActionAnswer, ActionCall, Epoch, NextMove, Response, RuleOutcome, ServiceName, State,
     StepName, StepReport, printable,
 };

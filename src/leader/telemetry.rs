@@ -5,7 +5,7 @@ use std::time::Duration;
 use metrics::{counter, histogram};
 use tracing::{info, warn};
 
-use crate::core::{
+use quorate_core::{
     Action, Cause, LogTime, Outcome, Position, Record, RecordReport, Service, ServiceName,
     ServiceState, Stamp, Switch,
 };

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::core::{Epoch, LogTime, Record, RrSet, ServiceName, State, Switch, clip, millis};
-use crate::providers::ProviderError;
+use quorate_core::{Epoch, LogTime, Record, RrSet, ServiceName, State, Switch, clip, millis};
+use quorate_providers::ProviderError;
 
 /// One node's time as the leader of one term.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::core::LogTime;
+use quorate_core::LogTime;
 
 /// How many terms are remembered. A term in which no report was committed does not count.
 const TERMS_LIMIT: usize = 32;

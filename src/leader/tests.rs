@@ -4,6 +4,7 @@ mod distant_sites;
 mod idle;
 mod long_reports;
 mod mass_failover;
+mod no_tables;
 mod partial_writes;
 mod provider;
 mod rollout;
@@ -16,18 +17,18 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio::time::sleep;
 
+use self::no_tables::NoTables;
 use super::*;
-use crate::aws::dynamodb::tests::NoTables;
-use crate::core::fixtures::{Cluster, service};
-use crate::core::{ActionAnswer, ActionCall};
-use crate::core::{
+use provider::{TestProvider, WriteFate};
+use quorate_core::fixtures::{Cluster, service};
+use quorate_core::{ActionAnswer, ActionCall};
+use quorate_core::{
     Cause, Epoch, Fence, Freeze, Intent, LogTime, Outcome, RecordValue, Refusal, ServiceState,
     SwitchStatus,
 };
-use crate::providers::{
+use quorate_providers::{
     ConditionalWrite, FenceReading, Grade, Provider, ProviderError, Reading, Receipt,
 };
-use provider::{TestProvider, WriteFate};
 use write::WRITE_ATTEMPTS;
 
 /// How a step fails.
@@ -296,7 +297,7 @@ impl World {
             cluster: "prod".parse().unwrap(),
             providers: Providers::new([("main".parse().unwrap(), provider)]),
             nameservers: Arc::new(NoNameservers),
-            wall: crate::runtime::WallClock::default(),
+            wall: quorate_base::runtime::WallClock::default(),
             actions: Arc::new(NoActions),
             guards: Arc::new(rollout::ErrorsAt25(None, Mutex::default())),
             tables: Arc::new(NoTables),

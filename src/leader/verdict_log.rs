@@ -2,8 +2,8 @@
 
 use tracing::{info, warn};
 
-use crate::core::{LogTime, RegionName, Rule, ServiceName, State, Tally, millis};
-use crate::runtime::WallClock;
+use quorate_base::runtime::WallClock;
+use quorate_core::{LogTime, RegionName, Rule, ServiceName, State, Tally, millis};
 
 /// The regions that were down when the state was last read.
 ///
@@ -99,8 +99,8 @@ impl VerdictChange {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::Outcome;
-    use crate::core::fixtures::{Cluster, service};
+    use quorate_core::Outcome;
+    use quorate_core::fixtures::{Cluster, service};
 
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();

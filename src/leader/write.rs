@@ -12,11 +12,13 @@ use super::pace::is_adopting;
 use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
 use super::{Leader, LeadershipLost, Log};
-use crate::core::{
+use quorate_core::{
     Action, DriftPolicy, Epoch, Fence, Progress, Record, RecordReport, Response, RrSet, Rule,
     ServiceName, ServiceState, State, clip, human_duration,
 };
-use crate::providers::{ConditionalWrite, Configured, FenceReading, Grade, ProviderError, Reading};
+use quorate_providers::{
+    ConditionalWrite, Configured, FenceReading, Grade, ProviderError, Reading,
+};
 
 /// How often a decision is written to one record before the leader reports a problem and pauses.
 pub(super) const WRITE_ATTEMPTS: u32 = 3;

@@ -3,9 +3,9 @@
 use async_trait::async_trait;
 
 use super::Reloads;
-use crate::actions::Definitions;
-use crate::core::{ActionAnswer, ActionCall, ClusterId};
-use crate::leader::Actions;
+use quorate_actions::Definitions;
+use quorate_core::{ActionAnswer, ActionCall, ClusterId};
+use quorate_leader::Actions;
 
 pub(super) struct FileActions {
     pub cluster: ClusterId,

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::{RunError, http_port};
-use crate::config::{Config, TlsSection};
-use crate::providers::config::build;
-use crate::tls::{Identity, PeerTls};
+use quorate_base::tls::{Identity, PeerTls};
+use quorate_config::{Config, TlsSection};
+use quorate_providers::config::build;
 
 /// How often the files are read.
 pub(super) const READ_INTERVAL: Duration = Duration::from_secs(10);

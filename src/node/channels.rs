@@ -8,9 +8,9 @@ use std::sync::{MutexGuard, PoisonError};
 use futures::future::join_all;
 
 use super::Node;
-use crate::core::{CHANNELS_LIMIT, NodeId, Topic};
-use crate::notify::Channel;
-use crate::proto::raft as pb;
+use quorate_core::{CHANNELS_LIMIT, NodeId, Topic};
+use quorate_notify::Channel;
+use quorate_proto::raft as pb;
 
 /// The longest name of a peer's channel, in bytes. Names go into the log.
 const NAME_LIMIT: usize = 200;

@@ -11,20 +11,20 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
-use crate::api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing};
-use crate::core::{
+use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing};
+use quorate_base::runtime::WallClock;
+use quorate_core::{
     Action, Actor, AuditOutcome, ClusterVersion, EndpointId, MembershipChange, NodeId, Position,
     ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
     State, human_duration, millis,
 };
-use crate::inspect::{InspectionRequest, NodeAnswer};
-use crate::leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
-use crate::proto::raft::EndpointChecks;
-use crate::proto::v1;
-use crate::providers::budget::Plan;
-use crate::raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
-use crate::recording::Recorder;
-use crate::runtime::WallClock;
+use quorate_inspect::{InspectionRequest, NodeAnswer};
+use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
+use quorate_proto::raft::EndpointChecks;
+use quorate_proto::v1;
+use quorate_providers::budget::Plan;
+use quorate_raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
+use quorate_stored::recording::Recorder;
 
 /// A member that was not heard from for longer does not run, or is cut off.
 const SILENT: Duration = Duration::from_secs(5);

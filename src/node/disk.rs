@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::RunError;
-use crate::runtime;
+use quorate_base::runtime;
 
 /// How often the space is checked.
 const INTERVAL: Duration = Duration::from_secs(5);

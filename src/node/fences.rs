@@ -13,9 +13,9 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
 use super::Node;
-use crate::core::{ProviderName, Record, ServiceName, State};
-use crate::providers::FenceReading;
-use crate::providers::budget::Budget;
+use quorate_core::{ProviderName, Record, ServiceName, State};
+use quorate_providers::FenceReading;
+use quorate_providers::budget::Budget;
 
 /// A provider that takes longer does not answer, and leases do not wait for it.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);

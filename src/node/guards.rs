@@ -5,15 +5,15 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use serde_json::json;
 
-use crate::core::{
+use quorate_base::process;
+use quorate_core::{
     ActionCall, Check, Guard, GuardResult, GuardSource, HttpCheck, Region, RuleOutcome,
     ServiceName, Site,
 };
-use crate::inspect::actions::ActionChecker;
-use crate::leader::Guards;
-use crate::probe::{self, read_number};
-use crate::providers::custom::process;
-use crate::raft::Raft;
+use quorate_inspect::actions::ActionChecker;
+use quorate_leader::Guards;
+use quorate_probe::{self as probe, read_number};
+use quorate_raft::Raft;
 
 /// The longest time that one check may take.
 const LONGEST: Duration = Duration::from_secs(10);

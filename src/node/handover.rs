@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Node;
-use crate::api::grpc::run_audited;
-use crate::core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
+use quorate_api::grpc::run_audited;
+use quorate_core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
 
 /// How long another node must seem to have more links. Nodes notice a dead peer up to three seconds apart.
 const LINKS_SETTLE: Duration = Duration::from_secs(5);

@@ -12,13 +12,13 @@ use tracing::{error, warn};
 use super::certificates::READ_INTERVAL;
 use super::reload::{Reloads, next_reload};
 use super::{Node, RunError};
-use crate::api::http::{self, Routes, Security};
-use crate::api::metrics::{self, NodeAnswers};
-use crate::api::tokens::Tokens;
-use crate::api::{activity, page};
-use crate::config::{HttpAccess, HttpTls};
-use crate::runtime::Listener;
-use crate::tls;
+use quorate_api::http::{self, Routes, Security};
+use quorate_api::metrics::{self, NodeAnswers};
+use quorate_api::tokens::Tokens;
+use quorate_api::{activity, page};
+use quorate_base::runtime::Listener;
+use quorate_base::tls;
+use quorate_config::{HttpAccess, HttpTls};
 
 /// A port that is bound, and does not answer yet.
 pub(super) struct HttpPort {

@@ -7,12 +7,12 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::Node;
-use crate::core::{NodeId, Record, RuleOutcome, ServiceState};
-use crate::inspect::allowance::{book_calls, share_calls};
-use crate::inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFindings};
-use crate::providers::budget::Plan;
-use crate::providers::inspect::subject;
-use crate::raft::MemberStatus;
+use quorate_core::{NodeId, Record, RuleOutcome, ServiceState};
+use quorate_inspect::allowance::{book_calls, share_calls};
+use quorate_inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFindings};
+use quorate_providers::budget::Plan;
+use quorate_providers::inspect::subject;
+use quorate_raft::MemberStatus;
 
 impl Node {
     /// Makes an inspection from this node.

@@ -2,17 +2,20 @@
 
 use tokio::sync::watch;
 
-use crate::core::{Command, Position, Refusal, Response, State};
-use crate::leader::{LeadershipLost, Lease, Log};
-use crate::raft::{ProposeError, Raft};
+use quorate_core::{Command, Position, Refusal, Response, State};
+use quorate_leader::{LeadershipLost, Lease, Log};
+use quorate_raft::{ProposeError, Raft};
 
-impl Log for Raft {
+/// Neither consensus nor the leader knows the other, so the node connects them.
+pub(super) struct RaftLog(pub(super) Raft);
+
+impl Log for RaftLog {
     fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
-        Self::with_state(self, read)
+        self.0.with_state(read)
     }
 
     fn applied(&self) -> watch::Receiver<Position> {
-        Self::applied(self)
+        self.0.applied()
     }
 
     async fn propose(
@@ -20,7 +23,7 @@ impl Log for Raft {
         term: u64,
         command: Command,
     ) -> Result<(Position, Response), LeadershipLost> {
-        match Self::propose(self, term, command).await {
+        match self.0.propose(term, command).await {
             Ok(committed) => Ok(committed),
             // Nothing was proposed, and the leader goes on.
             Err(ProposeError::TooLong { length, max: limit }) => Ok((
@@ -36,7 +39,7 @@ impl Log for Raft {
     }
 
     async fn confirm(&self) -> Result<Lease, LeadershipLost> {
-        let confirmed = Self::confirm(self).await.map_err(|_| LeadershipLost)?;
+        let confirmed = self.0.confirm().await.map_err(|_| LeadershipLost)?;
         Ok(Lease {
             term: confirmed.term,
             until: confirmed.lease_until,

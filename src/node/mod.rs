@@ -19,7 +19,6 @@ mod handover;
 mod http_port;
 mod inspection;
 mod log;
-mod nameservers;
 mod notices;
 mod peers;
 mod record_checks;
@@ -30,13 +29,13 @@ mod standing;
 mod table_checks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Handle};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -49,27 +48,27 @@ pub use self::certificates::check;
 pub use self::reload::Reloads;
 use self::{
     actions::FileActions, certificates::CertificateSource, fences::Fences, guards::GuardReader,
-    handover::WriteChecks, http_port::HttpPort, standing::QuorumSign,
+    handover::WriteChecks, http_port::HttpPort, log::RaftLog, standing::QuorumSign,
 };
-use crate::api::connections::Limits;
-use crate::api::{grpc, http, public};
-use crate::aws;
-use crate::aws::dynamodb::{DynamoDb, Tables};
-use crate::config::Config;
-use crate::core::{Catalogue, Check, EndpointId, NodeId, State, millis};
-use crate::inspect::{self, actions::ActionChecker};
-use crate::leader::{
+use quorate_api::connections::Limits;
+use quorate_api::{grpc, http, public};
+use quorate_aws as aws;
+use quorate_aws::dynamodb::{DynamoDb, Tables};
+use quorate_base::runtime::{self, Listener, WallClock};
+use quorate_base::tls::{Identity, PeerTls, TlsError};
+use quorate_config::Config;
+use quorate_core::{Catalogue, Check, EndpointId, NodeId, State, millis};
+use quorate_inspect::{self as inspect, actions::ActionChecker};
+use quorate_leader::{
     Actions, Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog,
     rest_after_reading,
 };
-use crate::probe::{self, Control, Phase, Prober};
-use crate::providers::Providers;
-use crate::providers::config::{BuildError, build};
-use crate::providers::inspect::read_only;
-use crate::raft::{Options, Raft, StartError, Upgrade};
-use crate::recording::Recorder;
-use crate::runtime::{self, Listener, WallClock};
-use crate::tls::{Identity, PeerTls, TlsError};
+use quorate_probe::{self as probe, Control, Phase, Prober};
+use quorate_providers::Providers;
+use quorate_providers::config::{BuildError, build};
+use quorate_providers::inspect::read_only;
+use quorate_raft::{Options, Raft, StartError, Upgrade};
+use quorate_stored::recording::Recorder;
 
 /// Log entries between two snapshots: about an hour at three reports a second.
 pub const SNAPSHOT_EVERY: u64 = 10_000;
@@ -129,7 +128,7 @@ pub struct Node {
     raft: Raft,
     prober: Prober,
     /// The leader's work, while this node leads.
-    local_leader: watch::Receiver<Option<Arc<Leader<Raft>>>>,
+    local_leader: watch::Receiver<Option<Arc<Leader<RaftLog>>>>,
     /// When this node last applied an entry.
     last_applied: watch::Sender<Option<Instant>>,
     quorum_sign: watch::Sender<QuorumSign>,
@@ -151,15 +150,24 @@ pub struct Node {
     known_channels: Mutex<channels::KnownChannels>,
 }
 
+/// Resolves when a node must stop.
+pub type Shutdown<'a> = LocalBoxFuture<'a, ()>;
+/// A node at work. The box keeps its code in this crate: every crate that awaits an `async fn` compiles it again.
+pub type Running<'a> = LocalBoxFuture<'a, Result<(), RunError>>;
+
 /// Runs a node until `shutdown` resolves or something fails that it cannot go on without. At SIGHUP it reads `file` and its
 /// certificates again.
 ///
 /// # Errors
 /// Why it did not start, or stopped; says what to do.
-pub async fn run(
+pub fn run(config: Config, file: PathBuf, shutdown: Shutdown<'_>) -> Running<'_> {
+    Box::pin(serve_as_configured(config, file, shutdown))
+}
+
+async fn serve_as_configured(
     config: Config,
     file: PathBuf,
-    shutdown: impl Future<Output = ()>,
+    shutdown: Shutdown<'_>,
 ) -> Result<(), RunError> {
     let dns = build(&config.providers, vec![]).map_err(RunError::Providers)?;
     let hangups =
@@ -225,11 +233,11 @@ pub struct NodeDeps {
 ///
 /// # Errors
 /// As [`run`].
-pub async fn run_with(
-    config: Config,
-    deps: NodeDeps,
-    shutdown: impl Future<Output = ()>,
-) -> Result<(), RunError> {
+pub fn run_with(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Running<'_> {
+    Box::pin(serve(config, deps, shutdown))
+}
+
+async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result<(), RunError> {
     let certificate_source = CertificateSource::new(&config);
     let (new_tls, tls) = watch::channel(certificate_source.load()?);
     let limits = Limits::for_descriptors(runtime::raise_descriptor_limit());
@@ -533,7 +541,7 @@ async fn follow_state(
             node.last_applied.send_replace(Some(Instant::now()));
             node.note_entry();
         }
-        rest_after_reading(&node.raft).await;
+        rest_after_reading(&RaftLog(node.raft.clone())).await;
         if applied.changed().await.is_err() {
             return;
         }
@@ -559,7 +567,7 @@ fn phase_of(state: &State, id: NodeId) -> Phase {
 async fn run_leader(
     raft: Raft,
     context: LeaderContext,
-    local_leader: watch::Sender<Option<Arc<Leader<Raft>>>>,
+    local_leader: watch::Sender<Option<Arc<Leader<RaftLog>>>>,
 ) {
     let mut leadership = raft.leadership();
     let (mut tenure, mut warned_in) = (None, None);
@@ -580,7 +588,7 @@ async fn run_leader(
             continue;
         }
         let cancel = CancellationToken::new();
-        let (log, context) = (Arc::new(raft.clone()), context.clone());
+        let (log, context) = (Arc::new(RaftLog(raft.clone())), context.clone());
         let leader = Leader::run(
             log,
             context,

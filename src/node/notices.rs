@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Node;
-use crate::api::grpc::Cluster;
-use crate::core::{Action, NoticeChange, Site, State, Topic, millis};
-use crate::notify::{Channel, Message};
-use crate::proto::v1::MemberHealth;
-use crate::runtime::WallClock;
+use quorate_api::grpc::Cluster;
+use quorate_base::runtime::WallClock;
+use quorate_core::{Action, NoticeChange, Site, State, Topic, millis};
+use quorate_notify::{Channel, Message};
+use quorate_proto::v1::MemberHealth;
 
 /// The shortest pause between two checks for news, so that related notices are sent together.
 const PAUSE: Duration = Duration::from_millis(300);

@@ -9,21 +9,21 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tracing::{debug, warn};
 
-use super::Node;
 use super::channels::ChannelId;
-use crate::api::grpc::ClusterError;
-use crate::core::{Action, NodeId, Position, Report, Response};
-use crate::leader::{Leader, LeadershipLost, ReportReply};
-use crate::probe::RecentCheck;
-use crate::proto::raft as pb;
-use crate::raft::{ANSWER_TIMEOUT, Member, PeerHandler, Raft, ReportAnswer};
+use super::{Node, RaftLog};
+use quorate_api::grpc::ClusterError;
+use quorate_core::{Action, NodeId, Position, Report, Response};
+use quorate_leader::{Leader, LeadershipLost, ReportReply};
+use quorate_probe::RecentCheck;
+use quorate_proto::raft as pb;
+use quorate_raft::{ANSWER_TIMEOUT, Member, PeerHandler, Raft, ReportAnswer};
 
 /// The pause before peers are asked for their status again.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Node {
     /// The leader's work, if this node leads. A new leader has to be confirmed by a quorum first: this waits for it.
-    pub(super) async fn local_leader(&self) -> Option<Arc<Leader<Raft>>> {
+    pub(super) async fn local_leader(&self) -> Option<Arc<Leader<RaftLog>>> {
         let (mut leader, mut leadership) = (self.local_leader.clone(), self.raft.leadership());
         tokio::select! {
             biased;
@@ -95,7 +95,7 @@ impl Node {
     /// Logs a report, with what this node knows of the reporting node's store.
     async fn log_report(
         &self,
-        leader: &Leader<Raft>,
+        leader: &Leader<RaftLog>,
         mut report: Report,
     ) -> Result<ReportReply, LeadershipLost> {
         report.store = self.raft.known_store(report.node);

@@ -14,11 +14,11 @@ use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 use tracing::{error, info, warn};
 
-use crate::aws;
-use crate::config::{self, Config};
-use crate::notify::Channel;
-use crate::probe;
-use crate::providers::Providers;
+use quorate_aws as aws;
+use quorate_config::{self as config, Config};
+use quorate_notify::Channel;
+use quorate_probe as probe;
+use quorate_providers::Providers;
 
 /// The configuration as it was read at the last SIGHUP.
 pub type Reloads = watch::Receiver<Option<Arc<Config>>>;

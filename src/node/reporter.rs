@@ -10,8 +10,8 @@ use tracing::debug;
 
 use super::Node;
 use super::certificates::{self, seconds_since_1970};
-use crate::leader::{ReportReply, TermClocks};
-use crate::raft::ANSWER_TIMEOUT;
+use quorate_leader::{ReportReply, TermClocks};
+use quorate_raft::ANSWER_TIMEOUT;
 
 /// The least time between two reports. When a whole region dies, the failures of its endpoints share a few reports.
 const SPACING: Duration = Duration::from_millis(30);

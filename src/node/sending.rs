@@ -13,10 +13,10 @@ use tracing::{info, warn};
 
 use super::Node;
 use super::channels::ChannelId;
-use crate::core::{Action, Audience, NodeId, State};
-use crate::notify::{Channel, Message, Progress, SendError};
-use crate::proto::raft as pb;
-use crate::raft::OUTCOME_TIMEOUT;
+use quorate_core::{Action, Audience, NodeId, State};
+use quorate_notify::{Channel, Message, Progress, SendError};
+use quorate_proto::raft as pb;
+use quorate_raft::OUTCOME_TIMEOUT;
 
 /// The pause between two checks if nothing changes in the log.
 const INTERVAL: Duration = Duration::from_secs(2);

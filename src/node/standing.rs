@@ -11,8 +11,8 @@ use tonic_health::server::HealthReporter;
 use tracing::{error, info};
 
 use super::Node;
-use crate::api::grpc::{self, ClusterError, Retirement, STANDING_INTERVAL, Standing};
-use crate::core::{LEASE, State};
+use quorate_api::grpc::{self, ClusterError, Retirement, STANDING_INTERVAL, Standing};
+use quorate_core::{LEASE, State};
 
 /// How long a linearizable read may take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(5);
@@ -143,7 +143,7 @@ fn shortest_lease(state: &State) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::fixtures::{Cluster, service};
+    use quorate_core::fixtures::{Cluster, service};
 
     #[test]
     fn fences_are_read_after_a_silence_of_the_shortest_lease() {

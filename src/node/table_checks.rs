@@ -9,9 +9,9 @@ use tracing::{info, warn};
 use super::Node;
 use super::handover::WriteErrors;
 use super::record_checks::{CHECK_INTERVAL, CHECK_PAUSE, RECHECK_INTERVAL};
-use crate::core::{Lag, NodeId, Replica, RuleOutcome, State, TABLES_LIMIT, Table, clean};
-use crate::inspect::{InspectionRequest, RecordFindings, TABLE_SUBJECT};
-use crate::providers::inspect::subject;
+use quorate_core::{Lag, NodeId, Replica, RuleOutcome, State, TABLES_LIMIT, Table, clean};
+use quorate_inspect::{InspectionRequest, RecordFindings, TABLE_SUBJECT};
+use quorate_providers::inspect::subject;
 
 /// Why a node cannot use a table.
 #[derive(Debug, Clone)]

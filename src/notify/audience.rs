@@ -1,7 +1,7 @@
 //! Which notices a channel gets, and as what message.
 
 use super::{Channel, Message, Target};
-use crate::core::{Audience, Notice, Occasion, Summary, Topic};
+use quorate_core::{Audience, Notice, Occasion, Summary, Topic};
 
 impl Channel {
     /// Whether it gets the notices of each service, and no summaries.

@@ -4,9 +4,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::config::probe_access::Binding;
-use crate::core::Check;
-use crate::core::validate::url::{self, Url};
+use crate::access::Binding;
+use quorate_core::Check;
+use quorate_core::validate::url::{self, Url};
 
 /// What a binding asks of a probe.
 #[derive(Debug, PartialEq, Eq)]
@@ -84,9 +84,9 @@ fn asks_for(check: &Check, verified: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::service_file;
-    use crate::core::validate::Path;
-    use crate::settings::Document;
+    use quorate_base::settings::Document;
+    use quorate_core::validate::Path;
+    use quorate_service_file as service_file;
 
     fn permit_of(place: &str, probe: &str) -> Permit {
         let draft = Document::parse(probe, None)

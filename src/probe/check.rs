@@ -13,7 +13,7 @@ use super::http::ParseJson;
 use super::own_trouble::missing_route;
 use super::route::{self, Route};
 use super::{dns, dynamodb, grpc, http, tcp};
-use crate::core::{
+use quorate_core::{
     Check, Family, HttpCheck, Observation, Probe, RegionName, WarningKind, human_duration,
 };
 

@@ -7,10 +7,10 @@ use rustls::RootCertStore;
 
 use super::resolver::Resolver;
 use super::tls::TlsClients;
-use crate::aws::dynamodb::DynamoDb;
-use crate::config::networks::Networks;
-use crate::config::probe_access::ProbeAccess;
-use crate::core::Probe;
+use crate::access::ProbeAccess;
+use crate::networks::Networks;
+use quorate_aws::dynamodb::DynamoDb;
+use quorate_core::Probe;
 
 /// The resolver, the credentials and the `DynamoDB` client of all probes.
 #[derive(Debug)]

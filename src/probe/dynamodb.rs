@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
 use super::own_trouble::missing_descriptors;
-use crate::aws::dynamodb::{KeyValue, Tables};
-use crate::core::{DynamodbCheck, Scalar};
+use quorate_aws::dynamodb::{KeyValue, Tables};
+use quorate_core::{DynamodbCheck, Scalar};
 
 /// How long a probe waits for credentials before its own time begins.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(5);

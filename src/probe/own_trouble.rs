@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use nix::errno::Errno;
 
-use crate::runtime::source_address;
+use quorate_base::runtime::source_address;
 
 /// Why this node is at fault for a failed attempt to connect, if it is.
 pub(super) fn of_attempt(address: SocketAddr, error: &io::Error) -> Option<String> {

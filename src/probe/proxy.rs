@@ -10,8 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::answer::{Failure, Progress, Stage};
 use super::connect::connect_first;
-use crate::core::AccessName;
-use crate::runtime::Connection;
+use quorate_base::runtime::Connection;
+use quorate_core::AccessName;
 
 /// The longest answer to `CONNECT` that is read, in bytes.
 const HEAD_LIMIT: usize = 8 * 1024;

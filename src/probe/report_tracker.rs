@@ -1,7 +1,7 @@
 //! Turns observations into reports, and tracks what the replicated state already knows of them.
 //!
 //! Pure: it takes `Instant`s as data and does no I/O. It never judges: rise, fall and verdicts belong to the state. While the
-//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`crate::core::report`]: at most one report is
+//! node is blind, it counts nothing of an endpoint until that has passed `rise` times: then only the controls are cut off. The protocol is that of [`quorate_core::report`]: at most one report is
 //! in flight, and if its fate is unknown, the next one is full. News that does not fit into one report follows in the next.
 //!
 //! ```text
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::memory::Memory;
-use crate::core::{
+use quorate_core::{
     ActionChecks, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Recent,
     RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, TROUBLES_LIMIT, Tolerance,
     Warnings, clean,

@@ -32,8 +32,8 @@ use tokio::time::{Instant, sleep_until};
 use super::flights::{Flights, Landing};
 use super::offsets::{interval, next_after, offset, until_offset};
 use super::{Phase, Shared, check::probe_once, client::Client};
-use crate::core::{Catalogue, Endpoint, EndpointId, Outcome};
-use crate::runtime::WallClock;
+use quorate_base::runtime::WallClock;
+use quorate_core::{Catalogue, Endpoint, EndpointId, Outcome};
 
 /// The time between two probes of an endpoint that has no opinion yet.
 const QUICK_INTERVAL: Duration = Duration::from_secs(1);

@@ -21,9 +21,9 @@ use tokio_rustls::TlsConnector;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::answer::{Failure, Progress, Stage, days};
-use crate::config::probe_access::Named;
-use crate::core::{AccessName, Tls, WarningKind};
-use crate::runtime::{Connection, unix_time};
+use crate::access::Named;
+use quorate_base::runtime::{Connection, unix_time};
+use quorate_core::{AccessName, Tls, WarningKind};
 
 /// The protocol inside TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use super::budget::{Budget, SHORT_PAUSE};
 use super::http::{CallKind, RETRY_AFTER_LIMIT};
 use super::{Finding, ProviderError, Result, subject};
-use crate::aws::{AwsError, CLOCK_LIMIT, Clock, SET_THE_CLOCK};
-use crate::core::excerpt;
-use crate::dns::backoff::Backoff;
+use quorate_aws::{AwsError, CLOCK_LIMIT, Clock, SET_THE_CLOCK};
+use quorate_base::dns::backoff::Backoff;
+use quorate_core::excerpt;
 
 /// The hint for missing credentials.
 const NO_CREDENTIALS: &str = "give this node credentials: access keys of the provider, a `profile`, or AWS's own chain \

@@ -1,15 +1,15 @@
 //! Builds the providers that a node is configured for.
 //!
-//! `crate::config` parses the node's configuration into the values here, and loads the credentials.
+//! `quorate_config` parses the node's configuration into the values here, and loads the credentials.
 
 use std::any::Any;
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::budget::{Account, Budget, Budgets, Limit};
-use super::{Provider, Providers, Settings};
-use crate::core::ProviderName;
-use crate::dns::nameservers::NameserverClient;
-use crate::dns::wire::ServerAddress;
+use super::{BUILDERS, Provider, Providers, Settings};
+use quorate_base::dns::nameservers::NameserverClient;
+use quorate_base::dns::wire::ServerAddress;
+use quorate_core::ProviderName;
 
 /// One `[provider.<name>]`.
 #[derive(Debug, Clone)]
@@ -36,6 +36,16 @@ impl ProviderConfig {
             name: self.account.clone(),
         })
     }
+}
+
+/// Builds a provider, if its settings have the builder's type.
+pub(crate) type Builder = fn(&ProviderConfig, &Budget) -> Option<Result<Arc<dyn Provider>, String>>;
+
+pub(crate) fn build_from<T: Settings>(
+    config: &ProviderConfig,
+    budget: &Budget,
+) -> Option<Result<Arc<dyn Provider>, String>> {
+    Some(config.settings::<T>()?.build(budget.clone()))
 }
 
 /// Why a provider cannot be built. Shows no credential.
@@ -85,7 +95,8 @@ pub(super) fn build_providers(
             .account()
             .map_or_else(Budget::default, |account| budgets.of(account));
         limits.push((budget.clone(), limit(config, configs)));
-        match config.access.build(budget) {
+        let built = BUILDERS.iter().find_map(|build| build(config, &budget));
+        match built.expect("`kinds!` lists every type of settings") {
             Ok(provider) => drop(providers.insert(name.clone(), provider)),
             Err(problem) => errors.push(BuildError {
                 provider: name.clone(),
@@ -119,8 +130,9 @@ fn limit(config: &ProviderConfig, all: &BTreeMap<ProviderName, ProviderConfig>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::providers::{ovh::OvhConfig, rfc2136::Rfc2136Config};
-    use crate::{dns::tsig::Algorithm, secret::Secret};
+    use crate::{ovh::OvhConfig, rfc2136::Rfc2136Config};
+    use quorate_base::dns::tsig::Algorithm;
+    use quorate_base::secret::Secret;
 
     #[test]
     fn every_bad_provider_is_named_and_no_secret_is_shown() {
@@ -142,7 +154,7 @@ mod tests {
                 application_key: Secret::new("AK"),
                 application_secret: Secret::new(secret),
                 consumer_key: Secret::new("CK"),
-                timeout: crate::providers::CALL_TIMEOUT,
+                timeout: crate::CALL_TIMEOUT,
             }),
             nameservers: vec![],
             account: String::new(),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::budget::Budgets;
 use super::config::{BuildError, ProviderConfig, build_providers};
 use super::{ConditionalWrite, Provider, ProviderError, Reading, Receipt, Result, for_service};
-use crate::core::{ProviderName, Record, ServiceName};
+use quorate_core::{ProviderName, Record, ServiceName};
 
 /// The providers that a node is configured for. Clones see the same ones.
 #[derive(Debug, Clone)]

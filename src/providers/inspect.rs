@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, Plan};
 use super::{Configured, Grade, ProviderError, Providers, Reading, Result};
-use crate::core::{
+use quorate_core::{
     DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, Service, ServiceName,
     clock_difference,
 };

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use super::budget::{Api, Budget};
 use super::http::BaseUrl;
 use super::{Grant, KINDS, Provider};
-use crate::core::{DomainName, Record};
-use crate::secret::Environment;
-use crate::settings::Table;
+use quorate_base::secret::Environment;
+use quorate_base::settings::Table;
+use quorate_core::{DomainName, Record};
 
 /// One `type` of `[provider.NAME]`.
 #[derive(Debug, Clone, Copy)]
@@ -51,7 +51,11 @@ pub trait Settings: Any + fmt::Debug + Send + Sync {
     fn api(&self) -> Option<Api>;
 
     /// Does not connect. Every call of the provider is paid from `budget`. The error shows no credential.
-    fn build(&self, budget: Budget) -> Result<Arc<dyn Provider>, String>;
+    ///
+    /// `Sized` keeps it out of the trait object. So `quoratectl`, which only reads settings, contains no provider's client.
+    fn build(&self, budget: Budget) -> Result<Arc<dyn Provider>, String>
+    where
+        Self: Sized;
 }
 
 /// How `quorated setup` offers a type.

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{ProviderError, Result};
-use crate::core::DomainName;
+use quorate_core::DomainName;
 
 /// How long a call waits for more requests.
 #[derive(Debug, Clone, Copy)]

@@ -12,10 +12,10 @@ use super::types::{
     Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position,
 };
 use super::wire;
-use crate::core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
-use crate::proto::raft as pb;
-use crate::recording::{Record, Recorder};
-use crate::upgrade::{EARLIER_FORMAT, EarlierState, UpgradeError};
+use quorate_core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
+use quorate_proto::raft as pb;
+use quorate_stored::recording::{Record, Recorder};
+use quorate_stored::upgrade::{EARLIER_FORMAT, EarlierState, UpgradeError};
 
 /// The state after an entry, with what openraft needs to know about it.
 #[derive(Clone, Default)]

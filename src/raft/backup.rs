@@ -3,7 +3,7 @@
 //! A backup is the whole state as one node had it. A surviving node has such a state itself. Either becomes the snapshot in the store
 //! of a node that does not run. This node is then the only member, and others are added as usual.
 //!
-//! A restored cluster is a new [`Incarnation`](crate::core::Incarnation). Nodes of the old one may come back:
+//! A restored cluster is a new [`Incarnation`](quorate_core::Incarnation). Nodes of the old one may come back:
 //!
 //! * Its epochs begin above theirs, so DNS providers refuse their writes.
 //! * Its terms begin above theirs, so it refuses their messages. They refuse its own, because no honest term rises so far.
@@ -21,8 +21,8 @@ use super::store::format::{self, FormatError, Kind, Unreadable};
 use super::store::{LogStore, OpenError, PendingUpgrade, files};
 use super::types::{Entry, Membership, Vote, log_id, position};
 use super::{Member, OpenedStore, state_machine};
-use crate::core::{Actor, AuditAction, ClusterId, NodeId, Position, Stamp, State};
-use crate::proto::raft as pb;
+use quorate_core::{Actor, AuditAction, ClusterId, NodeId, Position, Stamp, State};
+use quorate_proto::raft as pb;
 
 /// The whole state of a cluster, as one node had it. It has no secrets: those are in the nodes' own files.
 pub struct Backup {
@@ -245,10 +245,10 @@ mod tests {
     use openraft::storage::RaftLogStorageExt;
 
     use super::*;
-    use crate::core::{Action, Command, Freeze, Incarnation, LogTime};
-    use crate::raft::create_store;
-    use crate::raft::store::StoreDir;
-    use crate::raft::types::LoggedCommand;
+    use crate::create_store;
+    use crate::store::StoreDir;
+    use crate::types::LoggedCommand;
+    use quorate_core::{Action, Command, Freeze, Incarnation, LogTime};
 
     fn restoration(now: u64) -> Restoration {
         let member = Member {

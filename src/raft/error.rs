@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use super::{store::OpenError, types::Member};
-use crate::{core::NodeId, tls::Identity};
+use quorate_base::tls::Identity;
+use quorate_core::NodeId;
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{ANSWER_TIMEOUT, Leadership, Member, Raft, lease, peer_status, types::Vote};
-use crate::core::{Holder, NodeId};
+use quorate_core::{Holder, NodeId};
 
 /// How far a message may raise the term. An election raises it by one.
 const TERM_STEP: u64 = 1_000_000;

@@ -27,8 +27,8 @@ use super::peer_status::explain;
 use super::peers::{PeerStub, Peers};
 use super::types::{LogId, Member, Snapshot, TypeConfig, Vote};
 use super::wire::{self, AppendResult, TransferResult, WireError};
-use crate::core::{NodeId, StoreMark, innermost};
-use crate::proto::raft as pb;
+use quorate_core::{NodeId, StoreMark, innermost};
+use quorate_proto::raft as pb;
 
 /// How long a peer may take to write an entry to its disk.
 const DISK_PATIENCE: Duration = Duration::from_secs(1);

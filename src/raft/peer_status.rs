@@ -32,9 +32,9 @@ use super::store::StoreKey;
 use super::store::writer::DurableWrites;
 use super::types::Member;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use crate::core::{ClusterVersion, NodeId, StoreMark, clean, millis};
-use crate::proto::raft as pb;
-use crate::upgrade::FORMAT;
+use quorate_core::{ClusterVersion, NodeId, StoreMark, clean, millis};
+use quorate_proto::raft as pb;
+use quorate_stored::upgrade::FORMAT;
 
 /// The release of this program.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");

@@ -21,11 +21,11 @@ use super::{
     ANSWER_TIMEOUT, guard::HeardLeader, peer_status::PeerStatuses, store::StoreKey, types::Member,
     wire,
 };
-use crate::core::{NodeId, Position, Report};
-use crate::proto::raft as pb;
-use crate::proto::raft::peer_service_client::PeerServiceClient;
-use crate::runtime;
-use crate::tls::{PeerTls, node_name};
+use quorate_base::runtime;
+use quorate_base::tls::{PeerTls, node_name};
+use quorate_core::{NodeId, Position, Report};
+use quorate_proto::raft as pb;
+use quorate_proto::raft::peer_service_client::PeerServiceClient;
 
 /// The longest message between nodes, in bytes: more than a batch of entries plus one entry of the greatest length.
 pub(crate) const MAX_MESSAGE: usize = 4 * 1024 * 1024;

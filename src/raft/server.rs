@@ -16,11 +16,11 @@ use super::peers::{MAX_MESSAGE, ReportAnswer};
 use super::types::{Snapshot, TypeConfig, Vote};
 use super::wire::{self, WireError};
 use super::{Raft, state_machine};
-use crate::core::{NodeId, Position, Report};
-use crate::proto::raft as pb;
-use crate::proto::raft::peer_service_server::{PeerService, PeerServiceServer};
-use crate::proto::{Messages, Reply};
-use crate::tls::{Identity, caller_identity};
+use quorate_base::tls::{Identity, caller_identity};
+use quorate_core::{NodeId, Position, Report};
+use quorate_proto::raft as pb;
+use quorate_proto::raft::peer_service_server::{PeerService, PeerServiceServer};
+use quorate_proto::{Messages, Reply};
 
 /// How long the next part of a snapshot may take.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);

@@ -21,9 +21,9 @@ use super::store::{self, OpenError, files};
 use super::types::{
     Entry, LogId, LoggedCommand, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position,
 };
-use crate::core::{Action, NodeId, Position, State, StoreMark};
-use crate::recording::Recorder;
-use crate::upgrade::FORMAT;
+use quorate_core::{Action, NodeId, Position, State, StoreMark};
+use quorate_stored::recording::Recorder;
+use quorate_stored::upgrade::FORMAT;
 
 /// The longest snapshot that a peer may send, in bytes.
 pub(crate) const MAX_SNAPSHOT: u64 = 256 * 1024 * 1024;

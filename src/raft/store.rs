@@ -21,7 +21,7 @@ pub(crate) mod files;
 pub(crate) mod format;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/store.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 pub(crate) mod meta;
 #[cfg(test)]
 mod tests;
@@ -49,7 +49,7 @@ use self::meta::{Meta, MetaError, MetaFile};
 use self::writer::{Change, DurableWrites, Job, Writer};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use super::wire;
-use crate::proto::raft as pb;
+use quorate_proto::raft as pb;
 
 /// The longest entry, in bytes. One message to a peer must have room for it.
 pub(crate) const MAX_ENTRY: usize = 1024 * 1024;

@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 use super::simulated::Disk;
 use super::{Options, Raft};
-use crate::core::{ClusterId, NodeId};
-use crate::tls::{Identity, PeerTls, pki};
+use quorate_base::tls::{Identity, PeerTls, pki};
+use quorate_core::{ClusterId, NodeId};
 
 /// Starts a node that is in no cluster yet, and has no listener.
 pub(super) async fn start(id: NodeId) -> (Raft, Disk) {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::{Command, NodeId, Position, Response, Site};
+use quorate_core::{Command, NodeId, Position, Response, Site};
 
 /// The site and address of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{Raft, types::position};
-use crate::core::{Action, Command, NodeId, State};
-use crate::upgrade::FORMAT;
+use quorate_core::{Action, Command, NodeId, State};
+use quorate_stored::upgrade::FORMAT;
 
 /// A leader that stops hands over first, and answers for a moment longer. It must not get the leadership back.
 const STOPPING_TIME: Duration = Duration::from_millis(300);

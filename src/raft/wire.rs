@@ -14,9 +14,9 @@ use sha2::{Digest, Sha256};
 use super::types::{
     Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig, Vote, log_id,
 };
-use crate::core::{Command, StoreMark};
-use crate::proto::raft as pb;
-use crate::upgrade::{NewerFormat, is_earlier_command};
+use quorate_core::{Command, StoreMark};
+use quorate_proto::raft as pb;
+use quorate_stored::upgrade::{NewerFormat, is_earlier_command};
 
 /// openraft's answer to one `AppendEntries` request of a stream.
 pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;

@@ -75,8 +75,8 @@ fn the_steps_of_each_example_make_a_service() {
         ("auto-scaling", 1),
     ] {
         let text = format!("{service}{}", snippet(name, "In the service file:"));
-        let (service, _) = quorate::config::service_file::parse(&text)
-            .unwrap_or_else(|why| panic!("{name}: {why}"));
+        let (service, _) =
+            quorate::service_file::parse(&text).unwrap_or_else(|why| panic!("{name}: {why}"));
         assert_eq!(service.steps.len(), steps, "{name}");
     }
 }

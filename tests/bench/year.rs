@@ -188,7 +188,7 @@ fn live_through(world: &mut World, day: u64) -> Vec<Command> {
         world.run(world.now + 130_000);
     }
     let source = recording::service(name, 2, "2s", &format!("{POLICY}# of day {day}\n"));
-    let (service, _) = quorate::config::service_file::parse(&source).expect("a valid file");
+    let (service, _) = quorate::service_file::parse(&source).expect("a valid file");
     let (service, by) = (Box::new(service), "ada".to_owned());
     world.apply(Action::ApplyService {
         service,

@@ -243,7 +243,7 @@ impl Fake {
 
     /// A service that is adopted in its first region, everything up.
     pub fn with_service(self: Arc<Self>, source: &str) -> Arc<Self> {
-        let (service, _) = quorate::config::service_file::parse(source).unwrap();
+        let (service, _) = quorate::service_file::parse(source).unwrap();
         let (name, to) = (service.name.clone(), service.regions[0].name.clone());
         let apply = Action::ApplyService {
             service: Box::new(service),

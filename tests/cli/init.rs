@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use quorate::config::service_file;
+use quorate::service_file;
 use tokio::net::TcpListener;
 
 use crate::cli::{Said, quoratectl, said};

@@ -5,8 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use quorate::config::{self, service_file};
+use quorate::config;
 use quorate::providers::rfc2136::Rfc2136Config;
+use quorate::service_file;
 
 use crate::cli::fake::Pki;
 use crate::cli::{Said, World, run, said};

@@ -114,7 +114,7 @@ impl World {
             .bytes
             .extend(encode(&Record::Voters { position, voters }));
         for source in services {
-            let (service, _) = quorate::config::service_file::parse(source).unwrap();
+            let (service, _) = quorate::service_file::parse(source).unwrap();
             let name = service.name.clone();
             world.apply(Action::ApplyService {
                 service: Box::new(service),

@@ -1,6 +1,7 @@
 //! Mistakes in how a probe reaches its endpoint, in service files and node files. No message may repeat a secret.
 
-use quorate::config::{self, service_file};
+use quorate::config;
+use quorate::service_file;
 
 fn service(probe: &str, more: &str) -> String {
     format!(

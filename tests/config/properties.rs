@@ -1,7 +1,8 @@
 //! Whatever the text, reading it gives an answer and never panics; and what was accepted is accepted again.
 
 use proptest::prelude::*;
-use quorate::config::{self, service_file};
+use quorate::config;
+use quorate::service_file;
 
 use crate::config::{read, service_file_writer::write};
 

@@ -1,6 +1,6 @@
 //! Service files.
 
-use quorate::config::service_file;
+use quorate::service_file;
 
 use crate::config::{assert_golden, read, service_file_writer::write, with};
 

@@ -1,6 +1,6 @@
 //! `active = "all"`, `min_active`, `min_up` and `address` in the service file.
 
-use quorate::config::service_file::parse;
+use quorate::service_file::parse;
 
 const FILE: &str = "name = 'app'
 [[record]]

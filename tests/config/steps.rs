@@ -1,6 +1,6 @@
 //! Gates, steps and their policy in the service file.
 
-use quorate::config::service_file::parse;
+use quorate::service_file::parse;
 
 use super::{read, with};
 

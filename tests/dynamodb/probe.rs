@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::config::networks::Networks;
 use quorate::core::{Check, DynamodbCheck, Observation, Probe, Scalar, Table};
+use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
 
 use crate::dynamodb::{PARIS, World, paris, proxy::Health};

@@ -180,7 +180,7 @@ impl Model for Observations {
         state.set_voters(Position { term: 1, index: 1 }, sites);
         let policy = "fall = 1\nrise = 1\nsteady = '5s'\nopinion_ttl = '10s'\n";
         let text = super::tables::source(0, policy);
-        let (service, _) = quorate::config::service_file::parse(&text).unwrap();
+        let (service, _) = quorate::service_file::parse(&text).unwrap();
         let name = service.name.clone();
         let mut world = World {
             core: 0,

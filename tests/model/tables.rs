@@ -217,7 +217,7 @@ impl Tables {
                 .collect(),
         );
         let text = source(cluster, "fall = 1\nrise = 1\nsteady = '0s'\n");
-        let (service, _) = quorate::config::service_file::parse(&text).unwrap();
+        let (service, _) = quorate::service_file::parse(&text).unwrap();
         let name = service.name.clone();
         let intent = Intent {
             service: name.clone(),

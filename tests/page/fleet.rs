@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use quorate::api::grpc::Cluster;
-use quorate::config::service_file;
 use quorate::core::{Action, Cause, Epoch, Intent, Response, ServiceName, State};
+use quorate::service_file;
 
 use super::APP;
 use crate::cli::fake::Fake;

@@ -14,10 +14,10 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
-use quorate::config::networks::Networks;
-use quorate::config::service_file;
 use quorate::core::{Check, HttpCheck, Observation, Probe, Target};
+use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
+use quorate::service_file;
 use rustls::RootCertStore;
 
 /// The target at that address.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use quorate::aws::dynamodb::DynamoDb;
 use quorate::aws::{Access, Settings};
-use quorate::config::networks::Networks;
 use quorate::core::{Check, DnsCheck, GrpcCheck, Probe, RecordType, Target, TcpCheck};
+use quorate::probe::networks::Networks;
 use quorate::probe::{Client, probe_once};
 use rustls::RootCertStore;
 use tokio::net::TcpListener;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::config::service_file::{self, schema};
+use quorate::service_file::{self, schema};
 use quorate::settings::diagnostic::Problems;
 
 use super::read;

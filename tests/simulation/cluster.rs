@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use quorate::config::Config;
-use quorate::config::networks::Networks;
 use quorate::core::{Check, NodeId, Probe, Target, TcpCheck};
 use quorate::node::{self, NodeDeps};
 use quorate::notify::{self, Channel, ChannelConfig};
+use quorate::probe::networks::Networks;
 use quorate::raft::simulated::Disk;
 use quorate::runtime::WallClock;
 use quorate::runtime::simulated::ClockShift;
@@ -135,7 +135,7 @@ fn config(id: NodeId, dir: &Path, channel: Channel) -> Config {
         },
         timing: quorate::config::Timing::default(),
         controls: vec![control(0), control(1)],
-        probe_access: quorate::config::probe_access::ProbeAccess::default(),
+        probe_access: quorate::probe::access::ProbeAccess::default(),
         probes: Networks::public_and(&["10.0.0.0/8".parse().unwrap()]),
         providers: BTreeMap::new(),
         log: quorate::runtime::telemetry::LogSection::default(),
@@ -270,7 +270,7 @@ async fn run(
         actions: Some(Arc::new(actions)),
         probes: Handle::current(),
     };
-    node::run_with(config, deps, std::future::pending())
+    node::run_with(config, deps, Box::pin(std::future::pending()))
         .await
         .map_err(Into::into)
 }

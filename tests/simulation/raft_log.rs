@@ -28,7 +28,7 @@ use super::store::writer::DurableWrites;
 use super::store::{self, StoreKey};
 use super::types::{Entry, LogId, LoggedCommand, TypeConfig, Vote, position};
 use super::wire;
-use crate::core::{Action, ClusterId, NodeId, Position, Response, Site, State};
+use quorate_core::{Action, ClusterId, NodeId, Position, Response, Site, State};
 
 thread_local! {
     static DISKS: RefCell<BTreeMap<PathBuf, Disk>> = const { RefCell::new(BTreeMap::new()) };

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use super::server::scalar;
 use super::template::{Escape, Template, Values};
-use crate::actions::question::unquoted;
-use crate::settings::{Table, Value};
+use crate::question::unquoted;
+use quorate_base::settings::{Table, Value};
 
 #[derive(Debug)]
 pub(super) struct Expectation {

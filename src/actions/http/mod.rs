@@ -16,10 +16,10 @@ use self::template::Values;
 use super::question::{EXAMPLE, Question};
 use super::redaction::Redaction;
 use super::reply::{Ending, Reply, parse_json};
-use crate::core::RegionName;
-use crate::providers::http::{self, Answer};
-use crate::secret::Environment;
-use crate::settings::Table;
+use quorate_base::http::{self, Answer};
+use quorate_base::secret::Environment;
+use quorate_base::settings::Table;
+use quorate_core::RegionName;
 
 /// The keys that only an HTTP action has.
 pub(super) const KEYS: [&str; 5] = ["check", "run", "done", "region", "ca"];

@@ -6,10 +6,10 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use super::expectation::Expectation;
 use super::server::{Access, header_name};
 use super::template::{Escape, Template, Values, look_up};
-use crate::actions::question::Question;
-use crate::core::validate::{is_secret_header, url};
-use crate::providers::http::BaseUrl;
-use crate::settings::{Table, Value};
+use crate::question::Question;
+use quorate_base::http::BaseUrl;
+use quorate_base::settings::{Table, Value};
+use quorate_core::validate::{is_secret_header, url};
 
 const JSON: &str = "application/json";
 

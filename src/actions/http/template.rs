@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::clip;
+use quorate_core::clip;
 
 /// What each placeholder stands for.
 pub(super) type Values = BTreeMap<String, String>;
 
 /// How a value is written, so that it stays one value in its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::actions) enum Escape {
+pub(crate) enum Escape {
     Plain,
     /// As between the quotes of a string.
     Json,

@@ -7,25 +7,26 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
-use super::cluster::{Cluster, ClusterError, Violation};
+use super::cluster::{Cluster, ClusterError};
 use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{audit, confirmation, convert, drill, preview, provider_test, providers, regions};
-use crate::api::reads::compute;
-use crate::config::service_file;
-use crate::core::{
+use crate::reads::compute;
+use quorate_base::settings::diagnostic::{Diagnostic, Problems};
+use quorate_base::tls::Role;
+use quorate_core::{
     Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
     MembershipChange, Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule,
     Service, ServiceName, ServiceState, State, millis,
 };
-use crate::proto::v1;
-use crate::proto::v1::admin_service_server::AdminService;
-use crate::proto::{Messages, Reply};
-use crate::settings::diagnostic::{Diagnostic, Problems};
-use crate::tls::Role;
-use crate::upgrade::names::grpc as earlier;
-use crate::upgrade::names::rules;
+use quorate_proto::errors::Violation;
+use quorate_proto::v1;
+use quorate_proto::v1::admin_service_server::AdminService;
+use quorate_proto::{Messages, Reply};
+use quorate_service_file as service_file;
+use quorate_stored::upgrade::names::grpc as earlier;
+use quorate_stored::upgrade::names::rules;
 
 /// The longest reason that is kept, in bytes.
 const REASON_LIMIT: usize = 500;
@@ -842,12 +843,10 @@ pub(super) fn describe_warning(warning: &Diagnostic) -> String {
     format!("{}: {}", warning.place(), warning.description())
 }
 
-impl From<&Diagnostic> for Violation {
-    fn from(problem: &Diagnostic) -> Self {
-        Self {
-            field: problem.place(),
-            description: problem.description(),
-        }
+pub(super) fn violation(problem: &Diagnostic) -> Violation {
+    Violation {
+        field: problem.place(),
+        description: problem.description(),
     }
 }
 
@@ -859,7 +858,7 @@ pub(super) fn parse(toml: &str) -> Result<(Service, Vec<Diagnostic>), Status> {
             "{count} {} in the service file",
             if count == 1 { "problem" } else { "problems" }
         );
-        invalid(message, problems.iter().map(Violation::from).collect())
+        invalid(message, problems.iter().map(violation).collect())
     };
     service_file::parse(toml).map_err(wrong)
 }

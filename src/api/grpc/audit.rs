@@ -9,16 +9,16 @@ use tracing::warn;
 use super::admin::Admin;
 use super::cluster::{Cluster, ClusterError};
 use super::convert;
-use crate::core::{
+use quorate_core::{
     Action, Actor, AuditAction, AuditEntry, AuditOutcome, MembershipChange, Response as Applied,
     ServiceName, State,
 };
-use crate::proto::v1;
+use quorate_proto::v1;
 
 /// How many entries a page has unless said otherwise.
 const PAGE: usize = 50;
 /// How many it has at most.
-const PAGE_LIMIT: usize = crate::core::AUDIT_LIMIT;
+const PAGE_LIMIT: usize = quorate_core::AUDIT_LIMIT;
 /// How long to try to log an outcome: the cluster may be electing a leader.
 const LOG_OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the first leader of a new cluster.

@@ -17,9 +17,9 @@ use tower::{Layer, Service, layer::layer_fn};
 use tracing::warn;
 
 use super::{cluster::Cluster, errors::status};
-use crate::core::{Actor, ClusterId};
-use crate::tls::{Identity, Role, caller_identity, is_expired};
-use crate::upgrade::names::grpc::current_path;
+use quorate_base::tls::{Identity, Role, caller_identity, is_expired};
+use quorate_core::{Actor, ClusterId};
+use quorate_stored::upgrade::names::grpc::current_path;
 
 /// Who may call a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,28 +7,20 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 
 use super::Standing;
-use crate::api::reads::compute;
-use crate::core::{
+use crate::reads::compute;
+use quorate_base::tls::Identity;
+use quorate_core::{
     Action, Actor, EndpointId, Holder, MembershipChange, NodeId, Position, ProviderName, Record,
     Response, RrSet, Service, ServiceName, State,
 };
-use crate::inspect::{InspectionRequest, NodeAnswer};
-use crate::leader::{
+use quorate_inspect::{InspectionRequest, NodeAnswer};
+use quorate_leader::{
     ProviderTest, ProviderTestError, ProviderTestReport, TestProgress, VerdictChange,
 };
-use crate::proto::raft::EndpointChecks;
-use crate::proto::v1::{self, Consistency, ReadInfo};
-use crate::recording::Recorder;
-use crate::tls::Identity;
-
-/// One thing wrong with what a caller sent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Violation {
-    /// The name of a field, or `line 12` of a file.
-    pub field: String,
-    /// What is wrong, and what would be right.
-    pub description: String,
-}
+use quorate_proto::errors::Violation;
+use quorate_proto::raft::EndpointChecks;
+use quorate_proto::v1::{self, Consistency, ReadInfo};
+use quorate_stored::recording::Recorder;
 
 /// Why the cluster did not do what it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -161,7 +153,7 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Asks every member to inspect something without changing it, and sends each answer to the channel. Ends within
-    /// [`inspect::INSPECTION_TIMEOUT`](crate::inspect::INSPECTION_TIMEOUT), or when the receiver is dropped.
+    /// [`inspect::INSPECTION_TIMEOUT`](quorate_inspect::INSPECTION_TIMEOUT), or when the receiver is dropped.
     async fn inspect(&self, _: InspectionRequest, _: mpsc::Sender<NodeAnswer>) {}
 
     /// Warnings about A and AAAA records at the service's names that it does not move. This node alone reads them.

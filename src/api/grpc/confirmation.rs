@@ -11,14 +11,15 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::cluster::{Cluster, Violation};
+use super::cluster::Cluster;
 use super::drill::inspect_all;
 use super::errors::{UNCONFIRMED, forbidden};
 use super::preview::Plan;
-use crate::core::{Hash, ProviderName, Record, Refusal};
-use crate::inspect::InspectionRequest;
-use crate::proto::v1;
-use crate::upgrade::names::grpc::confirms_unread_records;
+use quorate_core::{Hash, ProviderName, Record, Refusal};
+use quorate_inspect::InspectionRequest;
+use quorate_proto::errors::Violation;
+use quorate_proto::v1;
+use quorate_stored::upgrade::names::grpc::confirms_unread_records;
 
 /// How long the other nodes may take to name their providers.
 const PROVIDERS_TIMEOUT: Duration = Duration::from_secs(3);

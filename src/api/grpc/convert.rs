@@ -4,14 +4,14 @@ use tonic::Status;
 
 use super::errors::invalid_field;
 use super::steps;
-use crate::core::{
+use quorate_base::tls::is_person;
+use quorate_core::{
     Epoch, Explanation, Holder, LagBound, LogTime, NodeId, Opinion, Outcome, Phase, Region,
     RegionEvidence, RegionName, Revocation, Rollout, RolloutStatus, RuleForecast, RuleOutcome,
     RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site, State, Switch,
     SwitchStatus, Verdict, Vote, is_host_and_port, millis as ms,
 };
-use crate::proto::v1;
-use crate::tls::is_person;
+use quorate_proto::v1;
 
 /// How old an answer may be. An unknown value means the stricter one.
 pub fn consistency(value: i32) -> v1::Consistency {

@@ -10,10 +10,10 @@ use tonic::Status;
 use super::cluster::{Cluster, ClusterError};
 use super::convert::{self, rule_outcome};
 use super::errors::refused;
-use crate::core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
-use crate::inspect::drill::{DrillFinding, Rehearsal, conclusion};
-use crate::inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
-use crate::proto::{Messages, v1};
+use quorate_core::{Intent, Refusal, RegionName, ServiceName, State, human_duration, millis as ms};
+use quorate_inspect::drill::{DrillFinding, Rehearsal, conclusion};
+use quorate_inspect::{INSPECTION_TIMEOUT, InspectionRequest, NodeAnswer};
+use quorate_proto::{Messages, v1};
 
 /// Messages that may wait for the client.
 const BUFFER: usize = 16;

@@ -14,13 +14,13 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
 use super::{cluster::Cluster, convert, errors::status, incidents};
-use crate::api::reads::compute;
-use crate::core::NodeId;
-use crate::proto::v1;
-use crate::proto::v1::history_service_server::HistoryService;
-use crate::proto::{Messages, Reply};
-use crate::recording::Recorder;
-use crate::recording::segments::{self, Segment};
+use crate::reads::compute;
+use quorate_core::NodeId;
+use quorate_proto::v1;
+use quorate_proto::v1::history_service_server::HistoryService;
+use quorate_proto::{Messages, Reply};
+use quorate_stored::recording::Recorder;
+use quorate_stored::recording::segments::{self, Segment};
 
 /// Bytes of one message.
 pub(super) const CHUNK: usize = 64 * 1024;

@@ -3,10 +3,10 @@
 use tonic::{Code, Status};
 
 use super::{audit, convert, errors::status, steps};
-use crate::core::{
+use quorate_core::{
     AuditEntry, Impact, Incident, Moment, Move, ServiceName, State, SwitchStatus, millis,
 };
-use crate::proto::v1;
+use quorate_proto::v1;
 
 /// How many incidents a list has unless the client says so.
 const PAGE: usize = 50;

@@ -10,11 +10,11 @@ use tonic::{Code, Request, Response, Status};
 
 use super::cluster::{Cluster, ClusterError};
 use super::errors::{invalid_field, status};
-use crate::api::activity::{LeaseReading, Refusal, confirm_lease, refuse_if_retired};
-use crate::core::{Action, LeaseKind, RegionName, ServiceName, millis};
-use crate::proto::v1::lease_service_server::LeaseService;
-use crate::proto::{Reply, v1};
-use crate::tls::{Identity, Role};
+use crate::activity::{LeaseReading, Refusal, confirm_lease, refuse_if_retired};
+use quorate_base::tls::{Identity, Role};
+use quorate_core::{Action, LeaseKind, RegionName, ServiceName, millis};
+use quorate_proto::v1::lease_service_server::LeaseService;
+use quorate_proto::{Reply, v1};
 
 /// The path of the call that stays open.
 pub(super) const WAIT_PATH: &str = "/quorate.v1.LeaseService/WaitForLeaseChange";

@@ -18,7 +18,7 @@ mod drill;
 pub mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/grpc.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 pub mod history;
 mod incidents;
 mod lease;
@@ -36,27 +36,29 @@ mod without_records;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::{service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 
-pub use crate::proto::v1::{Consistency, ReadInfo};
 pub use audit::run_audited;
-pub use cluster::{Cluster, ClusterError, Violation};
-pub use provider_test::SCRATCH_LABEL;
+pub use cluster::{Cluster, ClusterError};
+pub use quorate_proto::errors::Violation;
+pub use quorate_proto::v1::{Consistency, ReadInfo};
+pub use quorate_proto::{MAX_STATE_AGE, SCRATCH_LABEL};
 pub use standing::{Retirement, STANDING_INTERVAL, Standing};
 
-use crate::api::connections::{Limits, verified};
-use crate::core::{ClusterId, human_duration};
-use crate::proto::v1::admin_service_server::AdminServiceServer;
-use crate::proto::v1::history_service_server::HistoryServiceServer;
-use crate::proto::v1::lease_service_server::LeaseServiceServer;
-use crate::proto::v1::verdict_service_server::VerdictServiceServer;
-use crate::proto::v1::{self, FILE_DESCRIPTOR_SET};
-use crate::runtime::Listener;
-use crate::tls::PeerTls;
-use crate::upgrade::names::json::OutdatedKeys;
+use crate::connections::{Limits, verified};
+use quorate_base::runtime::Listener;
+use quorate_base::tls::PeerTls;
+use quorate_core::{ClusterId, human_duration};
+use quorate_proto::v1::admin_service_server::AdminServiceServer;
+use quorate_proto::v1::history_service_server::HistoryServiceServer;
+use quorate_proto::v1::lease_service_server::LeaseServiceServer;
+use quorate_proto::v1::verdict_service_server::VerdictServiceServer;
+use quorate_proto::v1::{self, FILE_DESCRIPTOR_SET};
+use quorate_stored::upgrade::names::json::OutdatedKeys;
 
 /// The names under which `grpc.health.v1` answers; the empty one is the node as a whole.
 pub const HEALTH_NAMES: [&str; 3] = ["", "quorate.v1.VerdictService", "quorate.v1.AdminService"];
@@ -68,8 +70,6 @@ const STREAMS_LIMIT: u32 = 256;
 const MESSAGE_LIMIT: usize = (1 << 20) + (64 << 10);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A node that has not heard from a leader for longer is not ready.
-pub const MAX_STATE_AGE: Duration = Duration::from_secs(10);
 
 /// The API of one node, ready to be served.
 pub struct Api {
@@ -80,7 +80,16 @@ pub struct Api {
 }
 
 /// The API in front of `cluster`. `grpc.health.v1` answers `NOT_SERVING` at first. Streams end when `shutdown` is cancelled.
-pub async fn api(
+///
+/// The box keeps the servers' code in this crate: every crate that awaits an `async fn` compiles it again.
+pub fn api(
+    cluster: Arc<dyn Cluster>,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<Api, tonic_reflection::server::Error>> {
+    Box::pin(assemble(cluster, shutdown))
+}
+
+async fn assemble(
     cluster: Arc<dyn Cluster>,
     shutdown: CancellationToken,
 ) -> Result<Api, tonic_reflection::server::Error> {

@@ -12,7 +12,7 @@ use tower::{Layer, Service};
 
 use super::errors::status;
 use super::lease::WAIT_PATH;
-use crate::tls::Identity;
+use quorate_base::tls::Identity;
 
 /// How many calls a person may have open.
 const PERSON: usize = 32;

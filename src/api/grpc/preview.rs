@@ -19,15 +19,15 @@ use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
 use super::without_records;
-use crate::core::{
+use quorate_base::runtime::unix_time;
+use quorate_core::{
     Action, AnswerChange, Command, Effect, Hash, LogTime, Placement, Position, Probe, Record,
     RecordValue, Refusal, Region, RegionName, Response, RrSet, Service, ServiceName, ServiceState,
     Site, SlowHeartbeat, State, failback_wait, hash, human_duration, millis,
 };
-use crate::inspect::{InspectionRequest, NewRecord, NodeAnswer};
-use crate::leader::adopt::describe_answers;
-use crate::proto::v1::{self, ServiceChange};
-use crate::runtime::unix_time;
+use quorate_inspect::{InspectionRequest, NewRecord, NodeAnswer};
+use quorate_leader::adopt::describe_answers;
+use quorate_proto::v1::{self, ServiceChange};
 
 /// How long the lookup of a probe's host may take.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -14,14 +14,12 @@ use super::convert;
 use super::drill::finding;
 use super::errors::invalid_field;
 use super::providers::grant;
-use crate::core::{Actor, DomainName, Record, RecordType, RuleOutcome, human_duration, millis};
-use crate::inspect::drill::DrillFinding;
-use crate::leader::{ProviderTest, ProviderTestReport};
-use crate::proto::v1::test_provider_response::Message;
-use crate::proto::{Messages, v1};
+use quorate_core::{Actor, DomainName, Record, RecordType, RuleOutcome, human_duration, millis};
+use quorate_inspect::drill::DrillFinding;
+use quorate_leader::{ProviderTest, ProviderTestReport};
+use quorate_proto::v1::test_provider_response::Message;
+use quorate_proto::{Messages, SCRATCH_LABEL, v1};
 
-/// Every scratch name begins with this, so that a typing error cannot aim a test at a name that matters.
-pub const SCRATCH_LABEL: &str = "quorate-test";
 /// The least TTL that all providers publish.
 const SCRATCH_TTL: u32 = 60;
 /// How long the nameservers may take for each change, unless said otherwise. OVH has needed more than three minutes.

@@ -12,13 +12,13 @@ use super::cluster::Cluster;
 use super::convert;
 use super::drill::{describe_answer, finding, inspect_all};
 use super::errors::invalid_field;
-use crate::core::{ProviderName, Record, millis as ms};
-use crate::inspect::drill::DrillFinding;
-use crate::inspect::{
+use quorate_core::{ProviderName, Record, millis as ms};
+use quorate_inspect::drill::DrillFinding;
+use quorate_inspect::{
     InspectionRequest, NodeAnswer, NodeFindings, ProviderFindings, RecordFindings,
 };
-use crate::proto::{Messages, v1};
-use crate::providers::Finding;
+use quorate_proto::{Messages, v1};
+use quorate_providers::Finding;
 
 /// The name of the regions' tables among the providers: their section in a node's configuration.
 const TABLES: &str = "[dynamodb]";
@@ -248,7 +248,7 @@ fn published(answer: &NodeAnswer, record: &str, found: &Finding) -> v1::Finding 
     finding(DrillFinding::of_node(answer, record, found.clone()))
 }
 
-pub(super) fn grant(grant: &crate::providers::Grant) -> v1::Grant {
+pub(super) fn grant(grant: &quorate_providers::Grant) -> v1::Grant {
     v1::Grant {
         place: grant.place.clone(),
         text: grant.text.clone(),

@@ -7,11 +7,11 @@ use tonic::Status;
 use super::admin::{Admin, duration, required};
 use super::convert::{self, texts};
 use super::errors::refused;
-use crate::core::{
+use quorate_core::{
     Action, Actor, Command, Drain, DrainProgress, Failback, Placement, Refusal, RegionName,
     Response, ServiceState, State, Verdict, millis,
 };
-use crate::proto::v1::{self, Consistency, DrainStatus};
+use quorate_proto::v1::{self, Consistency, DrainStatus};
 
 pub(super) async fn drain(
     admin: &Admin,

@@ -12,8 +12,8 @@ use tonic::Status;
 use super::cluster::Cluster;
 use super::errors::{UNCONFIRMED, forbidden, refused};
 use super::preview::preview_removal;
-use crate::core::{Actor, Refusal, ServiceName, ServiceState, State};
-use crate::proto::v1;
+use quorate_core::{Actor, Refusal, ServiceName, ServiceState, State};
+use quorate_proto::v1;
 
 /// How long a person may think between the preview and the removal.
 const PREVIEW_LIFETIME: Duration = Duration::from_mins(15);

@@ -1,8 +1,8 @@
 //! `ListReplication`: how far the tables of inactive regions lag behind.
 
 use super::convert;
-use crate::core::{Region, ServiceState, State, millis};
-use crate::proto::v1;
+use quorate_core::{Region, ServiceState, State, millis};
+use quorate_proto::v1;
 
 /// The inactive regions of a service that have a table.
 pub fn inactive_tables(state: &State, service: &ServiceState) -> Vec<v1::Replication> {

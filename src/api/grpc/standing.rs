@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::v1;
+use quorate_proto::v1;
 
 /// How often a stream asks for the node's standing, which changes with time alone.
 pub const STANDING_INTERVAL: Duration = Duration::from_millis(200);

@@ -1,11 +1,11 @@
 //! The steps of switches as messages.
 
 use super::convert;
-use crate::core::{
+use quorate_core::{
     InOutage, NextMove, Procedure, RegionName, RuleResult, Sentence, ServiceState, State, StepHold,
     StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work, millis,
 };
-use crate::proto::v1;
+use quorate_proto::v1;
 
 /// The newest switch, if it has steps and is under way.
 pub fn under_way(state: &State, service: &ServiceState) -> Option<v1::StepProgress> {

@@ -18,13 +18,15 @@ use super::cluster::Cluster;
 use super::errors::{refused, status};
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
 use super::{ClusterError, STANDING_INTERVAL, Standing, convert, replication, steps};
-use crate::api::reads::compute;
-use crate::core::{Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State, millis};
-use crate::history::evidence::{self, ExportInfo};
-use crate::proto::v1;
-use crate::proto::v1::verdict_service_server::VerdictService;
-use crate::proto::{Messages, Reply};
-use crate::runtime::unix_time;
+use crate::reads::compute;
+use quorate_base::runtime::unix_time;
+use quorate_core::{
+    Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State, millis,
+};
+use quorate_history::evidence::{self, ExportInfo};
+use quorate_proto::v1;
+use quorate_proto::v1::verdict_service_server::VerdictService;
+use quorate_proto::{Messages, Reply};
 
 /// Clients that may watch one node at once.
 const MAX_WATCHERS: usize = 64;

@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use crate::secret::Secret;
+use quorate_base::secret::Secret;
 
 /// The page needs a password as soon as other machines can reach it.
 #[derive(Debug)]

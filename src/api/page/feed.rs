@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{INTERVAL, event_stream, snapshot};
-use crate::api::{grpc::Cluster, reads::compute};
-use crate::core::printable;
+use crate::{grpc::Cluster, reads::compute};
+use quorate_core::printable;
 
 /// One stream of server-sent events. It begins with everything, and continues with what changed. A slow viewer misses updates in
 /// between, and then gets everything again.

@@ -9,8 +9,8 @@ use super::row::{OwnChecks, Row};
 use super::snapshot::{self, json};
 use super::summary::{Nodes, Summary};
 use super::timeline;
-use crate::api::grpc::{Cluster, Standing};
-use crate::core::ServiceName;
+use crate::grpc::{Cluster, Standing};
+use quorate_core::ServiceName;
 
 /// How many rows a viewer gets at most, and how many bytes of them.
 const ROWS: usize = 50;

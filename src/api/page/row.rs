@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::condition::Condition;
-use crate::core::{
+use quorate_core::{
     Availability, EndpointId, FLAPPING, Phase, Region, RegionName, ServiceName, ServiceState,
     ServiceStatus, State, Switch, Verdict, clip,
 };

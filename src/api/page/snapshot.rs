@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::timeline::{self, Time};
-use crate::api::grpc::{Cluster, ReadInfo, Standing, convert, steps};
-use crate::core::{
+use crate::grpc::{Cluster, ReadInfo, Standing, convert, steps};
+use quorate_base::runtime::WallClock;
+use quorate_core::{
     FLAPPING, NextMove, NodeId, RegionName, ServiceName, ServiceState, Site, State, StepHold,
     StepWait, Verdict, millis,
 };
-use crate::probe::RECENT_CHECKS;
-use crate::proto::raft::{Check, EndpointChecks};
-use crate::proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, Phase};
-use crate::runtime::WallClock;
+use quorate_probe::RECENT_CHECKS;
+use quorate_proto::raft::{Check, EndpointChecks};
+use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, Phase};
 
 /// Sent every second, so that the browser knows the age of everything else.
 #[derive(Serialize)]

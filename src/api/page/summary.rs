@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::condition::{Condition, Level};
 use super::row::{Health, Role, Row, abridge};
-use crate::core::RegionName;
+use quorate_core::RegionName;
 
 /// How many conditions the sentence names.
 const NAMED_CONDITIONS: usize = 3;

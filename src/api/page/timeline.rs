@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::api::grpc::convert;
-use crate::core::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp, State};
-use crate::leader::VerdictChange;
+use crate::grpc::convert;
+use quorate_core::{AuditEntry, AuditOutcome, LogTime, ServiceName, Stamp, State};
+use quorate_leader::VerdictChange;
 
 /// How many events the page shows at most.
 pub(super) const LONGEST: usize = 50;

@@ -16,8 +16,8 @@ use super::overview::Overview;
 use super::query::Query;
 use super::snapshot::{self, AllChecks, json};
 use super::{INTERVAL, event_stream, timeline};
-use crate::api::{grpc::Cluster, reads::compute};
-use crate::core::printable;
+use crate::{grpc::Cluster, reads::compute};
+use quorate_core::printable;
 
 /// The pause between two requests for the checks of the other nodes.
 const CHECKS_INTERVAL: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/dynamodb.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,8 +21,8 @@ use aws_sdk_dynamodb::types::{
 use super::{
     Description, Heartbeat, HeartbeatKey, KeySchema, KeyType, KeyValue, ReplicaLine, Tables,
 };
-use crate::aws::{Access, AwsError, Clock};
-use crate::core::{LogTime, Table};
+use crate::{Access, AwsError, Clock};
+use quorate_core::{LogTime, Table};
 
 /// How long calls for items may take.
 pub(super) const ITEM_TIMEOUT: Duration = Duration::from_secs(1);

@@ -21,8 +21,8 @@ use tokio_util::task::AbortOnDropHandle;
 use self::writer::{HeartbeatState, write_heartbeats};
 use super::client::ITEM_TIMEOUT;
 use super::{Description, Heartbeat, HeartbeatKey, Tables, status::explain_status};
-use crate::aws::AwsError;
-use crate::core::{ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
+use crate::AwsError;
+use quorate_core::{ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
 
 /// How often a usable replica is asked for its status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);

@@ -13,21 +13,19 @@
 
 mod client;
 #[cfg(feature = "testing")]
-pub(crate) use client::fuzz;
+pub use client::fuzz;
 mod key;
 pub mod lag_monitor;
 pub mod status;
-#[cfg(test)]
-pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
-use crate::aws::AwsError;
-use crate::core::{LogTime, Table};
+use crate::AwsError;
 pub use client::DynamoDb;
 pub use key::{HeartbeatKey, KeySchema, KeyType, KeyValue};
+use quorate_core::{LogTime, Table};
 
 /// The parts of a `DescribeTable` answer that Quorate uses.
 #[derive(Debug, Clone, PartialEq, Eq)]

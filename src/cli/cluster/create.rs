@@ -14,19 +14,19 @@ use super::members::Members;
 use super::programs::{ProgramOptions, Programs};
 use super::ssh::Ssh;
 use super::{AtSite, agree_on, ports, require_distinct};
-use crate::api::grpc::Violation;
-use crate::cli::connect::{Admin, Kind, Options};
-use crate::cli::context::Context;
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::lookup::LookupOptions;
-use crate::cli::output::{Output, Screen, table};
-use crate::cli::setup::node_file::{self, NodeFile, Shared, SharedOptions};
-use crate::cli::{files, provider, terminal};
-use crate::config;
-use crate::core::{ClusterId, DomainName, RecordType};
-use crate::proto::v1;
-use crate::providers::subject;
-use crate::tls::is_person;
+use crate::connect::{Admin, Kind, Options};
+use crate::context::Context;
+use crate::failure::{Exit, Failure, usage};
+use crate::lookup::LookupOptions;
+use crate::output::{Output, Screen, table};
+use crate::setup::node_file::{self, NodeFile, Shared, SharedOptions};
+use crate::{files, provider, terminal};
+use quorate_base::tls::is_person;
+use quorate_config as config;
+use quorate_core::{ClusterId, DomainName, RecordType};
+use quorate_proto::errors::Violation;
+use quorate_proto::v1;
+use quorate_providers::subject;
 
 #[derive(Debug, Args)]
 #[command(

@@ -7,13 +7,13 @@ use tokio::io::{AsyncRead, empty};
 
 use super::ssh::Ssh;
 use super::stopped;
-use crate::api::grpc::Violation;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::files::cannot;
-use crate::cli::reach::Reached;
-use crate::config::{self, NodeSection};
-use crate::core::Site;
-use crate::secret::Secret;
+use crate::failure::{Exit, Failure};
+use crate::files::cannot;
+use crate::reach::Reached;
+use quorate_base::secret::Secret;
+use quorate_config::{self as config, NodeSection};
+use quorate_core::Site;
+use quorate_proto::errors::Violation;
 
 const SCRIPT: &str = include_str!("host.sh");
 /// Where a node has its settings, and its store.

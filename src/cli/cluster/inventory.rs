@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use super::host::Host;
-use crate::cli::context::Context;
-use crate::cli::failure::{Failure, usage};
-use crate::cli::files::{self, cannot, read_text};
-use crate::cli::pki::CA_DAYS;
-use crate::core::validate;
-use crate::core::{ClusterId, NodeId, Site};
-use crate::proto::v1;
-use crate::secret::Secret;
-use crate::settings::Document;
-use crate::tls::{Identity, Role, pem, pki};
+use crate::context::Context;
+use crate::failure::{Failure, usage};
+use crate::files::{self, cannot, read_text};
+use crate::pki::CA_DAYS;
+use quorate_base::secret::Secret;
+use quorate_base::settings::Document;
+use quorate_base::tls::{Identity, Role, pem, pki};
+use quorate_core::validate;
+use quorate_core::{ClusterId, NodeId, Site};
+use quorate_proto::v1;
 
 const FILE: &str = "hosts.json";
 /// How long the certificates of nodes and of the first admin are valid.

@@ -7,12 +7,12 @@ use tokio::time::{Instant, sleep};
 
 use super::host::Host;
 use super::stopped;
-use crate::cli::connect::{Admin, Kind, Session};
-use crate::cli::context::Context;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::Screen;
-use crate::core::NodeId;
-use crate::proto::v1::{self, ListMembersResponse, Member, MemberRole};
+use crate::connect::{Admin, Kind, Session};
+use crate::context::Context;
+use crate::failure::{Exit, Failure};
+use crate::output::Screen;
+use quorate_core::NodeId;
+use quorate_proto::v1::{self, ListMembersResponse, Member, MemberRole};
 
 /// How long one node may take to answer.
 const ANSWER: Duration = Duration::from_secs(5);

@@ -25,7 +25,7 @@ use super::connect::Options;
 use super::failure::{Exit, Failure, usage};
 use super::output::{Output, Screen};
 use super::terminal::confirm;
-use crate::core::{Site, printable_lines};
+use quorate_core::{Site, printable_lines};
 
 /// The commands.
 #[derive(Debug, Subcommand)]

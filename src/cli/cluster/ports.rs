@@ -6,11 +6,11 @@ use futures::future::try_join_all;
 
 use super::host::Host;
 use super::inventory::Node;
-use crate::api::grpc::Violation;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::Screen;
-use crate::cli::reach;
-use crate::core::{human_duration, millis};
+use crate::failure::{Exit, Failure};
+use crate::output::Screen;
+use crate::reach;
+use quorate_core::{human_duration, millis};
+use quorate_proto::errors::Violation;
 
 /// The shortest `round_trip` that is set, in ms. Below it, disks and busy machines take longer than the network.
 const SHORTEST_MS: u64 = 50;

@@ -8,10 +8,10 @@ use clap::Args;
 use tokio::process::Command;
 
 use super::host::{Host, Stage};
-use crate::cli::failure::{Failure, usage};
-use crate::cli::files::cannot;
-use crate::cli::output::Screen;
-use crate::core::excerpt;
+use crate::failure::{Failure, usage};
+use crate::files::cannot;
+use crate::output::Screen;
+use quorate_core::excerpt;
 
 const NAMES: [&str; 2] = ["quorated", "quoratectl"];
 /// What the package has beside the programs, and a node needs.

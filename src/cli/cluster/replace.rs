@@ -13,15 +13,15 @@ use super::members::Members;
 use super::programs::ProgramOptions;
 use super::ssh::Ssh;
 use super::{AtSite, agree_on, ports, require_distinct, stopped};
-use crate::cli::connect::{Admin, Kind, Options, Session};
-use crate::cli::context::Context;
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::output::Screen;
-use crate::cli::setup::node_file;
-use crate::core::validate::Path;
-use crate::core::{NodeId, Site, human_duration};
-use crate::proto::v1::{self, ListMembersResponse, MemberRole};
-use crate::settings::Document;
+use crate::connect::{Admin, Kind, Options, Session};
+use crate::context::Context;
+use crate::failure::{Exit, Failure, usage};
+use crate::output::Screen;
+use crate::setup::node_file;
+use quorate_base::settings::Document;
+use quorate_core::validate::Path;
+use quorate_core::{NodeId, Site, human_duration};
+use quorate_proto::v1::{self, ListMembersResponse, MemberRole};
 
 /// How long the new node may take to get the cluster's state.
 const CATCH_UP: Duration = Duration::from_mins(5);

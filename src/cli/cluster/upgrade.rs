@@ -10,13 +10,13 @@ use super::inventory::Inventory;
 use super::members::Members;
 use super::programs::ProgramOptions;
 use super::{AtSite, agree_on};
-use crate::cli::backup;
-use crate::cli::connect::Options;
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::output::{Screen, table};
-use crate::core::NodeId;
-use crate::proto::v1::{ListMembersResponse, Member};
-use crate::runtime::unix_time;
+use crate::backup;
+use crate::connect::Options;
+use crate::failure::{Exit, Failure, usage};
+use crate::output::{Screen, table};
+use quorate_base::runtime::unix_time;
+use quorate_core::NodeId;
+use quorate_proto::v1::{ListMembersResponse, Member};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quoratectl cluster upgrade\n  \

@@ -1,10 +1,10 @@
 //! `quoratectl dynamodb lag`: the replication lag that the cluster measures.
 
-use crate::cli::connect::{Kind, Session, Verdicts};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, ms, table};
-use crate::cli::verdict::age;
-use crate::proto::v1::{self, ListReplicationResponse, Replication, RuleResult};
+use crate::connect::{Kind, Session, Verdicts};
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, ms, table};
+use crate::verdict::age;
+use quorate_proto::v1::{self, ListReplicationResponse, Replication, RuleResult};
 
 pub(super) async fn run(
     service: String,

@@ -11,10 +11,10 @@ use clap::{Args, Subcommand};
 use super::connect;
 use super::failure::{Exit, Failure};
 use super::output::Screen;
-use crate::aws::dynamodb::DynamoDb;
-use crate::aws::{Access, AwsError, SET_THE_CLOCK, Settings};
-use crate::core::Table;
-use crate::core::validate::url;
+use quorate_aws::dynamodb::DynamoDb;
+use quorate_aws::{Access, AwsError, SET_THE_CLOCK, Settings};
+use quorate_core::Table;
+use quorate_core::validate::url;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -7,11 +7,11 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use super::{At, failure};
-use crate::aws::dynamodb::status::explain_status;
-use crate::aws::dynamodb::{Description, DynamoDb, Tables};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, printable, table};
-use crate::core::Table;
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, printable, table};
+use quorate_aws::dynamodb::status::explain_status;
+use quorate_aws::dynamodb::{Description, DynamoDb, Tables};
+use quorate_core::Table;
 
 /// Which table.
 #[derive(Debug, Args)]

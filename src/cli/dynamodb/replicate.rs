@@ -11,12 +11,12 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{At, failure};
-use crate::aws::AwsError;
-use crate::aws::dynamodb::status::explain_status;
-use crate::aws::dynamodb::{Description, DynamoDb, ReplicaLine, Tables};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Output, Screen, printable};
-use crate::core::{Table, human_duration};
+use crate::failure::{Exit, Failure};
+use crate::output::{Output, Screen, printable};
+use quorate_aws::AwsError;
+use quorate_aws::dynamodb::status::explain_status;
+use quorate_aws::dynamodb::{Description, DynamoDb, ReplicaLine, Tables};
+use quorate_core::{Table, human_duration};
 
 /// How often in a row AWS may fail to answer.
 const MAX_FAILURES: u32 = 30;

@@ -15,11 +15,11 @@ use serde_json::json;
 use super::failure::{Exit, Failure, usage};
 use super::files::read_text;
 use super::output::Screen;
-use crate::config::service_file;
-use crate::core::validate::url::{self, Url};
-use crate::core::{
+use quorate_core::validate::url::{self, Url};
+use quorate_core::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
 };
+use quorate_service_file as service_file;
 
 /// What makes a region the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
-use crate::api::public;
-use crate::cli::failure::{Failure, usage};
-use crate::core::{RecordType, RecordValue};
+use crate::failure::{Failure, usage};
+use quorate_core::{RecordType, RecordValue};
+use quorate_proto::health_check_path;
 
 /// The longest text in a record (RFC 1035 §3.3). `PowerDNS` joins the texts with spaces, so none may end inside a URL.
 const TEXT_LIMIT: usize = 255;
@@ -64,7 +64,7 @@ fn script(setup: &Setup, rtype: RecordType) -> Result<Vec<String>, Failure> {
     for region in &setup.regions {
         lines.push(format!(
             "  {{votes = votes('{}'),",
-            public::path(&setup.service, &region.name)
+            health_check_path(setup.service.as_str(), region.name.as_str())
         ));
         lines.push(format!("   alive = {},", own_check(region)?));
         lines.push("   values = {".to_owned());

@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
-use crate::api::public;
-use crate::cli::failure::{Failure, usage};
-use crate::core::{DomainName, RecordType, RecordValue, Target};
+use crate::failure::{Failure, usage};
+use quorate_core::{DomainName, RecordType, RecordValue, Target};
+use quorate_proto::health_check_path;
 
 /// Route 53 checks every 10 or 30 seconds.
 const INTERVAL_SECONDS: u32 = 10;
@@ -96,7 +96,7 @@ fn health_checks(setup: &Setup) -> Result<Vec<HealthCheck>, Failure> {
     }
     let mut checks = vec![];
     for region in &setup.regions {
-        let path = public::path(&setup.service, &region.name);
+        let path = health_check_path(setup.service.as_str(), region.name.as_str());
         let mut children = vec![];
         for (number, node) in (1..).zip(&setup.nodes) {
             let mut arguments = endpoint("HTTP", node);

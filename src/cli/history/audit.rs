@@ -3,12 +3,12 @@
 use clap::Args;
 
 use super::moment;
-use crate::cli::connect::{Admin, Kind, Session};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, table};
-use crate::cli::verdict::age;
-use crate::proto::rfc3339;
-use crate::proto::v1::{self, AuditEntry, ListAuditLogResponse};
+use crate::connect::{Admin, Kind, Session};
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, table};
+use crate::verdict::age;
+use quorate_proto::rfc3339;
+use quorate_proto::v1::{self, AuditEntry, ListAuditLogResponse};
 
 /// Which entries.
 #[derive(Debug, Args)]

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 
-use crate::api::grpc::Violation;
-use crate::cli::connect::{Session, Verdicts};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::files;
-use crate::cli::output::{Screen, printable, table};
-use crate::history::evidence::{self, Fault, Summary};
-use crate::proto::v1;
+use crate::connect::{Session, Verdicts};
+use crate::failure::{Exit, Failure};
+use crate::files;
+use crate::output::{Screen, printable, table};
+use quorate_history::evidence::{self, Fault, Summary};
+use quorate_proto::errors::Violation;
+use quorate_proto::v1;
 
 /// The largest file that is read, in bytes.
 const FILE_LIMIT: u64 = 64 << 20;

@@ -9,12 +9,12 @@ use clap::Args;
 use serde::Serialize;
 
 use super::Bounds;
-use crate::cli::connect::{Histories, Session};
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::files;
-use crate::cli::output::Screen;
-use crate::proto::v1;
-use crate::recording::{Decoder, Item, Record, Trimmer, encode};
+use crate::connect::{Histories, Session};
+use crate::failure::{Exit, Failure, usage};
+use crate::files;
+use crate::output::Screen;
+use quorate_proto::v1;
+use quorate_stored::recording::{Decoder, Item, Record, Trimmer, encode};
 
 /// How often progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,11 +3,11 @@
 use clap::Args;
 
 use super::{moment, post_mortem};
-use crate::cli::connect::{Histories, Kind, Session};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, ms, table};
-use crate::cli::verdict::age;
-use crate::proto::v1;
+use crate::connect::{Histories, Kind, Session};
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, ms, table};
+use crate::verdict::age;
+use quorate_proto::v1;
 
 /// Which incidents.
 #[derive(Debug, Args)]

@@ -16,7 +16,8 @@ use time::{Date, OffsetDateTime, PrimitiveDateTime, Time};
 use super::connect;
 use super::failure::{Exit, Failure};
 use super::output::Screen;
-use crate::{core::millis, runtime::unix_time};
+use quorate_base::runtime::unix_time;
+use quorate_core::millis;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -7,10 +7,10 @@ use prost_types::Timestamp;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-use crate::cli::output::ms;
-use crate::cli::switch::steps::status;
-use crate::core::printable;
-use crate::proto::v1::{
+use crate::output::ms;
+use crate::switch::steps::status;
+use quorate_core::printable;
+use quorate_proto::v1::{
     AuditEntry, GetIncidentResponse, Incident, IncidentDecision, IncidentImpact, Step, SwitchStatus,
 };
 
@@ -419,7 +419,7 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::v1::LostWrites;
+    use quorate_proto::v1::LostWrites;
 
     #[test]
     fn the_text_of_others_stays_in_its_cell() {

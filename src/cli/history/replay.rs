@@ -10,18 +10,18 @@ use serde::Deserialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{Bounds, export, moment};
-use crate::api::grpc::Violation;
-use crate::cli::connect;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::files::{cannot, read_text};
-use crate::cli::output::{Output, Screen, ms, printable, table};
-use crate::core::{RegionName, ServiceName, validate};
-use crate::history::replay::{
+use crate::connect;
+use crate::failure::{Exit, Failure};
+use crate::files::{cannot, read_text};
+use crate::output::{Output, Screen, ms, printable, table};
+use quorate_base::settings::Document;
+use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_core::{RegionName, ServiceName, validate};
+use quorate_history::replay::{
     self, CandidateError, CandidatePolicies, Options, Outage, PolicyOutcome, ReplayError, Report,
     Source, SwitchLine,
 };
-use crate::settings::Document;
-use crate::settings::diagnostic::Diagnostic;
+use quorate_proto::errors::Violation;
 
 /// What to try, and on what.
 #[derive(Debug, Args)]

@@ -25,7 +25,7 @@ use super::orders::{Job, Lease};
 use super::sentinel::{Duty, Sentinel};
 use super::tree::{Tree, own_children};
 use super::{launch, on_loss};
-use crate::cli::failure::Exit;
+use crate::failure::Exit;
 
 /// The name under which this program is a keeper.
 pub const NAME: &str = "quorate-keeper";

@@ -34,7 +34,7 @@ use super::failure::{Exit, Failure, usage};
 use super::terminal;
 use orders::{Job, LEAST_MARGIN};
 
-use crate::core::human_duration;
+use quorate_core::human_duration;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {

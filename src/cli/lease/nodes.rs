@@ -12,11 +12,11 @@ use tonic::transport::Channel;
 
 use super::clock::Uptime;
 use super::orders::Job;
-use crate::cli::connect::{Options, Session};
-use crate::cli::failure::{Attempt, Exit, Failure};
-use crate::core::human_duration;
-use crate::proto::v1::lease_service_client::LeaseServiceClient;
-use crate::proto::{Reply, v1};
+use crate::connect::{Options, Session};
+use crate::failure::{Attempt, Exit, Failure};
+use quorate_core::human_duration;
+use quorate_proto::v1::lease_service_client::LeaseServiceClient;
+use quorate_proto::{Reply, v1};
 
 /// For this long a node is asked alone. Then the next one is asked too.
 const HEAD_START: Duration = Duration::from_millis(200);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::cli::terminal;
-use crate::core::printable;
+use crate::terminal;
+use quorate_core::printable;
 
 const QUEUE_LENGTH: usize = 256;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -17,9 +17,9 @@ use super::nodes::{Answer, Nodes, RETRY_DELAY};
 use super::notes::Notes;
 use super::orders::{Job, Lease, fit_margin};
 use super::{keeper, launch};
-use crate::cli::connect::Options;
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::core::human_duration;
+use crate::connect::Options;
+use crate::failure::{Exit, Failure, usage};
+use quorate_core::human_duration;
 
 /// Frequent renewals leave most of the lease for an election.
 const RENEWALS_PER_LEASE: u32 = 10;

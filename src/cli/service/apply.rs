@@ -9,14 +9,14 @@ use serde::Serialize;
 use super::preview::{self, ask};
 use super::removal::Removal;
 use super::sources::{self, Earlier, Source};
-use crate::cli::connect::{Admin, Kind, Session, Verdicts};
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::output::{Output, Screen, printable};
-use crate::cli::verdict::active_verdict;
-use crate::config::service_file;
-use crate::config::service_file::difference::{self, SettingChange};
-use crate::core::{Record, Service};
-use crate::proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
+use crate::connect::{Admin, Kind, Session, Verdicts};
+use crate::failure::{Exit, Failure, usage};
+use crate::output::{Output, Screen, printable};
+use crate::verdict::active_verdict;
+use quorate_core::{Record, Service};
+use quorate_proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
+use quorate_service_file as service_file;
+use quorate_service_file::difference::{self, SettingChange};
 
 /// After so many files a person learns how far the command is.
 const PROGRESS_EVERY: usize = 25;
@@ -45,7 +45,7 @@ pub struct Arguments {
     yes: bool,
     /// Confirms the records that no node can read, and nothing else.
     #[arg(skip)]
-    pub(in crate::cli) accepts_unread_records: bool,
+    pub(crate) accepts_unread_records: bool,
 }
 
 /// A file, and what it changes.

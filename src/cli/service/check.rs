@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::sources::{self, Earlier};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Output, Screen};
-use crate::config::service_file;
-use crate::core::printable_lines;
-use crate::settings::diagnostic::Diagnostic;
+use crate::failure::{Exit, Failure};
+use crate::output::{Output, Screen};
+use quorate_base::settings::diagnostic::Diagnostic;
+use quorate_core::printable_lines;
+use quorate_service_file as service_file;
 
 #[derive(Serialize)]
 struct Checked {

@@ -8,15 +8,15 @@ use clap::Args;
 use futures::future::join_all;
 use serde::Serialize;
 
-use crate::api::grpc::Violation;
-use crate::cli::failure::{Exit, Failure, usage};
-use crate::cli::local_probes::{LocalProbes, Tried, service_of};
-use crate::cli::lookup::LookupOptions;
-use crate::cli::output::Screen;
-use crate::cli::{files, terminal};
-use crate::config::service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};
-use crate::core::validate::url::{self, Url};
-use crate::core::{DomainName, ProviderName, RecordType, ServiceName, Target};
+use crate::failure::{Exit, Failure, usage};
+use crate::local_probes::{LocalProbes, Tried, service_of};
+use crate::lookup::LookupOptions;
+use crate::output::Screen;
+use crate::{files, terminal};
+use quorate_core::validate::url::{self, Url};
+use quorate_core::{DomainName, ProviderName, RecordType, ServiceName, Target};
+use quorate_proto::errors::Violation;
+use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};
 
 /// Where applications say that they are healthy. Laravel has `/up`.
 const USUAL_PATHS: [&str; 4] = ["/health", "/up", "/healthz", "/"];
@@ -264,7 +264,7 @@ fn region(values: &Values, url: &Url) -> StarterRegion {
 /// The first file whose probes pass at the primary. A later one that passes at the standby too would hide a sick standby.
 async fn best(starters: Vec<Starter>, is_given: bool) -> Result<(Starter, Vec<Tried>), Failure> {
     let services: Vec<_> = starters.iter().map(service_of).collect::<Result<_, _>>()?;
-    let probes = LocalProbes::new();
+    let probes = LocalProbes::default();
     let results = join_all(services.iter().map(|service| probes.run(service))).await;
 
     let passing = results.iter().position(|tried| tried[0].failure.is_none());

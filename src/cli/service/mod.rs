@@ -18,8 +18,8 @@ use super::failure::{Exit, Failure};
 use super::health_checks;
 use super::output::{Screen, table};
 use super::verdict::age;
-use crate::config::service_file::schema::SCHEMA;
-use crate::proto::v1::{self, AppliedService, ListServicesResponse};
+use quorate_proto::v1::{self, AppliedService, ListServicesResponse};
+use quorate_service_file::schema::SCHEMA;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use crate::cli::failure::Failure;
-use crate::cli::output::{Screen, printable};
-use crate::cli::terminal::confirm;
-use crate::config::service_file::difference::SettingChange;
-use crate::proto::v1::{ApplyResult, PreviewServiceResponse, ServiceChange};
+use crate::failure::Failure;
+use crate::output::{Screen, printable};
+use crate::terminal::confirm;
+use quorate_proto::v1::{ApplyResult, PreviewServiceResponse, ServiceChange};
+use quorate_service_file::difference::SettingChange;
 
 /// Fails unless the person at the terminal agrees. A script has none and needs `--yes`.
 pub(super) fn ask(screen: &mut Screen<'_>) -> Result<(), Failure> {

@@ -3,11 +3,11 @@
 use serde::Serialize;
 
 use super::preview::describe_changes;
-use crate::cli::connect::{Admin, Kind, Session};
-use crate::cli::failure::Failure;
-use crate::cli::output::{Output, Screen, printable};
-use crate::core::Record;
-use crate::proto::v1::{self, ServiceChange};
+use crate::connect::{Admin, Kind, Session};
+use crate::failure::Failure;
+use crate::output::{Output, Screen, printable};
+use quorate_core::Record;
+use quorate_proto::v1::{self, ServiceChange};
 
 #[derive(Serialize)]
 pub(super) struct Removal {

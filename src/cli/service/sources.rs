@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::cli::failure::{Failure, usage};
-use crate::cli::files::{cannot, read_text};
-use crate::config::service_file;
-use crate::core::Service;
-use crate::settings::diagnostic::Problems;
+use crate::failure::{Failure, usage};
+use crate::files::{cannot, read_text};
+use quorate_base::settings::diagnostic::Problems;
+use quorate_core::Service;
+use quorate_service_file as service_file;
 
 /// One file.
 pub(super) struct Source {

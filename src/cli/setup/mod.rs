@@ -16,10 +16,11 @@ use nix::unistd::{Group, geteuid};
 use self::node_file::{NodeFile, SharedOptions, explain};
 use super::backup::become_owner;
 use super::terminal::{answer, is_person, note, say};
-use crate::config::{self, NodeSection};
-use crate::core::{NodeId, Site};
-use crate::tls::Identity;
-use crate::{node, raft, text_file};
+use quorate_base::text_file;
+use quorate_base::tls::Identity;
+use quorate_config::{self as config, Config, NodeSection};
+use quorate_core::{NodeId, Site};
+use quorate_raft as raft;
 
 /// The largest certificate or secret, in bytes.
 const FILE_LIMIT: u64 = 1 << 20;
@@ -46,11 +47,12 @@ pub struct Setup {
     data: PathBuf,
 }
 
-/// Writes the node's configuration to `file`, its certificates and secrets beside it, and creates its store.
+/// Writes the node's configuration to `file`, its certificates and secrets beside it, and creates its store. `check` says
+/// whether a node would start with them.
 ///
 /// # Errors
 /// An answer is missing or wrong, or the node is set up already. Then nothing is left behind.
-pub fn run(setup: Setup, file: &Path) -> Result<()> {
+pub fn run(setup: Setup, file: &Path, check: fn(&Config) -> Result<()>) -> Result<()> {
     let file = absolute(file)?;
     let directory = file.parent().context("the configuration is a file")?;
     ensure!(
@@ -122,7 +124,7 @@ pub fn run(setup: Setup, file: &Path) -> Result<()> {
     }
     let (config, _) =
         config::load(&file).map_err(|error| anyhow!("nothing was written: {}", explain(&error)))?;
-    node::check(&config).context("nothing was written")?;
+    check(&config).context("nothing was written")?;
     new_files.0.clear();
     say(format!(
         "wrote {}, and the certificates and secrets that it names",

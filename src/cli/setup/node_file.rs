@@ -10,9 +10,9 @@ use clap::Args;
 use serde_json::Value;
 
 use super::provider::{self, Setting, Settings};
-use crate::config::ConfigError;
-use crate::core::{ClusterId, NodeId, Site, file_duration};
-use crate::secret::Secret;
+use quorate_base::secret::Secret;
+use quorate_config::ConfigError;
+use quorate_core::{ClusterId, NodeId, Site, file_duration};
 
 /// The port on which nodes listen, unless their address has another.
 const PORT: u16 = 7700;

@@ -6,10 +6,10 @@ use anyhow::{Context, Result, bail, ensure};
 use dialoguer::{Input, Password, Select};
 
 use super::read;
-use crate::cli::files::expand_home;
-use crate::cli::terminal::{is_person, note};
-use crate::providers::KINDS;
-use crate::secret::Secret;
+use crate::files::expand_home;
+use crate::terminal::{is_person, note};
+use quorate_base::secret::Secret;
+use quorate_providers::KINDS;
 
 pub(super) enum Setting {
     Plain(String),

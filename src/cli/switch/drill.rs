@@ -3,10 +3,10 @@
 use clap::Args;
 use tonic::Streaming;
 
-use crate::cli::connect::{Admin, Session};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, ms, printable, table};
-use crate::proto::v1::{self, DrillReport, Finding, RuleOutcome};
+use crate::connect::{Admin, Session};
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, ms, printable, table};
+use quorate_proto::v1::{self, DrillReport, Finding, RuleOutcome};
 
 /// What to rehearse.
 #[derive(Debug, Args)]

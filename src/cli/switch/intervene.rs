@@ -7,11 +7,11 @@ use std::time::Duration;
 use clap::Args;
 
 use super::{Started, Subject, steps, verdict, wait};
-use crate::cli::connect::{Admin, Kind, Session, Verdicts};
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Output, Screen, printable};
-use crate::cli::terminal;
-use crate::proto::v1::{self, StepProgress, Switch};
+use crate::connect::{Admin, Kind, Session, Verdicts};
+use crate::failure::{Exit, Failure};
+use crate::output::{Output, Screen, printable};
+use crate::terminal;
+use quorate_proto::v1::{self, StepProgress, Switch};
 
 /// What to approve.
 #[derive(Debug, Args)]

@@ -16,9 +16,9 @@ use super::failure::{Exit, Failure};
 use super::freeze;
 use super::output::{Screen, ms, printable, table};
 use super::verdict::{active_names, age};
-use crate::proto::rfc3339;
-use crate::proto::v1::{self, Switch, SwitchStatus};
-use crate::upgrade::names::rules;
+use quorate_proto::rfc3339;
+use quorate_proto::v1::{self, Switch, SwitchStatus};
+use quorate_stored::upgrade::names::rules;
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{steps, switches};
-use crate::cli::connect::{Kind, Session, Verdicts};
-use crate::cli::explain::rules;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Screen, ms, printable, table};
-use crate::cli::verdict::age;
-use crate::proto::v1::{
+use crate::connect::{Kind, Session, Verdicts};
+use crate::explain::rules;
+use crate::failure::{Exit, Failure};
+use crate::output::{Screen, ms, printable, table};
+use crate::verdict::age;
+use quorate_proto::v1::{
     self, GetEvidenceResponse, LostWrites, NameserverAnswer, RegionEvidence, SelfCheck,
 };
 

@@ -1,10 +1,10 @@
 //! The steps of a switch, for people.
 
 use super::show::lost_writes;
-use crate::cli::explain::rules;
-use crate::cli::output::{ms, printable, table};
-use crate::proto::rfc3339;
-use crate::proto::v1::{LostWrites, RuleResult, Step, StepPlan, StepProgress, StepStatus, Switch};
+use crate::explain::rules;
+use crate::output::{ms, printable, table};
+use quorate_proto::rfc3339;
+use quorate_proto::v1::{LostWrites, RuleResult, Step, StepPlan, StepProgress, StepStatus, Switch};
 
 /// Each step with its time, and the approval. Empty without steps.
 pub fn describe(switch: &Switch) -> String {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{Started, list, show, steps, verdict};
-use crate::cli::connect::Session;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::Screen;
-use crate::core::human_duration;
-use crate::proto::v1::{Step, StepProgress, StepStatus, SwitchStatus};
+use crate::connect::Session;
+use crate::failure::{Exit, Failure};
+use crate::output::Screen;
+use quorate_core::human_duration;
+use quorate_proto::v1::{Step, StepProgress, StepStatus, SwitchStatus};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 

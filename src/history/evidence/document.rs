@@ -7,10 +7,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{FORMAT, VERSION};
-use crate::core::{
+use quorate_core::{
     Epoch, Hash, NodeId, Sealed, ServiceName, ServiceState, State, Switch, array_sum, hash, sums,
 };
-use crate::upgrade::EARLIER_FORMAT;
+use quorate_stored::upgrade::EARLIER_FORMAT;
 
 /// Where and when an export was made.
 #[derive(Debug, Clone, Serialize)]

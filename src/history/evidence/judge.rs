@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{Fault, steps};
-use crate::core::{
+use quorate_core::{
     Author, Cause, Opinion, Placement, Region, RegionEvidence, RegionName, Rule, RuleResult,
     Sentence, Service, Site, Stamp, Switch, Tally, Thresholds, Vote,
 };
-use crate::upgrade;
+use quorate_stored::upgrade;
 
 struct Judge<'a> {
     service: &'a Service,

@@ -7,7 +7,7 @@
 //!   "services": { NAME: { "bundles": [ the sealed switch, with "sums" and "hash" ], "head": HASH, "open": EPOCH or null } },
 //!   "sums": { JSON pointer: SHA-256 }, "hash": HASH }
 //! ```
-//! [`crate::core::seal`] says how a bundle is summed, hashed and chained to the one before it. The whole document is summed and
+//! [`quorate_core::seal`] says how a bundle is summed, hashed and chained to the one before it. The whole document is summed and
 //! hashed in the same way. Its bytes are its JSON with sorted keys, indented by two blanks, and a newline. Any other byte is a
 //! fault, so that each of them counts.
 //!
@@ -33,7 +33,7 @@ pub use verify::{ServiceSummary, Summary, check_continuation, check_head, verify
 /// The name of the format, which every file contains.
 const FORMAT: &str = "quorate evidence";
 /// The version that is written. Earlier ones have the same form, and no bundle of theirs names a `rules_version`.
-const VERSION: u32 = crate::upgrade::FORMAT;
+const VERSION: u32 = quorate_stored::upgrade::FORMAT;
 
 /// Something that is wrong with a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{FORMAT, Fault, VERSION, document::canonical_text, judge::judge, sums};
-use crate::config::service_file;
-use crate::core::{Hash, RULES_VERSION, Service, Switch, digest};
-use crate::upgrade::NewerFormat;
+use quorate_core::{Hash, RULES_VERSION, Service, Switch, digest};
+use quorate_service_file as service_file;
+use quorate_stored::upgrade::NewerFormat;
 
 /// The content of a file that verifies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

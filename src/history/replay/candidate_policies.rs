@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::config::service_file;
-use crate::core::{Policy, Quorum, Region, Service, ServiceName, human_duration};
-use crate::settings::diagnostic::Problems;
+use quorate_base::settings::diagnostic::Problems;
+use quorate_core::{Policy, Quorum, Region, Service, ServiceName, human_duration};
+use quorate_service_file as service_file;
 
 /// Policy files; a later one wins.
 #[derive(Debug, Default)]

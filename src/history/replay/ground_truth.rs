@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{stamp, steps::Step};
-use crate::core::{
+use quorate_core::{
     Action, EndpointId, LogTime, NodeId, Opinion, Outcome, Region, RegionName, Report, ServiceName,
     Site, Stamp, State, millis,
 };

@@ -36,9 +36,9 @@ mod svg;
 
 use std::{io, path::PathBuf, time::Duration};
 
-use crate::core::{Stamp, State};
-use crate::recording::Damage;
-use crate::upgrade::NewerFormat;
+use quorate_core::{Stamp, State};
+use quorate_stored::recording::Damage;
+use quorate_stored::upgrade::NewerFormat;
 
 pub use candidate_policies::{CandidateError, CandidatePolicies};
 pub use judge::Outage;

@@ -7,7 +7,7 @@ use super::recorded_history::{AuthorisedSwitch, Pace, RecordedHistory, RecordedS
 use super::run_interpolator::RunInterpolator;
 use super::stamp;
 use super::steps::Step;
-use crate::core::{
+use quorate_core::{
     Action, Cause, Command, Departure, Epoch, Intent, LogTime, Policy, Position, Response, Service,
     ServiceName, ServiceState, Stamp, State, StepReport,
 };

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{WRITE, report::GapLine, stamp, steps::Step};
-use crate::core::{
+use quorate_core::{
     Action, Cause, Command, Departure, EndpointId, Epoch, Intent, LogTime, NodeId, Placement,
     Position, RegionName, Report, Response, Service, ServiceName, ServiceState, Stamp, State,
     human_duration,
 };
-use crate::recording::Damage;
+use quorate_stored::recording::Damage;
 
 /// A switch as it was authorised, by the cluster or in a replay.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use super::ground_truth::GroundTruth;
 use super::judge::{Judge, RealOutage};
 use super::policy_run::PolicyRun;
 use super::recorded_history::{AuthorisedSwitch, RecordedHistory, Targets, median};
-use crate::core::{Placement, Policy, ServiceName, millis as ms};
+use quorate_core::{Placement, Policy, ServiceName, millis as ms};
 
 /// The result of a replay.
 #[derive(Debug, Clone, Serialize)]
@@ -390,7 +390,7 @@ fn timeline(
     recorded: &PolicyRun,
     candidate: &PolicyRun,
 ) -> Timeline {
-    let region = |region: &crate::core::Region| {
+    let region = |region: &quorate_core::Region| {
         let changes = truth
             .changes
             .get(&((name.clone(), region.name.clone()), None))

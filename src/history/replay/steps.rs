@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::Read;
 
 use super::{Options, ReplayError, Source};
-use crate::core::{Command, NodeId, Position, Site, State};
-use crate::recording::{Damage, Decoder, Item, Record, Trimmer};
+use quorate_core::{Command, NodeId, Position, Site, State};
+use quorate_stored::recording::{Damage, Decoder, Item, Record, Trimmer};
 
 /// How much of a file is read at once.
 const CHUNK: usize = 1 << 20;

@@ -10,9 +10,9 @@ use tracing::warn;
 
 use super::steps::CALL_TIMEOUT;
 use super::{Owner, ScratchRecord};
-use crate::core::{AuditOutcome, DomainName, Record, human_duration};
-use crate::leader::{Leader, LeadershipLost, Log};
-use crate::providers::{FenceReading, ProviderError, Reading};
+use crate::{Leader, LeadershipLost, Log};
+use quorate_core::{AuditOutcome, DomainName, Record, human_duration};
+use quorate_providers::{FenceReading, ProviderError, Reading};
 
 /// How often a removal is tried in a row.
 const ATTEMPTS: u32 = 3;
@@ -167,7 +167,7 @@ impl<L: Log> Leader<L> {
     }
 
     /// Ends the tests that earlier leaders began. It never returns.
-    pub(in crate::leader) async fn finish_earlier_tests(self: Arc<Self>) {
+    pub(crate) async fn finish_earlier_tests(self: Arc<Self>) {
         let tests = self
             .log
             .with_state(|state| state.audit().unfinished_tests(self.term()));

@@ -21,11 +21,11 @@ pub use self::report::ProviderTestReport;
 use self::report::subject;
 use self::steps::Steps;
 use super::{Leader, LeadershipLost, Log};
-use crate::core::{
+use quorate_core::{
     Action, Actor, AuditOutcome, ClusterId, DomainName, Epoch, Fence, ProviderName, Record,
     RecordType, RecordValue, Response, RrSet, RuleOutcome, State,
 };
-use crate::providers::{self, Configured, FenceReading, Finding, Reading, Scratch};
+use quorate_providers::{self as providers, Configured, FenceReading, Finding, Reading, Scratch};
 
 /// The scratch record's values. No host has these addresses (RFC 5737).
 const FIRST: [u8; 4] = [192, 0, 2, 201];

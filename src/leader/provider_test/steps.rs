@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{ProviderTestReport, failure, subject};
 use super::{FIRST, OUTDATED, SWITCHED, ScratchRecord, TestProgress};
-use crate::core::{NameserverLine, RrSet, human_duration};
-use crate::leader::{Leader, LeadershipLost, Log};
-use crate::providers::{
+use crate::{Leader, LeadershipLost, Log};
+use quorate_core::{NameserverLine, RrSet, human_duration};
+use quorate_providers::{
     ConditionalWrite, FenceReading, Finding, Grade, HeldWrite, ProviderError, Reading,
 };
 

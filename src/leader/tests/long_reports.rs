@@ -3,7 +3,7 @@
 use futures::future::join_all;
 
 use super::*;
-use crate::core::{EndpointId, Outcome, Report, Run};
+use quorate_core::{EndpointId, Outcome, Report, Run};
 
 /// A log that refuses long entries, as the real one does.
 struct ShortLog(Arc<TestLog>);
@@ -48,8 +48,8 @@ fn report(node: u64, length: usize) -> Report {
         before: None,
         reason: "x".repeat(length),
         dependencies: vec![],
-        recent: crate::core::Recent::default(),
-        warnings: crate::core::Warnings::default(),
+        recent: quorate_core::Recent::default(),
+        warnings: quorate_core::Warnings::default(),
     };
     Report {
         node,

@@ -121,7 +121,7 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
 async fn writes_share_only_a_question_that_is_not_asked_yet() {
     let world = World::new(None, FenceReading::Absent, u32::MAX, Fault::Before);
     let log = Arc::new(SlowLog(world.log.clone()));
-    let confirmations = crate::leader::lease::Confirmations::default();
+    let confirmations = crate::lease::Confirmations::default();
 
     let ask = async |ms| {
         sleep(Duration::from_millis(ms)).await;

@@ -1,7 +1,7 @@
 //! A rollout through the leader: the guard looks, the log decides, and the provider gets one write.
 
 use super::*;
-use crate::core::{
+use quorate_core::{
     EndpointId, Guard, GuardResult, GuardSource, Region, RolloutChange, RolloutPlan, RuleOutcome,
     Run,
 };
@@ -70,8 +70,8 @@ async fn rolling(guards: Vec<Guard>, every: Duration) -> World {
         before: None,
         reason: String::new(),
         dependencies: vec![],
-        recent: crate::core::Recent::default(),
-        warnings: crate::core::Warnings::default(),
+        recent: quorate_core::Recent::default(),
+        warnings: quorate_core::Warnings::default(),
     };
     let catalogue = world.log.with_state(State::catalogue);
     let runs = catalogue

@@ -1,7 +1,7 @@
 //! While no quorum confirms the leader, log time goes on, waiting reports grow older, and it remembers what it sent.
 
 use super::*;
-use crate::core::Report;
+use quorate_core::Report;
 
 /// Leads until `work` is done.
 async fn lead(

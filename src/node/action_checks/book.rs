@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::core::{
+use crate::node::record_checks::{CHECK_INTERVAL, RECHECK_INTERVAL};
+use quorate_core::{
     ActionAnswer, ActionCall, ActionChecks, RegionName, RuleOutcome, ServiceName, clean, printable,
 };
-use crate::inspect::actions::label;
-use crate::node::record_checks::{CHECK_INTERVAL, RECHECK_INTERVAL};
+use quorate_inspect::actions::label;
 
 /// For how long a pass counts, if slow checks keep the next one waiting.
 const PASS_TTL: Duration = CHECK_INTERVAL.saturating_mul(3);

@@ -16,8 +16,8 @@ use self::book::Wanted;
 use super::record_checks::CHECK_PAUSE;
 use super::reload::next_reload;
 use super::{Node, Reloads};
-use crate::core::{ServiceName, ServiceState};
-use crate::inspect::actions::CHECKS_AT_ONCE;
+use quorate_core::{ServiceName, ServiceState};
+use quorate_inspect::actions::CHECKS_AT_ONCE;
 
 impl Node {
     /// Never returns.

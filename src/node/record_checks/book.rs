@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{CHECK_INTERVAL, RECHECK_INTERVAL};
-use crate::core::{
+use crate::node::handover::WriteErrors;
+use quorate_core::{
     DomainName, Epoch, NAMED_SERVICES_LIMIT, ProviderName, Record, RecordChecks, RegionName, RrSet,
     ServiceName, ServiceState, State, ZONES_LIMIT,
 };
-use crate::inspect::write_check::WriteFailure;
-use crate::node::handover::WriteErrors;
+use quorate_inspect::write_check::WriteFailure;
 
 /// A check that has not been repeated for so many of its periods counts as failed.
 const PERIODS: u32 = 3;

@@ -19,8 +19,8 @@ use tracing::{info, warn};
 use self::book::{Book, Calls, Pace, Target};
 use super::Node;
 use super::handover::Unwritable;
-use crate::core::ProviderName;
-use crate::inspect::write_check::WriteFailure;
+use quorate_core::ProviderName;
+use quorate_inspect::write_check::WriteFailure;
 
 /// How often a record or table is checked.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_mins(1);

@@ -3,8 +3,8 @@
 use tokio::time::sleep;
 
 use super::*;
-use crate::core::fixtures::{Cluster, service};
-use crate::core::{NAMED_SERVICES_LIMIT, Service};
+use quorate_core::fixtures::{Cluster, service};
+use quorate_core::{NAMED_SERVICES_LIMIT, Service};
 
 const FREE: Pace = Pace {
     longest_pause: Duration::ZERO,

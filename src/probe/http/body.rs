@@ -7,7 +7,7 @@ use std::io::Read;
 use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
 use http::{HeaderMap, header};
 
-use crate::probe::answer::{BODY_LIMIT, Failure};
+use crate::answer::{BODY_LIMIT, Failure};
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 

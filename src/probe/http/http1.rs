@@ -12,9 +12,9 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::body::Body;
 use super::response::{Expectation, HEAD_LIMIT, Reply};
-use crate::probe::answer::{BODY_LIMIT, Failure, Stage};
-use crate::probe::tls::broken;
-use crate::runtime::Connection;
+use crate::answer::{BODY_LIMIT, Failure, Stage};
+use crate::tls::broken;
+use quorate_base::runtime::Connection;
 
 /// How many headers a response may have.
 const HEADERS_LIMIT: usize = 1_000;

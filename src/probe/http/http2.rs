@@ -14,9 +14,9 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 
 use super::body::Body;
 use super::response::{Expectation, HEAD_LIMIT, Reply};
-use crate::probe::answer::{BODY_LIMIT, Failure, Stage};
-use crate::probe::tls;
-use crate::runtime::Connection;
+use crate::answer::{BODY_LIMIT, Failure, Stage};
+use crate::tls;
+use quorate_base::runtime::Connection;
 
 pub async fn exchange(
     stream: Connection,

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::body::Body;
-use crate::core::{Bounds, HttpCheck, RegionName, Scalar};
-use crate::probe::answer::{Failure, quote};
+use crate::answer::{Failure, quote};
+use quorate_core::{Bounds, HttpCheck, RegionName, Scalar};
 
 /// The deepest nesting that `serde_json` reads.
 const DEPTH_LIMIT: usize = 127;

@@ -22,7 +22,7 @@ pub(super) use self::response::{Expectation, ParseJson, Reply};
 use super::answer::{Answer, Failure, Progress};
 use super::connect::{bounded, connect};
 use super::route::Route;
-use crate::core::{HttpCheck, RegionName};
+use quorate_core::{HttpCheck, RegionName};
 
 /// Sends the request, and follows as many redirects within the same host as configured.
 pub(super) async fn check(

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Uri, header};
 
-use crate::core::HttpCheck;
-use crate::probe::answer::{Failure, quote};
-use crate::probe::proxy::ProxyRoute;
-use crate::probe::route::Route;
+use crate::answer::{Failure, quote};
+use crate::proxy::ProxyRoute;
+use crate::route::Route;
+use quorate_core::HttpCheck;
 
 /// One request of a probe.
 pub struct Step {
@@ -138,8 +138,8 @@ pub fn redirected(check: &HttpCheck, path: &str, location: &str) -> Result<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::service_file;
-    use crate::core::Check;
+    use quorate_core::Check;
+    use quorate_service_file as service_file;
 
     #[test]
     fn the_host_header_has_no_default_port() {

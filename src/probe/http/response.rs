@@ -6,9 +6,9 @@ use http::{HeaderMap, StatusCode, header};
 
 use super::body::{Body, Encoding};
 use super::json;
-use crate::core::{HttpCheck, RegionName, WarningKind};
-use crate::probe::answer::{Answer, Failure, Progress, Stage};
-use crate::probe::tcp::contains;
+use crate::answer::{Answer, Failure, Progress, Stage};
+use crate::tcp::contains;
+use quorate_core::{HttpCheck, RegionName, WarningKind};
 
 /// The longest head of a response that is read, in bytes.
 pub(super) const HEAD_LIMIT: usize = 128 * 1024;

@@ -14,9 +14,9 @@ use hickory_proto::rr::{Name, RecordType};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::System;
-use crate::dns::nameservers::system_resolvers;
-use crate::probe::dns::ask_udp;
-use crate::probe::own_trouble::missing_descriptors;
+use crate::dns::ask_udp;
+use crate::own_trouble::missing_descriptors;
+use quorate_base::dns::nameservers::system_resolvers;
 
 /// A witness that is silent for this long has failed.
 const PATIENCE: Duration = Duration::from_secs(2);

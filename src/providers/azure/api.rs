@@ -8,14 +8,14 @@ use serde_json::Value;
 
 use super::AzureConfig;
 use super::credentials::Credentials;
-use crate::core::{DomainName, Record};
-use crate::providers::budget::Budget;
-use crate::providers::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
-use crate::providers::{ProviderError, Result};
+use crate::budget::Budget;
+use crate::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
+use crate::{ProviderError, Result};
+use quorate_core::{DomainName, Record};
 
 const VERSION: (&str, &str) = ("api-version", "2018-05-01");
 
-pub(in crate::providers) const DIALECT: Dialect = Dialect {
+pub(crate) const DIALECT: Dialect = Dialect {
     name: "Azure",
     advice,
     note_usage: None,

@@ -22,11 +22,11 @@ use reqwest::header::HeaderMap;
 use serde_json::Value;
 
 use super::AzureConfig;
-use crate::core::{excerpt, innermost};
-use crate::providers::cloud::{Session, TokenSource, bearer};
-use crate::providers::http::{self, BaseUrl, CallError, CallKind};
-use crate::providers::{ProviderError, Result};
-use crate::secret::Secret;
+use crate::cloud::{Session, TokenSource, bearer};
+use crate::http::{self, BaseUrl, CallError, CallKind};
+use crate::{ProviderError, Result};
+use quorate_base::secret::Secret;
+use quorate_core::{excerpt, innermost};
 
 /// Who Quorate is at Azure.
 #[derive(Debug, Clone)]
@@ -208,9 +208,7 @@ impl Issuer {
 
     async fn ask(&self, request: &Request) -> Result<Vec<u8>> {
         let answer = self.send(request).await.map_err(|error| {
-            error
-                .into_not_sent()
-                .into_provider_error(self.name, CallKind::Read)
+            ProviderError::of_call(error.into_not_sent(), self.name, CallKind::Read)
         })?;
         if answer.is_success() {
             return Ok(answer.body);

@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::api::group_path;
 use super::credentials::{Cloud, Identity};
 use super::{Azure, AzureConfig};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget, Limit};
-use crate::providers::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::secret::{is_written, secret};
-use crate::settings::{Table, Value};
+use crate::budget::{Api, Budget, Limit};
+use crate::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::secret::{is_written, secret};
+use quorate_base::settings::{Table, Value};
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "azure",

@@ -23,10 +23,10 @@ use super::{
     ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result,
     Scratch, subject,
 };
-use crate::core::{Record, RegionName, RrSet, excerpt};
 use api::Api;
 pub use credentials::{Cloud, Identity};
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
+use quorate_core::{Record, RegionName, RrSet, excerpt};
 use sets::{FENCE_KEY, Found, Set};
 
 /// For how long Azure may still carry out a request after its connection was lost: an assumption.

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::api::{Api, is_stale, zone_path};
 use super::sets::Found;
-use crate::core::{DomainName, Record, RecordType};
-use crate::providers::cloud::{self, SetKey, Zones};
-use crate::providers::{Finding, Grant, inspect, subject};
+use crate::cloud::{self, SetKey, Zones};
+use crate::{Finding, Grant, inspect, subject};
+use quorate_core::{DomainName, Record, RecordType};
 
 /// No set has this etag, because etags are random.
 const IMPOSSIBLE_ETAG: &str = "00000000-0000-0000-0000-000000000000";

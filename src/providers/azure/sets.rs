@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::core::{Fence, Record, RecordValue, RrSet};
-use crate::providers::{FenceReading, ProviderError, Reading, Result, cloud};
+use crate::{FenceReading, ProviderError, Reading, Result, cloud};
+use quorate_core::{Fence, Record, RecordValue, RrSet};
 
 /// The entry of the metadata that holds the fence.
 pub(super) const FENCE_KEY: &str = "quorate";
@@ -63,7 +63,7 @@ impl Properties {
 
 /// A record and its fence, as Azure has them. A set can exist without values.
 #[derive(Debug)]
-pub(in crate::providers) struct Found {
+pub(crate) struct Found {
     pub reading: Reading,
     pub(super) etag: Option<String>,
     properties: Properties,

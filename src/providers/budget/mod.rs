@@ -25,12 +25,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::core::human_duration;
 pub use checks::CheckPayment;
 use ledger::Ledger;
 pub use limit::Limit;
 use limit::Shares;
 pub use plan::{Plan, Price, Prices};
+pub use quorate_base::http::Postponed;
 use ticket::Queues;
 pub use ticket::{Lane, Ticket, Work};
 
@@ -79,23 +79,6 @@ impl Budgets {
     pub(super) fn of(&self, account: Account) -> Budget {
         let mut budgets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         budgets.entry(account).or_default().clone()
-    }
-}
-
-/// Why a call was not sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Postponed {
-    #[error("it has asked for a pause, which ends in {}", human_duration(*.0))]
-    Pause(Duration),
-    #[error("the account's limit of calls is reached, and allows the next one in {}", human_duration(*.0))]
-    Limit(Duration),
-}
-
-impl Postponed {
-    /// In whole seconds, as providers name it.
-    pub fn wait(self) -> Duration {
-        let (Self::Pause(wait) | Self::Limit(wait)) = self;
-        Duration::from_secs(wait.as_secs() + u64::from(wait.subsec_nanos() > 0))
     }
 }
 

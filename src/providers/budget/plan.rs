@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::limit::Shares;
 use super::{Budget, Limit, PATIENCE, Postponed};
-use crate::core::{DomainName, ProviderName, Record, Service, human_duration};
-use crate::providers::{Finding, Providers, subject};
+use crate::{Finding, Providers, subject};
+use quorate_core::{DomainName, ProviderName, Record, Service, human_duration};
 
 /// What to do about a limit that is too low.
 const TOO_FEW_CALLS: &str =

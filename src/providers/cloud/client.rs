@@ -9,10 +9,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::tokens::{TokenSource, Tokens};
-use crate::core::{Record, excerpt};
-use crate::providers::ProviderError;
-use crate::providers::budget::Budget;
-use crate::providers::http::{self, Answer, BaseUrl, CallKind, Meter, RETRY_AFTER_LIMIT};
+use crate::ProviderError;
+use crate::budget::Budget;
+use crate::http::{self, Answer, BaseUrl, CallKind, Meter, RETRY_AFTER_LIMIT};
+use quorate_core::{Record, excerpt};
 
 /// How one API differs from the others.
 #[derive(Debug)]
@@ -270,6 +270,6 @@ impl Client {
             Ok(built)
         };
         let answer = self.meter.send(&request.to_string(), build).await;
-        answer.map_err(|error| error.into_provider_error(self.dialect.name, request.kind))
+        answer.map_err(|error| ProviderError::of_call(error, self.dialect.name, request.kind))
     }
 }

@@ -8,9 +8,9 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::Client;
-use crate::core::{DomainName, Record};
-use crate::providers::Result;
-use crate::providers::shared_calls::{Gathering, ZoneCalls};
+use crate::Result;
+use crate::shared_calls::{Gathering, ZoneCalls};
+use quorate_core::{DomainName, Record};
 
 /// The name and type of a record set, as its API spells them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 mod client;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/cloud.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod listing;
 mod tokens;
 
@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Finding, ProviderError, Result, subject};
-use crate::core::{Record, RecordValue, RrSet, excerpt};
 pub(super) use client::{Client, Dialect, Failure, Refusal, Request};
 pub(super) use listing::{Listing, Page, SetKey, Zones};
+use quorate_core::{Record, RecordValue, RrSet, excerpt};
 pub(super) use tokens::{Session, TokenSource, bearer};
 
 /// Gives a record set of a [`Listing`] its type.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 
-use crate::providers::http::sensitive;
-use crate::providers::{ProviderError, Result};
-use crate::secret::Secret;
+use crate::http::sensitive;
+use crate::{ProviderError, Result};
+use quorate_base::secret::Secret;
 
 /// Credentials, as a node's file names them.
 pub trait TokenSource: fmt::Debug + Send + Sync {

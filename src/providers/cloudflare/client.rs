@@ -9,10 +9,10 @@ use reqwest::{Method, Url, header};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::kind::LIMIT;
-use crate::core::excerpt;
-use crate::providers::ProviderError;
-use crate::providers::http::{self, Answer, BaseUrl, CallKind, Meter, sensitive};
-use crate::secret::Secret;
+use crate::ProviderError;
+use crate::http::{self, Answer, BaseUrl, CallKind, Meter, sensitive};
+use quorate_base::secret::Secret;
+use quorate_core::excerpt;
 
 /// "Record does not exist".
 const NO_SUCH_RECORD: i64 = 81_044;
@@ -23,7 +23,7 @@ const RATE_LIMITED: i64 = 971;
 
 /// Why a call has no result.
 #[derive(Debug, Clone)]
-pub(in crate::providers) enum CallError {
+pub(crate) enum CallError {
     /// There was no complete answer.
     Transport(http::CallError),
     /// Cloudflare answered with an error.
@@ -38,7 +38,7 @@ impl From<http::CallError> for CallError {
 
 /// Cloudflare's error.
 #[derive(Debug, Clone)]
-pub(in crate::providers) struct Refusal {
+pub(crate) struct Refusal {
     status: u16,
     errors: Vec<(i64, String)>,
     /// `CF-RAY`, with which Cloudflare's support finds the request.
@@ -79,7 +79,7 @@ struct ErrorLine {
 
 /// Sends calls with one token.
 #[derive(Debug)]
-pub(in crate::providers) struct Client {
+pub(crate) struct Client {
     http: reqwest::Client,
     pub(super) meter: Meter,
     base: BaseUrl,
@@ -88,11 +88,7 @@ pub(in crate::providers) struct Client {
 
 impl Client {
     /// `timeout` limits each request.
-    pub(in crate::providers) fn new(
-        base: BaseUrl,
-        token: Secret,
-        timeout: Duration,
-    ) -> Result<Self, String> {
+    pub(crate) fn new(base: BaseUrl, token: Secret, timeout: Duration) -> Result<Self, String> {
         if token.expose().is_empty() {
             return Err("the API token is empty".to_owned());
         }
@@ -105,7 +101,7 @@ impl Client {
     }
 
     /// Sends one call, and returns the result and `CF-RAY`. The path begins with `/`.
-    pub(in crate::providers) async fn call<T: DeserializeOwned>(
+    pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
@@ -168,7 +164,7 @@ impl Client {
     }
 
     /// As [`Self::call`], with GET.
-    pub(in crate::providers) async fn get<T: DeserializeOwned>(
+    pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, &str)],
@@ -179,7 +175,7 @@ impl Client {
     }
 
     /// As [`Self::get`], but the error is a `ProviderError`.
-    pub(in crate::providers) async fn read<T: DeserializeOwned>(
+    pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, &str)],
@@ -269,27 +265,27 @@ impl Refusal {
     }
 
     /// Whether a record id of the call no longer exists.
-    pub(in crate::providers) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.has(&[NO_SUCH_RECORD])
     }
 
     /// Whether a record to be created exists already.
-    pub(in crate::providers) fn is_duplicate(&self) -> bool {
+    pub(crate) fn is_duplicate(&self) -> bool {
         self.has(&IDENTICAL)
     }
 
     /// Whether the object in the path does not exist.
-    pub(in crate::providers) fn is_missing(&self) -> bool {
+    pub(crate) fn is_missing(&self) -> bool {
         self.status == 404
     }
 
     /// Whether the token lacks a permission.
-    pub(in crate::providers) fn lacks_a_permission(&self) -> bool {
+    pub(crate) fn lacks_a_permission(&self) -> bool {
         self.status == 403
     }
 
     /// Whether the token is unknown, expired, or lacks a permission. Cloudflare does not always say which.
-    pub(in crate::providers) fn is_about_the_token(&self) -> bool {
+    pub(crate) fn is_about_the_token(&self) -> bool {
         matches!(self.status, 401 | 403)
             || self.has(&[1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001])
     }
@@ -330,9 +326,9 @@ impl fmt::Display for Refusal {
 
 impl CallError {
     /// The meaning for the record.
-    pub(in crate::providers) fn into_provider_error(self, kind: CallKind) -> ProviderError {
+    pub(crate) fn into_provider_error(self, kind: CallKind) -> ProviderError {
         match self {
-            Self::Transport(error) => error.into_provider_error("Cloudflare", kind),
+            Self::Transport(error) => ProviderError::of_call(error, "Cloudflare", kind),
             Self::Refused(refusal) => match refusal.hint() {
                 Some(hint) => ProviderError::permanent(refusal.to_string(), hint),
                 None => http::temporary_error(

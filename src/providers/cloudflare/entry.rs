@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::core::{DomainName, Fence, Record, RecordType, RecordValue, RrSet};
-use crate::dns::text::{quote, unquote};
-use crate::providers::FenceReading;
+use crate::FenceReading;
+use quorate_base::dns::text::{quote, unquote};
+use quorate_core::{DomainName, Fence, Record, RecordType, RecordValue, RrSet};
 
 /// The TTL value for "automatic", which Cloudflare publishes as [`AUTOMATIC_SECONDS`].
 pub(super) const AUTOMATIC: u32 = 1;

@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, str::FromStr, sync::Arc, time::Duration};
 
 use super::{Cloudflare, CloudflareConfig};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget, Limit};
-use crate::providers::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::{Table, Value, secret::secret};
+use crate::budget::{Api, Budget, Limit};
+use crate::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, Value, secret::secret};
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "cloudflare",

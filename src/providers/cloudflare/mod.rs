@@ -27,7 +27,7 @@ mod client;
 mod entry;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/cloudflare.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod listing;
 mod permissions;
@@ -50,13 +50,13 @@ use super::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
     Scratch,
 };
-use crate::core::{DomainName, Record, RecordType, RrSet, excerpt};
-use crate::providers::budget::{Budget, Price, Prices};
-use crate::secret::Secret;
+use crate::budget::{Budget, Price, Prices};
 use client::{CallError, Client};
 use entry::{Batch, Entry};
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use permissions::policy;
+use quorate_base::secret::Secret;
+use quorate_core::{DomainName, Record, RecordType, RrSet, excerpt};
 use zones::Zones;
 
 /// For how long Cloudflare may still carry out a request after its connection was lost. Cloudflare promises no limit;

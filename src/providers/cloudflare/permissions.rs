@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{CallError, CallKind, Client, Cloudflare};
-use crate::core::{Record, excerpt};
-use crate::providers::{Finding, Grant, inspect, subject};
+use crate::{Finding, Grant, inspect, subject};
+use quorate_core::{Record, excerpt};
 
 /// No object has this id, because ids are random.
 pub(super) const IMPOSSIBLE_ID: &str = "00000000000000000000000000000000";
@@ -23,7 +23,7 @@ struct Token {
 }
 
 impl Cloudflare {
-    /// The findings of [`Provider::check_permissions`](crate::providers::Provider::check_permissions).
+    /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let mut findings = vec![token_finding(&self.client).await];
         let found = match self.find(record).await {

@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::Cloudflare;
 use super::entry::Batch;
-use crate::core::Record;
-use crate::providers::scratch::require_unchanged;
-use crate::providers::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use crate::scratch::require_unchanged;
+use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use quorate_core::Record;
 
 #[async_trait]
 impl Scratch for Cloudflare {

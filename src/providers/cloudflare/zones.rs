@@ -7,8 +7,8 @@ use serde::Deserialize;
 
 use super::client::Client;
 use super::entry::is_name;
-use crate::core::DomainName;
-use crate::providers::{ProviderError, Result};
+use crate::{ProviderError, Result};
+use quorate_core::DomainName;
 
 /// The known ids.
 #[derive(Debug)]

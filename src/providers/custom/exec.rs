@@ -27,16 +27,16 @@ use async_trait::async_trait;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use super::process::{check_program, run};
 use super::protocol;
-use crate::core::{Record, RecordValue, RrSet, ServiceName, excerpt};
-use crate::providers::budget::Budget;
-use crate::providers::http::{CallError, CallKind};
-use crate::providers::scratch::require_unchanged;
-use crate::providers::{
+use crate::budget::Budget;
+use crate::http::{CallError, CallKind};
+use crate::scratch::require_unchanged;
+use crate::{
     ConditionalWrite, Finding, Grade, HeldWrite, Provider, ProviderError, Reading, Receipt, Result,
     Scratch,
 };
+use quorate_base::process::{check_program, run};
+use quorate_core::{Record, RecordValue, RrSet, ServiceName, excerpt};
 
 /// The program and how to run it.
 #[derive(Debug, Clone)]

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::exec::{Exec, ExecConfig};
 use super::webhook::{Webhook, WebhookConfig};
-use crate::providers::budget::{Api, Budget};
-use crate::providers::{CALL_TIMEOUT, Grade, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::{Table, absolute, secret::secret};
+use crate::budget::{Api, Budget};
+use crate::{CALL_TIMEOUT, Grade, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, absolute, secret::secret};
 
 pub const WEBHOOK: Kind = Kind {
     name: "webhook",

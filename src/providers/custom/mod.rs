@@ -5,7 +5,6 @@
 
 pub mod exec;
 mod kind;
-pub(crate) mod process;
 pub mod protocol;
 pub mod webhook;
 

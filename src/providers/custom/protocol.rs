@@ -32,22 +32,17 @@ use std::{collections::BTreeSet, time::Duration};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::core::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, clip, excerpt};
-use crate::providers::http::RETRY_AFTER_LIMIT;
-use crate::providers::{
-    ConditionalWrite, FenceReading, Finding, Reading, Receipt, Result, subject,
-};
-
-/// The longest answer that is accepted, in bytes.
-pub(in crate::providers) const ANSWER_LIMIT: usize = 64 * 1024;
+use crate::http::RETRY_AFTER_LIMIT;
+use crate::{ConditionalWrite, FenceReading, Finding, Reading, Receipt, Result, subject};
+use quorate_core::{Part, Record, RecordType, RecordValue, RrSet, ServiceName, clip, excerpt};
 
 /// Where the fence is, in words.
-pub(in crate::providers) fn fence_place(keeper: &str, record: &Record) -> String {
+pub(crate) fn fence_place(keeper: &str, record: &Record) -> String {
     format!("the fence that {keeper} keeps for {record}")
 }
 
 /// The question of a read.
-pub(in crate::providers) fn read(service: Option<&ServiceName>, record: &Record) -> Value {
+pub(crate) fn read(service: Option<&ServiceName>, record: &Record) -> Value {
     json!({
         "version": 1,
         "call": "read",
@@ -63,10 +58,7 @@ pub(in crate::providers) fn read(service: Option<&ServiceName>, record: &Record)
 }
 
 /// The question of a write.
-pub(in crate::providers) fn write(
-    service: Option<&ServiceName>,
-    change: &ConditionalWrite,
-) -> Value {
+pub(crate) fn write(service: Option<&ServiceName>, change: &ConditionalWrite) -> Value {
     let mut question = read(service, &change.record);
     let more = [
         ("call", json!("write")),
@@ -124,7 +116,7 @@ struct ReadAnswer {
 }
 
 /// Parses the answer to a read.
-pub(in crate::providers) fn reading(record: &Record, body: &[u8]) -> Result<Reading, String> {
+pub(crate) fn reading(record: &Record, body: &[u8]) -> Result<Reading, String> {
     let answer: ReadAnswer =
         serde_json::from_slice(body).map_err(|error| format!("no answer to a read: {error}"))?;
     let values: Result<BTreeSet<_>, _> = answer
@@ -166,7 +158,7 @@ struct Busy {
 }
 
 /// How long such a program asked to wait.
-pub(in crate::providers) fn retry_after(body: &[u8]) -> Option<Duration> {
+pub(crate) fn retry_after(body: &[u8]) -> Option<Duration> {
     let Busy { retry_after } = serde_json::from_slice(body).ok()?;
     Some(Duration::from_secs(retry_after.into()).min(RETRY_AFTER_LIMIT))
 }
@@ -177,7 +169,7 @@ struct WriteAnswer {
 }
 
 /// Parses the answer to a write.
-pub(in crate::providers) fn receipt(body: &[u8]) -> Result<Receipt, String> {
+pub(crate) fn receipt(body: &[u8]) -> Result<Receipt, String> {
     let answer: WriteAnswer =
         serde_json::from_slice(body).map_err(|error| format!("no answer to a write: {error}"))?;
     Ok(Receipt(excerpt(&answer.receipt)))

@@ -17,21 +17,18 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use hmac::{Hmac, KeyInit, Mac};
 use serde_json::Value;
-use sha2::Sha256;
 
 use super::protocol;
-use crate::core::{Record, RecordValue, ServiceName, excerpt};
-use crate::providers::budget::Budget;
-use crate::providers::http::{self, Answer, BaseUrl, CallKind, Meter, now};
-use crate::providers::{
+use crate::budget::Budget;
+use crate::http::{self, Answer, BaseUrl, CallKind, Meter, now};
+use crate::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
 };
-use crate::secret::Secret;
+use quorate_base::secret::Secret;
+use quorate_base::signature::{check_secret, signature};
+use quorate_core::{Record, RecordValue, ServiceName, excerpt};
 
-/// The minimum length of the secret in bytes.
-const SECRET_MIN: usize = 16;
 /// For how long the endpoint may still carry out a request after its connection was lost: an assumption.
 const LONGEST_REQUEST: Duration = Duration::from_mins(2);
 
@@ -84,7 +81,7 @@ impl Webhook {
     async fn call(&self, question: &Value, kind: CallKind) -> Result<Answer> {
         let call = format!("POST {}", self.config.url);
         let body = question.to_string();
-        let failed = |error: http::CallError| error.into_provider_error("the webhook", kind);
+        let failed = |error: http::CallError| ProviderError::of_call(error, "the webhook", kind);
         let request = || {
             let signature = http::sensitive(&signature(self.config.secret.expose(), now(), &body))?;
             Ok(self
@@ -101,25 +98,6 @@ impl Webhook {
             Err(refused(&answer, &call, kind))
         }
     }
-}
-
-/// Refuses a secret that could be guessed.
-pub(crate) fn check_secret(secret: &Secret) -> Result<(), String> {
-    let length = secret.expose().len();
-    if length < SECRET_MIN {
-        return Err(format!(
-            "the secret has {length} bytes: use at least {SECRET_MIN}, better `openssl rand -hex 32`"
-        ));
-    }
-    Ok(())
-}
-
-/// `t=<time>,v1=<hex of HMAC-SHA256 over "<time>.<body>">`
-pub(crate) fn signature(secret: &str, time: i64, body: &str) -> String {
-    let mut mac =
-        Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
-    mac.update(format!("{time}.{body}").as_bytes());
-    format!("t={time},v1={}", hex::encode(mac.finalize().into_bytes()))
 }
 
 fn refused(answer: &Answer, call: &str, kind: CallKind) -> ProviderError {

@@ -10,11 +10,11 @@ use tokio::sync::OnceCell;
 use super::AcceleratorConfig;
 use super::errors::GLOBAL_ACCELERATOR;
 use super::pool::{self, EndpointGroup, ListenerArns, ListenerIds};
-use crate::aws::{Access, Clock};
-use crate::core::{Fence, Record};
-use crate::providers::budget::Budget;
-use crate::providers::http::CallKind;
-use crate::providers::{ProviderError, Result};
+use crate::budget::Budget;
+use crate::http::CallKind;
+use crate::{ProviderError, Result};
+use quorate_aws::{Access, Clock};
+use quorate_core::{Fence, Record};
 
 /// Global Accelerator has one endpoint for all the world, in this region.
 const REGION: &str = "us-west-2";

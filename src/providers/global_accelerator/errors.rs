@@ -1,6 +1,6 @@
 //! What Global Accelerator's errors mean for a record.
 
-use crate::providers::aws::Service;
+use crate::aws::Service;
 
 pub(super) const GLOBAL_ACCELERATOR: Service = Service {
     name: "Global Accelerator",

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::{Accelerator, AcceleratorConfig, policy_of_account};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget};
-use crate::providers::kind::{ApiRegion, PolicyOptions, require_pools};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::{Table, aws::aws};
+use crate::budget::{Api, Budget};
+use crate::kind::{ApiRegion, PolicyOptions, require_pools};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_aws::settings::aws;
+use quorate_base::secret::Environment;
+use quorate_base::settings::Table;
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "global-accelerator",

@@ -34,7 +34,7 @@ mod client;
 mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/accelerator.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod permissions;
 mod pool;
@@ -47,14 +47,14 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result,
 };
-use crate::aws::Settings;
-use crate::core::{Record, RecordValue, RrSet, excerpt};
-use crate::providers::budget::{Budget, Prices};
+use crate::budget::{Budget, Prices};
 use client::Client;
 use errors::GLOBAL_ACCELERATOR;
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use permissions::{policy, policy_of_account};
 use pool::{DialChanges, EndpointGroup, ListenerArns, ListenerIds};
+use quorate_aws::Settings;
+use quorate_core::{Record, RecordValue, RrSet, excerpt};
 
 /// How often the groups are read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;

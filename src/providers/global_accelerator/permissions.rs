@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::Accelerator;
 use super::pool::{self, ListenerIds, OPEN};
-use crate::core::Record;
-use crate::providers::aws::access_findings;
-use crate::providers::{Finding, Grant, ProviderError, subject};
+use crate::aws::access_findings;
+use crate::{Finding, Grant, ProviderError, subject};
+use quorate_core::Record;
 
 impl Accelerator {
-    /// The findings of [`Provider::check_permissions`](crate::providers::Provider::check_permissions).
+    /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let arns = match self.client.find_listener(record).await {
             Ok(arns) => arns,
@@ -152,7 +152,7 @@ pub fn policy_of_account(account: Option<&str>, records: &[Record]) -> Result<Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::RecordType;
+    use quorate_core::RecordType;
 
     fn record(listener: &str, accelerator: &str) -> Record {
         Record {

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::core::{Part, Record, RecordError, RecordType, RecordValue, RrSet, excerpt};
-use crate::providers::{FenceReading, ProviderError, Reading, Result};
+use crate::{FenceReading, ProviderError, Reading, Result};
+use quorate_core::{Part, Record, RecordError, RecordType, RecordValue, RrSet, excerpt};
 
 /// The dial of a group that gets all traffic of its region.
 pub(super) const OPEN: f32 = 100.0;

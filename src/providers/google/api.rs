@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use super::GoogleConfig;
 use super::sets::Change;
-use crate::core::{DomainName, excerpt};
-use crate::providers::budget::Budget;
-use crate::providers::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
-use crate::providers::{ProviderError, Receipt, Result};
+use crate::budget::Budget;
+use crate::cloud::{Client, Dialect, Failure, Page, Refusal, Request, SetKey, Zones};
+use crate::{ProviderError, Receipt, Result};
+use quorate_core::{DomainName, excerpt};
 
-pub(in crate::providers) const DIALECT: Dialect = Dialect {
+pub(crate) const DIALECT: Dialect = Dialect {
     name: "Google",
     advice,
     note_usage: None,

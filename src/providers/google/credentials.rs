@@ -13,10 +13,10 @@ use reqwest::header::HeaderMap;
 use rustls_pki_types::{PrivatePkcs8KeyDer, pem::PemObject};
 use serde_json::Value;
 
-use crate::core::{excerpt, innermost};
-use crate::providers::cloud::{Session, TokenSource};
-use crate::providers::{ProviderError, Result};
-use crate::secret::Secret;
+use crate::cloud::{Session, TokenSource};
+use crate::{ProviderError, Result};
+use quorate_base::secret::Secret;
+use quorate_core::{excerpt, innermost};
 
 const HINT: &str = "check `credentials_file`; without it, Quorate tries GOOGLE_APPLICATION_CREDENTIALS, gcloud's login, and the service account of a machine at Google";
 

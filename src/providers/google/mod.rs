@@ -24,10 +24,10 @@ use super::shared_calls::{Gathering, ZoneCalls, in_batches};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result, Scratch,
 };
-use crate::core::{DomainName, Record};
 use api::Api;
 pub use credentials::{Credentials, FileError};
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
+use quorate_core::{DomainName, Record};
 use sets::{Change, Found};
 
 /// For how long Google may still carry out a request after its connection was lost: an assumption.

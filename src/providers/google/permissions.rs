@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::api::{Api, is_stale};
 use super::sets::{Change, Found, Set};
-use crate::core::{Record, RecordType};
-use crate::providers::{Finding, Grant, cloud, subject};
+use crate::{Finding, Grant, cloud, subject};
+use quorate_core::{Record, RecordType};
 
 const PERMISSIONS: &str = "dns.changes.create,dns.resourceRecordSets.create,dns.resourceRecordSets.delete,\
     dns.resourceRecordSets.list,dns.resourceRecordSets.update";

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::core::Record;
-use crate::dns::text::{quote, unquote};
-use crate::providers::cloud::{self, SetKey};
-use crate::providers::conditional_write::zone_file_text;
-use crate::providers::{ConditionalWrite, FenceReading, ProviderError, Reading, Result};
+use crate::cloud::{self, SetKey};
+use crate::conditional_write::zone_file_text;
+use crate::{ConditionalWrite, FenceReading, ProviderError, Reading, Result};
+use quorate_base::dns::text::{quote, unquote};
+use quorate_core::Record;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,7 +62,7 @@ impl Set {
 
 /// A record and its fence, as Google has them.
 #[derive(Debug)]
-pub(in crate::providers) struct Found {
+pub(crate) struct Found {
     pub reading: Reading,
     pub(super) values: Option<Set>,
     fence: Option<Set>,

@@ -9,10 +9,10 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::api::is_stale;
-use crate::core::{Record, excerpt, human_duration};
-use crate::providers::cloud::{Client, Request};
-use crate::providers::shared_calls::{Gathering, SharedCalls};
-use crate::providers::{ProviderError, Result};
+use crate::cloud::{Client, Request};
+use crate::shared_calls::{Gathering, SharedCalls};
+use crate::{ProviderError, Result};
+use quorate_core::{Record, excerpt, human_duration};
 
 /// How long a write waits for its action.
 const PATIENCE: Duration = Duration::from_mins(1);

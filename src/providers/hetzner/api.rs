@@ -9,12 +9,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::HetznerConfig;
-use crate::core::DomainName;
-use crate::providers::Result;
-use crate::providers::budget::Budget;
-use crate::providers::cloud::{Client, Dialect, Page, Refusal, Request, SetKey, Zones};
+use crate::Result;
+use crate::budget::Budget;
+use crate::cloud::{Client, Dialect, Page, Refusal, Request, SetKey, Zones};
+use quorate_core::DomainName;
 
-pub(in crate::providers) const DIALECT: Dialect = Dialect {
+pub(crate) const DIALECT: Dialect = Dialect {
     name: "Hetzner",
     advice,
     note_usage: Some(note_usage),

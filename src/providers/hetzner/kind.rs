@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Hetzner, HetznerConfig};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget, Limit};
-use crate::providers::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::{Table, secret::secret};
+use crate::budget::{Api, Budget, Limit};
+use crate::kind::{PolicyOptions, Question, Setup, base_url, require_dns_records};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, secret::secret};
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "hetzner",

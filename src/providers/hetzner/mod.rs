@@ -25,11 +25,11 @@ use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result, Scratch,
 };
-use crate::core::{Record, RrSet};
-use crate::secret::Secret;
 use actions::Actions;
 use api::Api;
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
+use quorate_base::secret::Secret;
+use quorate_core::{Record, RrSet};
 use sets::Set;
 
 /// For how long Hetzner may still carry out a request after its connection was lost: an assumption.

@@ -4,9 +4,9 @@ use serde_json::json;
 
 use super::api::{Api, UNPROTECT, is_stale, set_action};
 use super::{Found, LEAST_TTL};
-use crate::core::Record;
-use crate::providers::cloud::{self, SetKey};
-use crate::providers::{Finding, Grant, inspect, subject};
+use crate::cloud::{self, SetKey};
+use crate::{Finding, Grant, inspect, subject};
+use quorate_core::Record;
 
 /// Changes the TTL of a set that does not exist.
 pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::core::{Record, RecordType, RecordValue};
-use crate::providers::conditional_write::zone_file_text;
-use crate::providers::{ConditionalWrite, FenceReading, Reading, Result, cloud};
+use crate::conditional_write::zone_file_text;
+use crate::{ConditionalWrite, FenceReading, Reading, Result, cloud};
+use quorate_core::{Record, RecordType, RecordValue};
 
 const FENCE_BEGINS: &str = "[quorate ";
 
 #[derive(Debug, Default, Deserialize)]
-pub(in crate::providers) struct Set {
+pub(crate) struct Set {
     /// `None` stands for the zone's.
     pub(super) ttl: Option<u32>,
     records: Vec<Entry>,

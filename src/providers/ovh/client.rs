@@ -14,10 +14,10 @@ use serde::Deserialize;
 use sha1::{Digest, Sha1};
 
 use super::{OvhConfig, oauth2::OAuth2};
-use crate::core::excerpt;
-use crate::providers::ProviderError;
-use crate::providers::http::{self, BaseUrl, BaseUrlError, CallKind, Meter, now, sensitive};
-use crate::secret::Secret;
+use crate::ProviderError;
+use crate::http::{self, BaseUrl, BaseUrlError, CallKind, Meter, now, sensitive};
+use quorate_base::secret::Secret;
+use quorate_core::excerpt;
 
 /// Stands between the ids in a path that names several objects.
 pub(super) const ID_SEPARATOR: &str = ",";
@@ -405,7 +405,7 @@ impl CallError {
     /// The meaning for the record.
     pub(super) fn into_provider_error(self, kind: CallKind) -> ProviderError {
         match self {
-            Self::Failed(error) => error.into_provider_error("OVH", kind),
+            Self::Failed(error) => ProviderError::of_call(error, "OVH", kind),
             Self::Refused(refusal) => match refusal.hint() {
                 Some(hint) => ProviderError::permanent(refusal.to_string(), hint),
                 None => http::temporary_error(

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use crate::core::{DomainName, RecordType, RecordValue, RrSet};
-pub(super) use crate::dns::text::{quote, unquote};
+pub(super) use quorate_base::dns::text::{quote, unquote};
+use quorate_core::{DomainName, RecordType, RecordValue, RrSet};
 
 /// One value of an RRset: `GET /domain/zone/{zone}/record/{id}`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -87,7 +87,7 @@ pub(super) fn rrset(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::providers::conditional_write::zone_file_text;
+    use crate::conditional_write::zone_file_text;
 
     #[test]
     fn a_target_without_a_dot_lies_in_the_zone() {

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Endpoint, EndpointError, Ovh, OvhConfig, OvhOAuth2Config, permissions};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget, Limit};
-use crate::providers::kind::{PolicyOptions, Question, Setup};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::Table;
-use crate::settings::secret::{is_written, secret};
+use crate::budget::{Api, Budget, Limit};
+use crate::kind::{PolicyOptions, Question, Setup};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::Table;
+use quorate_base::settings::secret::{is_written, secret};
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "ovh",

@@ -9,7 +9,7 @@ mod client;
 mod entry;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/ovh.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod load_balancer;
 mod oauth2;
@@ -33,13 +33,13 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
 };
-use crate::core::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
-use crate::providers::budget::{Budget, Price, Prices};
-use crate::secret::Secret;
+use crate::budget::{Budget, Price, Prices};
 use client::{CallError, Client, Credentials};
 pub use client::{Endpoint, EndpointError};
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use permissions::policy;
+use quorate_base::secret::Secret;
+use quorate_core::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
 use staged::{CALLS_BY_NAME, Staged};
 
 /// The minimum TTL that OVH publishes, in seconds.

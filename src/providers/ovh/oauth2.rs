@@ -10,8 +10,8 @@ use serde::Deserialize;
 use tokio::{sync::Mutex, time::Instant};
 
 use super::client::{CallError, Endpoint, Refusal};
-use crate::providers::http::{self, BaseUrl};
-use crate::secret::Secret;
+use crate::http::{self, BaseUrl};
+use quorate_base::secret::Secret;
 
 /// A token is no longer used this long before it expires.
 const MARGIN: Duration = Duration::from_secs(30);

@@ -6,9 +6,9 @@
 use serde::Deserialize;
 
 use super::{CallError, Endpoint, Ovh, entry::Entry, load_balancer};
-use crate::core::{DomainName, Record, clock_difference, excerpt};
-use crate::providers::http::CallKind;
-use crate::providers::{Finding, Grant, Result, inspect, subject};
+use crate::http::CallKind;
+use crate::{Finding, Grant, Result, inspect, subject};
+use quorate_core::{DomainName, Record, clock_difference, excerpt};
 
 /// The parts of `GET /auth/currentCredential` that matter here.
 #[derive(Debug, Deserialize)]
@@ -366,7 +366,7 @@ pub fn policy(endpoint: &Endpoint, records: &[Record]) -> Vec<Grant> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::{RecordType, RuleOutcome};
+    use quorate_core::{RecordType, RuleOutcome};
 
     fn record() -> Record {
         Record {

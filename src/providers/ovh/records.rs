@@ -28,12 +28,10 @@ use super::client::CallError;
 use super::entry::{self, Entry, Soa, Status};
 use super::staged::{RecordPath, Staged, paths};
 use super::{Ovh, after_publication, interim_fence};
-use crate::core::{DomainName, Record, Sabotage, excerpt};
-use crate::providers::conditional_write::zone_file_text;
-use crate::providers::http::CallKind;
-use crate::providers::{
-    ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result,
-};
+use crate::conditional_write::zone_file_text;
+use crate::http::CallKind;
+use crate::{ConditionalWrite, FenceReading, Provider, ProviderError, Reading, Receipt, Result};
+use quorate_core::{DomainName, Record, Sabotage, excerpt};
 
 /// How many records of a zone are staged at the same time.
 const EDITS_AT_ONCE: usize = 8;

@@ -4,9 +4,9 @@ use async_trait::async_trait;
 
 use super::Ovh;
 use super::staged::paths;
-use crate::core::Record;
-use crate::providers::scratch::require_unchanged;
-use crate::providers::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use crate::scratch::require_unchanged;
+use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use quorate_core::Record;
 
 #[async_trait]
 impl Scratch for Ovh {

@@ -6,9 +6,9 @@ use serde::Deserialize;
 use super::Ovh;
 use super::client::{CallError, ID_SEPARATOR};
 use super::entry::{self, Entry};
-use crate::core::{DomainName, Record};
-use crate::providers::http::CallKind;
-use crate::providers::{FenceReading, ProviderError, Reading, Result};
+use crate::http::CallKind;
+use crate::{FenceReading, ProviderError, Reading, Result};
+use quorate_core::{DomainName, Record};
 
 /// How many entries one call reads. More ids would make the URL too long for some gateways.
 const IDS_PER_CALL: usize = 100;

@@ -13,7 +13,7 @@
 
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/powerdns.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod scratch;
 
@@ -31,10 +31,10 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch, inspect, subject,
 };
-use crate::core::{DomainName, Record, RecordValue, RrSet, excerpt};
-use crate::dns::text::{quote, unquote};
-use crate::secret::Secret;
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
+use quorate_base::dns::text::{quote, unquote};
+use quorate_base::secret::Secret;
+use quorate_core::{DomainName, Record, RecordValue, RrSet, excerpt};
 
 /// How often the record is read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;
@@ -135,7 +135,7 @@ impl PowerDns {
         } else {
             CallKind::Read
         };
-        let failed = |error: http::CallError| error.into_provider_error("PowerDNS", kind);
+        let failed = |error: http::CallError| ProviderError::of_call(error, "PowerDNS", kind);
         let key = http::sensitive(self.config.api_key.expose()).map_err(failed)?;
         let url = url.map_err(failed)?;
         let request = match change {

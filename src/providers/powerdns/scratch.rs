@@ -4,9 +4,9 @@ use async_trait::async_trait;
 use serde_json::json;
 
 use super::PowerDns;
-use crate::core::{DomainName, Record};
-use crate::providers::scratch::require_unchanged;
-use crate::providers::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
+use crate::scratch::require_unchanged;
+use crate::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
+use quorate_core::{DomainName, Record};
 
 #[async_trait]
 impl Scratch for PowerDns {

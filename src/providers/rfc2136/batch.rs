@@ -10,9 +10,9 @@ use hickory_proto::op::Message;
 use tokio::time::Instant;
 
 use super::Rfc2136;
-use crate::core::{DomainName, Record};
-use crate::providers::shared_calls::Gathering;
-use crate::providers::{ProviderError, Receipt, Result};
+use crate::shared_calls::Gathering;
+use crate::{ProviderError, Receipt, Result};
+use quorate_core::{DomainName, Record};
 
 /// Writes gather only while all connections are in use, so a single switch never waits for this.
 pub(super) const GATHERING: Gathering = Gathering {

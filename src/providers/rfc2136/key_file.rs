@@ -1,6 +1,6 @@
 //! TSIG keys in the files that DNS servers write: `tsig-keygen` of BIND, `keymgr -t` of Knot, and `ALGORITHM:NAME:SECRET`.
 
-use crate::secret::Secret;
+use quorate_base::secret::Secret;
 
 /// One key, as the file spells it.
 #[derive(Debug, Default)]

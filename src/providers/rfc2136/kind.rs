@@ -6,13 +6,13 @@ use data_encoding::BASE64;
 
 use super::key_file::{self, WrittenKey};
 use super::{Rfc2136, Rfc2136Config};
-use crate::core::{DomainName, Record};
-use crate::dns::tsig::Algorithm;
-use crate::providers::budget::{Api, Budget};
-use crate::providers::kind::{PolicyOptions, Question, Setup, require_dns_records};
-use crate::providers::{Grant, Kind, Provider, Settings};
-use crate::secret::{Environment, Secret};
-use crate::settings::{Table, secret::secret_text};
+use crate::budget::{Api, Budget};
+use crate::kind::{PolicyOptions, Question, Setup, require_dns_records};
+use crate::{Grant, Kind, Provider, Settings};
+use quorate_base::dns::tsig::Algorithm;
+use quorate_base::secret::{Environment, Secret};
+use quorate_base::settings::{Table, secret::secret_text};
+use quorate_core::{DomainName, Record};
 
 pub const KIND: Kind = Kind {
     name: "rfc2136",

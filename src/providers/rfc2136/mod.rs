@@ -30,7 +30,7 @@ use hickory_proto::rr::{
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use permissions::policy;
 
 use self::spare::SpareConnections;
@@ -39,11 +39,11 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
 };
-use crate::core::{Fence, Record, RecordType, RrSet, clock_difference};
-use crate::dns::tsig::{Algorithm, Key, KeyError, Reply};
-use crate::dns::wildcard;
-use crate::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
-use crate::secret::Secret;
+use quorate_base::dns::tsig::{Algorithm, Key, KeyError, Reply};
+use quorate_base::dns::wildcard;
+use quorate_base::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
+use quorate_base::secret::Secret;
+use quorate_core::{Fence, Record, RecordType, RrSet, clock_difference};
 
 /// How many connections wait for their first answer at once. BIND's queue has room for ten new ones. The kernel drops any more
 /// and tries again after a second, which is long when many services leave a region.
@@ -59,7 +59,7 @@ pub struct Rfc2136Config {
     /// The zone's primary server, for updates and reads.
     pub server: ServerAddress,
     /// The key's name, as the server knows it.
-    pub key_name: crate::core::DomainName,
+    pub key_name: quorate_core::DomainName,
     pub algorithm: Algorithm,
     /// The key's secret in base64.
     pub secret: Secret,

@@ -16,10 +16,10 @@ use hickory_proto::rr::rdata::tsig::TsigError;
 use hickory_proto::rr::{DNSClass, RData, Record as WireRecord, RecordType as WireType, rdata};
 
 use super::{Rfc2136, SET_BOTH_CLOCKS};
-use crate::core::{DomainName, Record};
-use crate::dns::tsig::{FUDGE, Reply};
-use crate::dns::wire::{self, Connection, LookupResult};
-use crate::providers::{Finding, Grant, ProviderError, inspect, subject};
+use crate::{Finding, Grant, ProviderError, inspect, subject};
+use quorate_base::dns::tsig::{FUDGE, Reply};
+use quorate_base::dns::wire::{self, Connection, LookupResult};
+use quorate_core::{DomainName, Record};
 
 /// The server's answer to an UPDATE whose prerequisite cannot hold.
 enum ProbeResult {
@@ -31,7 +31,7 @@ enum ProbeResult {
 }
 
 impl Rfc2136 {
-    /// The findings of [`Provider::check_permissions`](crate::providers::Provider::check_permissions).
+    /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let (_permit, mut connection) = match self.connect().await {
             Ok(connection) => connection,
@@ -107,7 +107,7 @@ impl Rfc2136 {
                 hint,
             ),
             Err(unusable) => {
-                let problem = crate::dns::nameservers::describe(&unusable);
+                let problem = quorate_base::dns::nameservers::describe(&unusable);
                 Finding::fail(
                     subject::ZONE,
                     format!("{} for {}: {problem}", self.server, record.zone),

@@ -5,9 +5,9 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType as WireType;
 
 use super::{Rfc2136, conditional_update, delete, not_in_dns};
-use crate::core::Record;
-use crate::dns::wire;
-use crate::providers::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
+use crate::{ConditionalWrite, HeldWrite, Provider, Reading, Result, Scratch};
+use quorate_base::dns::wire;
+use quorate_core::Record;
 
 #[async_trait]
 impl Scratch for Rfc2136 {

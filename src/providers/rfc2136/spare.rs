@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::dns::wire::Connection;
+use quorate_base::dns::wire::Connection;
 
 /// Servers close idle connections after a few seconds, and a firewall may forget them without a word.
 const LONGEST_REST: Duration = Duration::from_millis(500);

@@ -7,10 +7,10 @@ use tokio::sync::OnceCell;
 
 use super::errors::{ROUTE53, batch_error};
 use super::{Route53, entry};
-use crate::core::DomainName;
-use crate::providers::http::CallKind;
-use crate::providers::shared_calls::in_batches;
-use crate::providers::{ProviderError, Receipt, Result, aws::paid};
+use crate::http::CallKind;
+use crate::shared_calls::in_batches;
+use crate::{ProviderError, Receipt, Result, aws::paid};
+use quorate_core::DomainName;
 
 /// Record sets per request, the most that Route 53 returns. One name cannot have so many.
 const PAGE: i32 = 300;

@@ -4,12 +4,12 @@ use aws_sdk_route53::types::{
     AliasTarget, Change, ChangeAction, ResourceRecord, ResourceRecordSet, RrType,
 };
 
-use crate::core::{
+use crate::conditional_write::zone_file_text;
+use crate::{ProviderError, Result};
+use quorate_base::dns::text;
+use quorate_core::{
     Alias, DomainName, Fence, Part, Record, RecordType, RecordValue, RrSet, excerpt,
 };
-use crate::dns::text;
-use crate::providers::conditional_write::zone_file_text;
-use crate::providers::{ProviderError, Result};
 
 /// The set identifiers of a rollout's parts begin with this.
 const PART: &str = "quorate-";

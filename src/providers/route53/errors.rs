@@ -4,10 +4,10 @@ use aws_sdk_route53::error::SdkError;
 use aws_sdk_route53::operation::change_resource_record_sets::ChangeResourceRecordSetsError as ChangeError;
 use aws_smithy_runtime_api::http::Response;
 
-use crate::aws::AwsError;
-use crate::providers::ProviderError;
-use crate::providers::aws::Service;
-use crate::providers::http::CallKind;
+use crate::ProviderError;
+use crate::aws::Service;
+use crate::http::CallKind;
+use quorate_aws::AwsError;
 
 pub(super) const ROUTE53: Service = Service {
     name: "Route 53",

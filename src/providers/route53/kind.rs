@@ -3,12 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{Partition, Route53, Route53Config};
-use crate::core::{DomainName, Record};
-use crate::providers::budget::{Api, Budget, Limit};
-use crate::providers::kind::{ApiRegion, PolicyOptions, Question, Setup, require_dns_records};
-use crate::providers::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::{Table, Value, aws::aws};
+use crate::budget::{Api, Budget, Limit};
+use crate::kind::{ApiRegion, PolicyOptions, Question, Setup, require_dns_records};
+use crate::{CALL_TIMEOUT, Grant, Kind, Provider, Settings};
+use quorate_aws::settings::aws;
+use quorate_base::secret::Environment;
+use quorate_base::settings::{Table, Value};
+use quorate_core::{DomainName, Record};
 
 pub const KIND: Kind = Kind {
     name: "route53",

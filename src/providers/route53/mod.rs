@@ -30,7 +30,7 @@ mod entry;
 mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/route53.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod partition;
 mod permissions;
@@ -55,14 +55,14 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
 };
-use crate::aws::{Access, Clock, Settings};
-use crate::core::{DomainName, Record, RecordValue, RegionName, RrSet};
-use crate::providers::budget::{Budget, Price, Prices};
+use crate::budget::{Budget, Price, Prices};
 use batch::{Changes, SentBatch, SetName, Sets};
 use errors::ROUTE53;
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use partition::Partition;
 pub use permissions::policy;
+use quorate_aws::{Access, Clock, Settings};
+use quorate_core::{DomainName, Record, RecordValue, RegionName, RrSet};
 
 /// Hosted zones per page, and the most pages that are read: an account has at most 500 zones unless it asked for more.
 const ZONES: i32 = 100;

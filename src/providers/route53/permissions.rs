@@ -4,12 +4,12 @@ use aws_sdk_route53::types::{ChangeAction, ChangeBatch, ResourceRecordSet};
 use serde_json::json;
 
 use super::{Partition, Route53, entry, errors::batch_error};
-use crate::core::{DomainName, Epoch, Fence, Record};
-use crate::providers::aws::{access_findings, paid};
-use crate::providers::{Finding, Grant, ProviderError, Result, inspect, subject};
+use crate::aws::{access_findings, paid};
+use crate::{Finding, Grant, ProviderError, Result, inspect, subject};
+use quorate_core::{DomainName, Epoch, Fence, Record};
 
 impl Route53 {
-    /// The findings of [`Provider::check_permissions`](crate::providers::Provider::check_permissions).
+    /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let zone = match self.zone_id(&record.zone).await {
             Ok(zone) => zone,
@@ -168,7 +168,7 @@ pub fn policy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::RecordType;
+    use quorate_core::RecordType;
 
     #[test]
     fn the_policy_names_record_and_fence_and_nothing_else() {

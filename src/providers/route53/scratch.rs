@@ -5,9 +5,9 @@ use aws_sdk_route53::types::ChangeAction;
 
 use super::batch::Changes;
 use super::{Route53, entry};
-use crate::core::Record;
-use crate::providers::scratch::require_unchanged;
-use crate::providers::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use crate::scratch::require_unchanged;
+use crate::{ConditionalWrite, HeldWrite, Reading, Result, Scratch};
+use quorate_core::Record;
 
 #[async_trait]
 impl Scratch for Route53 {

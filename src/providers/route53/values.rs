@@ -4,15 +4,15 @@ use aws_sdk_route53::types::{HealthCheckConfig, ResourceRecordSet};
 
 use super::errors::{ROUTE53, WRONG_ALIAS};
 use super::{Route53, entry};
-use crate::core::{Record, RecordValue, RegionName, RrSet, excerpt};
-use crate::providers::http::CallKind;
-use crate::providers::{Finding, ProviderError, Result, subject};
+use crate::http::CallKind;
+use crate::{Finding, ProviderError, Result, subject};
+use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
 
 const FOLLOW_THE_RECORD: &str =
     "remove the health check from the record set, or let it watch a name that follows the switch";
 
 impl Route53 {
-    /// The findings of [`Provider::check_region_values`](crate::providers::Provider::check_region_values).
+    /// The findings of [`Provider::check_region_values`](crate::Provider::check_region_values).
     pub(super) async fn value_findings(
         &self,
         record: &Record,

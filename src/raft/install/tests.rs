@@ -9,9 +9,9 @@ use openraft::EntryPayload;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::raft::simulated::Disk;
-use crate::raft::types::{Entry, Membership, log_id};
-use crate::raft::{Member, Raft, test_node};
+use crate::simulated::Disk;
+use crate::types::{Entry, Membership, log_id};
+use crate::{Member, Raft, test_node};
 
 const SLOW_SYNC: Duration = Duration::from_secs(2);
 const MOMENT: Duration = Duration::from_millis(10);

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::raft::StreamAppendError;
 
-use crate::core::NodeId;
-use crate::raft::types::LogId;
-use crate::raft::wire::AppendResult;
+use crate::types::LogId;
+use crate::wire::AppendResult;
+use quorate_core::NodeId;
 
 /// For each peer, the last term in which it acknowledged entries, and the highest index then. Clones share it.
 #[derive(Clone, Default)]
@@ -62,7 +62,7 @@ impl Acknowledged {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::log_id;
+    use crate::types::log_id;
 
     #[test]
     fn a_peer_cannot_take_back_what_it_acknowledged_in_this_term() {

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use openraft::entry::RaftEntry as _;
 
 use super::*;
-use crate::raft::test_node;
-use crate::raft::types::{Entry, log_id};
+use crate::test_node;
+use crate::types::{Entry, log_id};
 
 /// A request of the leader of term 5, with these entries of term 4.
 fn request(

@@ -13,9 +13,9 @@ use super::engine::Engine;
 use super::files;
 use super::format::{self, Kind, Unreadable};
 use super::meta::MetaFile;
-use crate::core::{ClusterId, NodeId, UnknownVersion};
-use crate::proto::raft as pb;
-use crate::upgrade::{self, FORMAT, NewerFormat};
+use quorate_core::{ClusterId, NodeId, UnknownVersion};
+use quorate_proto::raft as pb;
+use quorate_stored::upgrade::{self, FORMAT, NewerFormat};
 
 /// The random key of a store. A certificate and its private key are often copied, with a configuration or a backup of it. So a node
 /// also proves to its peers that it has this key, whose hash they know.

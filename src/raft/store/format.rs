@@ -12,8 +12,8 @@ use std::fmt;
 
 use sha2::{Digest, Sha256};
 
-use crate::raft::wire::WireError;
-use crate::upgrade::{FORMAT, NewerFormat, UpgradeError};
+use crate::wire::WireError;
+use quorate_stored::upgrade::{FORMAT, NewerFormat, UpgradeError};
 
 /// An entry's hash.
 pub(crate) type Hash = [u8; 32];

@@ -13,10 +13,10 @@ use std::path::Path;
 use prost::Message;
 
 use super::format::{FormatError, Hash, Kind, NO_HASH, Unreadable, read_frame_prefix, write_frame};
-use crate::proto::raft as pb;
-use crate::raft::types::{LogId, Vote};
-use crate::raft::wire;
-use crate::upgrade::NewerFormat;
+use crate::types::{LogId, Vote};
+use crate::wire;
+use quorate_proto::raft as pb;
+use quorate_stored::upgrade::NewerFormat;
 
 /// The size of each copy. Its payload has a few hundred bytes at most.
 pub(super) const SLOT: usize = 4096;

@@ -15,8 +15,8 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
 use super::{dir::IDENTITY, *};
-use crate::core::{Action, ClusterId, Command, LogTime};
-use crate::raft::types::{LoggedCommand, TypeConfig, log_id};
+use crate::types::{LoggedCommand, TypeConfig, log_id};
+use quorate_core::{Action, ClusterId, Command, LogTime};
 
 fn cluster() -> ClusterId {
     "test".parse().unwrap()
@@ -65,8 +65,8 @@ fn entry(term: u64, index: u64, size: usize) -> Entry {
     }
 }
 
-fn reports(size: usize) -> Vec<crate::core::Report> {
-    let one = |n: usize| crate::core::Report {
+fn reports(size: usize) -> Vec<quorate_core::Report> {
+    let one = |n: usize| quorate_core::Report {
         node: 1,
         seq: n as u64,
         blind: Some("x".repeat(90)),

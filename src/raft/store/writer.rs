@@ -18,8 +18,8 @@ use super::dir::StoreKey;
 use super::engine::Engine;
 use super::format::Hash;
 use super::meta::{Meta, MetaFile};
-use crate::core::StoreMark;
-use crate::raft::types::{LogId, TypeConfig, Vote};
+use crate::types::{LogId, TypeConfig, Vote};
+use quorate_core::StoreMark;
 
 /// How many jobs may wait. Another append blocks.
 const QUEUE: usize = 1024;
@@ -272,7 +272,7 @@ mod tests {
     use super::super::dir::{LOG, META, create_store};
     use super::super::format::NO_HASH;
     use super::*;
-    use crate::raft::types::log_id;
+    use crate::types::log_id;
 
     /// All jobs wait before the writer starts, so that the result does not depend on the speed of the disk.
     #[tokio::test]

@@ -49,7 +49,7 @@ impl Stage {
             "{}lease = '{length}'\n",
             include_str!("../../fixtures/services/design.toml")
         );
-        let (service, _) = quorate::config::service_file::parse(&source).unwrap();
+        let (service, _) = quorate::service_file::parse(&source).unwrap();
         let apply = Action::ApplyService {
             service: Box::new(service),
             source,

@@ -3,10 +3,10 @@
 //! Included as `quorate::providers::accelerator::fuzz` with the feature `testing`, because it calls private functions.
 
 use super::pool::{self, EndpointGroup};
-use crate::core::{Record, RecordType, RrSet};
-use crate::fuzz::{Target, split_kind, with_kind};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType, RrSet};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "accelerator-groups",
     run: groups,
     seeds: listeners,

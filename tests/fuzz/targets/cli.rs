@@ -11,19 +11,14 @@ use super::failure::Failure;
 use super::history::{self, evidence, replay};
 use super::member::MemberArgument;
 use super::switch::show;
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::proto::v1;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_proto::v1;
 
-pub(crate) const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target] = &[
     Target {
         name: "command-line",
         run: arguments,
         seeds: some_arguments,
-    },
-    Target {
-        name: "cli-shown",
-        run: shown,
-        seeds: crate::api::grpc::fuzz::answers,
     },
     Target {
         name: "evidence-file",
@@ -82,7 +77,7 @@ fn harmless(shown: &str) {
 
 /// A file of evidence: verified, or refused with the places.
 fn evidence_file(input: &[u8]) {
-    let shown = match crate::history::evidence::verify(input) {
+    let shown = match quorate_history::evidence::verify(input) {
         Ok(summary) => evidence::describe("file", &summary),
         Err(faults) => {
             let mut shown = vec![];
@@ -96,10 +91,10 @@ fn evidence_file(input: &[u8]) {
     let Ok(text) = std::str::from_utf8(input) else {
         return;
     };
-    if crate::history::evidence::verify(input).is_ok() {
+    if quorate_history::evidence::verify(input).is_ok() {
         let document = serde_json::from_str(text).expect("what verifies is JSON");
         assert_eq!(
-            crate::history::evidence::canonical_text(&document),
+            quorate_history::evidence::canonical_text(&document),
             text,
             "each byte counts"
         );
@@ -107,8 +102,8 @@ fn evidence_file(input: &[u8]) {
 }
 
 fn some_evidence() -> Vec<Vec<u8>> {
-    let (state, name) = crate::fuzz::sample_state();
-    let exported = crate::history::evidence::ExportInfo {
+    let (state, name) = quorate_service_file::samples::sample_state();
+    let exported = quorate_history::evidence::ExportInfo {
         cluster: "prod".parse().expect("a name"),
         node: 1,
         applied_index: state.position().index,
@@ -118,7 +113,7 @@ fn some_evidence() -> Vec<Vec<u8>> {
     };
     let of = |service| {
         let mut text = vec![];
-        crate::history::evidence::export(&state, &exported, service, None, &mut text)
+        quorate_history::evidence::export(&state, &exported, service, None, &mut text)
             .expect("memory takes it");
         text
     };
@@ -132,7 +127,7 @@ fn some_evidence() -> Vec<Vec<u8>> {
 }
 
 /// A node's evidence, or its refusal with all that it carries.
-fn shown(input: &[u8]) {
+pub fn shown(input: &[u8]) {
     let Some((kind, bytes)) = split_kind(input) else {
         return;
     };

@@ -7,12 +7,12 @@ use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 
 use super::{Failure, Refusal, Request, decode};
-use crate::core::{Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::http::Answer;
-use crate::providers::{ProviderError, azure, google, hetzner};
+use crate::http::Answer;
+use crate::{ProviderError, azure, google, hetzner};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "cloud-answer",
     run: answer,
     seeds: answers,

@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 
 use super::entry::{self, Entry};
 use super::{Batch, client};
-use crate::core::{Epoch, Fence, Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::http::{Answer, CallKind};
+use crate::http::{Answer, CallKind};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Epoch, Fence, Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "cloudflare-answer",
     run: answer,
     seeds: answers,

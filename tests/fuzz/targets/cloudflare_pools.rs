@@ -4,12 +4,12 @@
 //! Included as `quorate::providers::cloudflare::pools::fuzz` with the feature `testing`, because it calls private functions.
 
 use super::balancer::{Balancer, Pool, Pools};
-use crate::core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::cloudflare::fuzz::decoded;
-use crate::providers::{ConditionalWrite, FenceReading, Reading};
+use crate::cloudflare::fuzz::decoded;
+use crate::{ConditionalWrite, FenceReading, Reading};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Epoch, Fence, Record, RecordType, RecordValue, RrSet};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "cloudflare-pools-answer",
     run: answer,
     seeds: answers,

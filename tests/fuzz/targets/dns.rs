@@ -9,14 +9,16 @@ use hickory_proto::rr::{Name, RData, Record as WireRecord, RecordType as WireTyp
 use super::custom::protocol;
 use super::rfc2136::{Rfc2136, Rfc2136Config};
 use super::{FenceReading, http};
-use crate::core::{Record, RecordType};
-use crate::dns::nameservers;
-use crate::dns::tsig::{Algorithm, Key};
-use crate::dns::wire::{self, LookupResult, ServerAddress};
-use crate::fuzz::{Target, assert_round_trip, split_kind, with_kind};
-use crate::secret::Secret;
+use quorate_base::dns::nameservers;
+use quorate_base::dns::tsig::{Algorithm, Key};
+use quorate_base::dns::wire::{self, LookupResult, ServerAddress};
+use quorate_base::fuzz::{Target, assert_round_trip, split_kind, with_kind};
+use quorate_base::secret::Secret;
+use quorate_core::{Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[
+pub use super::cloud::fuzz::TARGETS as CLOUD_TARGETS;
+
+pub const TARGETS: &[Target] = &[
     Target {
         name: "dns-answer",
         run: answer,

@@ -8,10 +8,10 @@ use aws_sdk_dynamodb::types::{
 };
 
 use super::{AT, HeartbeatKey, TERM, attributes, description, parse_heartbeat};
-use crate::aws::dynamodb::status::explain_status;
-use crate::fuzz::{Target, split_kind, with_kind};
+use crate::dynamodb::status::explain_status;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "dynamodb-answer",
     run: answer,
     seeds: answers,

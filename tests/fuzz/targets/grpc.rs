@@ -6,11 +6,11 @@ use prost::Message;
 use tonic::{Code, Status};
 
 use super::{admin, audit, convert, errors};
-use crate::core::{Epoch, RegionName, Rule, ServiceName, ServiceState, State};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::proto::v1;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Epoch, RegionName, Rule, ServiceName, ServiceState, State};
+use quorate_proto::v1;
 
-pub(crate) const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target] = &[
     Target {
         name: "api-request",
         run: request,
@@ -73,7 +73,7 @@ fn request(input: &[u8]) {
             let Ok(request) = v1::ListAuditLogRequest::decode(bytes) else {
                 return;
             };
-            let (state, _) = crate::fuzz::sample_state();
+            let (state, _) = quorate_service_file::samples::sample_state();
             let _ = refused(audit::page(&state, &request));
         }
         _ => {
@@ -134,7 +134,7 @@ fn requests() -> Vec<Vec<u8>> {
 }
 
 /// Everything that the API says of a service.
-pub(crate) fn service_answers(state: &State, service: &ServiceState) -> Vec<Vec<u8>> {
+pub fn service_answers(state: &State, service: &ServiceState) -> Vec<Vec<u8>> {
     let name = &service.config().name;
     let explained = state
         .explain(name, None)
@@ -179,8 +179,8 @@ fn answer(input: &[u8]) {
 }
 
 /// What a node answers: kind 3 is evidence, kind 4 the details of a refusal, which `quoratectl` shows.
-pub(crate) fn answers() -> Vec<Vec<u8>> {
-    let (state, name) = crate::fuzz::sample_state();
+pub fn answers() -> Vec<Vec<u8>> {
+    let (state, name) = quorate_service_file::samples::sample_state();
     let details = [
         errors::status(
             Code::Unavailable,

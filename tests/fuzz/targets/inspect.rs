@@ -9,11 +9,11 @@ use super::{
     InspectionRequest, NewRecord, NodeAnswer, NodeFindings, ProbeResult, ProviderFindings,
     ProviderTraits, RecordFindings,
 };
-use crate::core::State;
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::{Finding, Grade, Grant};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::State;
+use quorate_providers::{Finding, Grade, Grant};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "inspection",
     run: read,
     seeds,
@@ -39,11 +39,11 @@ fn read(input: &[u8]) {
         took: Duration::MAX,
     }];
     let state = State::default();
-    let intent = crate::core::Intent {
+    let intent = quorate_core::Intent {
         service: "app".parse().expect("a name"),
-        epoch: crate::core::Epoch(2),
+        epoch: quorate_core::Epoch(2),
         to: "us-east-1".parse().expect("a name"),
-        cause: crate::core::Cause::Failover,
+        cause: quorate_core::Cause::Failover,
         found: None,
     };
     for leader in [None, Some(2)] {

@@ -8,14 +8,14 @@ use super::client::{self, CallError, Refusal};
 use super::entry::{self, Entry, Soa, Status};
 use super::oauth2::{Denied, Granted};
 use super::records::canonical;
-use crate::core::{Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::FenceReading;
-use crate::providers::http::CallKind;
+use crate::FenceReading;
+use crate::http::CallKind;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType};
 
-pub(crate) use super::load_balancer::fuzz::TARGETS as BALANCER_TARGETS;
+pub use super::load_balancer::fuzz::TARGETS as BALANCER_TARGETS;
 
-pub(crate) const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target] = &[
     Target {
         name: "ovh-answer",
         run: answer,

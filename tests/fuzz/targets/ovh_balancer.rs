@@ -4,10 +4,10 @@
 
 use super::farm::{Farm, FarmDetails, FarmPath, PendingChanges, Server, Task};
 use super::farm_name::FarmName;
-use crate::core::{Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "ovh-iplb-answer",
     run: answer,
     seeds: answers,

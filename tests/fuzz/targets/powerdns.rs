@@ -5,10 +5,10 @@
 use reqwest::header::HeaderMap;
 
 use super::{Answer, CallKind, found, reading, refused};
-use crate::core::{Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "powerdns-answer",
     run: answer,
     seeds: answers,

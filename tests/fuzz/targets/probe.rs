@@ -16,13 +16,13 @@ use super::http::{Expectation, ParseJson, Reply, http1, http2};
 use super::proxy::ProxyRoute;
 use super::route::Route;
 use super::{dns, grpc, tls};
-use crate::core::{
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{
     Bounds, DETAIL_LIMIT, DnsCheck, GrpcCheck, HttpCheck, Number, Observation, RecordType,
     RecordValue, Scalar, Target as Endpoint,
 };
-use crate::fuzz::{Target, split_kind, with_kind};
 
-pub(crate) const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target] = &[
     Target {
         name: "probe-http",
         run: http_answer,
@@ -338,7 +338,7 @@ fn grpc_answer(input: &[u8]) {
         target: endpoint(),
         tls: None,
         service: "app".to_owned(),
-        access: crate::core::Access::default(),
+        access: quorate_core::Access::default(),
     };
     let asked = |stream| async move {
         let asked = grpc::ask(stream, &check, ::http::HeaderMap::new());
@@ -384,7 +384,7 @@ fn grpc_answers() -> Vec<Vec<u8>> {
 }
 
 /// The dates of a certificate.
-pub(crate) fn certificate(der: &[u8]) {
+pub fn certificate(der: &[u8]) {
     let now = Duration::from_secs(1_795_424_645);
     if let Err(failure) = tls::validity_left(&der.into(), now) {
         check_observation(Err(failure));

@@ -8,11 +8,13 @@ use prost::Message;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{applied::AppliedState, store, types::log_id, wire};
-use crate::core::{Action, MembershipChange, Refusal, Report, Response};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::proto::raft as pb;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Action, MembershipChange, Refusal, Report, Response, State};
+use quorate_proto::raft as pb;
 
-pub(crate) const TARGETS: &[Target] = &[
+pub use super::store::fuzz::TARGETS as STORE_TARGETS;
+
+pub const TARGETS: &[Target] = &[
     Target {
         name: "peer-append",
         run: append,
@@ -27,11 +29,6 @@ pub(crate) const TARGETS: &[Target] = &[
         name: "peer-cbor",
         run: cbor,
         seeds: some_cbor,
-    },
-    Target {
-        name: "snapshot",
-        run: snapshot,
-        seeds: snapshots,
     },
 ];
 
@@ -241,7 +238,7 @@ fn cbor(input: &[u8]) {
 }
 
 fn some_cbor() -> Vec<Vec<u8>> {
-    let actions = crate::fuzz::sample_actions();
+    let actions = quorate_service_file::samples::sample_actions();
     let reports = actions.iter().filter_map(|action| {
         if let Action::Reports(of) = action {
             of.first()
@@ -271,7 +268,7 @@ fn some_cbor() -> Vec<Vec<u8>> {
 }
 
 /// A snapshot as a frame (kind 0) or as its payload. An accepted state must answer all queries.
-fn snapshot(input: &[u8]) {
+pub fn snapshot(input: &[u8], query_everything: fn(&State)) {
     let Some((kind, bytes)) = split_kind(input) else {
         return;
     };
@@ -282,14 +279,14 @@ fn snapshot(input: &[u8]) {
     let encoded = applied.encode();
     let again = AppliedState::decode(&encoded).expect("an encoded message is valid");
     assert_eq!(again.encode(), encoded);
-    crate::fuzz::query_everything(&applied.state);
+    query_everything(&applied.state);
     for entry in store::fuzz::log() {
         let _ = applied.apply(entry, None);
-        crate::fuzz::query_everything(&applied.state);
+        query_everything(&applied.state);
     }
 }
 
-fn snapshots() -> Vec<Vec<u8>> {
+pub fn snapshots() -> Vec<Vec<u8>> {
     let mut applied = AppliedState::default();
     let mut files = Vec::new();
     for entry in store::fuzz::log() {

@@ -1,13 +1,12 @@
 //! Fuzz targets for recordings: any bytes as a file, and valid records with any content, decoded and replayed.
-//!
-//! Included as `quorate::recording::fuzz` with the feature `testing`, because it calls private functions.
 
-use super::{Decoder, Item, Record, SegmentHeader, encode};
-use crate::core::{Command, LogTime, NodeId, Position, State};
-use crate::fuzz::{Target, sample_actions, split_kind, with_kind};
-use crate::history::replay::{self, Options, Source};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Command, LogTime, NodeId, Position, State};
+use quorate_history::replay::{self, Options, Source};
+use quorate_service_file::samples::sample_actions;
+use quorate_stored::recording::{Decoder, Item, Record, SegmentHeader, encode};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "history-file",
     run: file,
     seeds: files,

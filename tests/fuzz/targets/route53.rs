@@ -5,11 +5,11 @@
 use aws_sdk_route53::types::{AliasTarget, ResourceRecordSet, RrType};
 
 use super::entry;
-use crate::core::{Record, RecordType};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::providers::FenceReading;
+use crate::FenceReading;
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Record, RecordType};
 
-pub(crate) const TARGETS: &[Target] = &[Target {
+pub const TARGETS: &[Target] = &[Target {
     name: "route53-answer",
     run: answer,
     seeds: answers,

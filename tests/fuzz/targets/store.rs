@@ -9,12 +9,12 @@ use prost::Message;
 
 use super::format::{self, Kind, NO_HASH};
 use super::{LogStore, StoreKey, dir, meta};
-use crate::core::{Command, LogTime};
-use crate::fuzz::{Target, split_kind, with_kind};
-use crate::raft::types::{Entry, LoggedCommand, Membership, Vote, log_id};
-use crate::raft::{Member, wire};
+use crate::types::{Entry, LoggedCommand, Membership, Vote, log_id};
+use crate::{Member, wire};
+use quorate_base::fuzz::{Target, split_kind, with_kind};
+use quorate_core::{Command, LogTime};
 
-pub(crate) const TARGETS: &[Target] = &[
+pub const TARGETS: &[Target] = &[
     Target {
         name: "store-record",
         run: record,
@@ -63,7 +63,7 @@ pub(crate) fn log() -> Vec<Entry> {
             payload: EntryPayload::Blank,
         },
     ];
-    for (index, action) in (2..).zip(crate::fuzz::sample_actions()) {
+    for (index, action) in (2..).zip(quorate_service_file::samples::sample_actions()) {
         let command = Command {
             at: LogTime(index * 60_000),
             wall: index,

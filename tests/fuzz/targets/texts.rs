@@ -5,15 +5,16 @@ mod service_file_writer;
 
 use service_file_writer::write;
 
-use super::{Target, assert_round_trip};
-use crate::config::{self, service_file};
-use crate::core::validate::url;
-use crate::core::{
+use quorate_base::fuzz::{Target, assert_round_trip};
+use quorate_base::tls::{Identity, pki};
+use quorate_config as config;
+use quorate_core::validate::url;
+use quorate_core::{
     Check, ClusterId, DomainName, DriftPolicy, Failback, Fence, GateUnknown, HttpCheck, Policy,
     Probe, Quorum, Record, RecordType, RecordValue, Region, RegionName, Rule, Scalar, Service,
     Target as Address, Tls,
 };
-use crate::tls::{Identity, pki};
+use quorate_service_file as service_file;
 
 pub(super) const TARGETS: &[Target] = &[
     Target {
@@ -111,7 +112,7 @@ fn node(input: &[u8]) {
     let Some(text) = text(input) else { return };
     let environment = |name: &str| (name != "CREDENTIALS_DIRECTORY").then(|| CREDENTIAL.to_owned());
     let shown = match config::parse(text, &environment) {
-        Ok((config, _)) => match crate::providers::config::build(&config.providers, vec![]) {
+        Ok((config, _)) => match quorate_providers::config::build(&config.providers, vec![]) {
             Ok(dns) => format!("{config:?}{dns:?}"),
             Err(errors) => format!("{errors:?}"),
         },
@@ -213,7 +214,7 @@ fn spellings() -> Vec<Vec<u8>> {
 /// DER or PEM.
 fn certificate(input: &[u8]) {
     let _ = Identity::from_certificate(input);
-    crate::probe::fuzz::certificate(input);
+    quorate_probe::fuzz::certificate(input);
     if let Some(pem) = text(input) {
         let _ = Identity::from_pem(pem);
     }

@@ -76,7 +76,7 @@ trait Account: Cloud + Sized + 'static {
     }
 }
 
-fn build(config: &dyn Settings) -> Arc<dyn Provider> {
+fn build(config: &impl Settings) -> Arc<dyn Provider> {
     config.build(Budget::default()).unwrap()
 }
 

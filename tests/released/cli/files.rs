@@ -4,7 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
-use quorate::config::{self, Config, service_file};
+use quorate::config::{self, Config};
+use quorate::service_file;
 
 use super::read_fixture;
 use crate::cli::{World, run};

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Meter, description, ticks};
-use crate::aws::AwsError;
-use crate::aws::dynamodb::client::ITEM_TIMEOUT;
-use crate::aws::dynamodb::{Heartbeat, HeartbeatKey};
-use crate::core::{LogTime, Table};
+use crate::AwsError;
+use crate::dynamodb::client::ITEM_TIMEOUT;
+use crate::dynamodb::{Heartbeat, HeartbeatKey};
+use quorate_core::{LogTime, Table};
 
 /// How often a table that needs no heartbeats is asked whether that is still so.
 const CONSISTENCY_INTERVAL: Duration = Duration::from_mins(1);

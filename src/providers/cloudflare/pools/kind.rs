@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{CloudflarePools, CloudflarePoolsConfig};
-use crate::core::Record;
-use crate::providers::budget::{Api, Budget};
-use crate::providers::cloudflare::kind::{access, ids};
-use crate::providers::kind::{PolicyOptions, require_pools};
-use crate::providers::{Grant, Kind, Provider, Settings};
-use crate::secret::Environment;
-use crate::settings::Table;
+use crate::budget::{Api, Budget};
+use crate::cloudflare::kind::{access, ids};
+use crate::kind::{PolicyOptions, require_pools};
+use crate::{Grant, Kind, Provider, Settings};
+use quorate_base::secret::Environment;
+use quorate_base::settings::Table;
+use quorate_core::Record;
 
 pub const KIND: Kind = Kind {
     name: "cloudflare-pools",

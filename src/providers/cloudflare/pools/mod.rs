@@ -31,7 +31,7 @@
 mod balancer;
 #[cfg(feature = "testing")]
 #[path = "../../../../tests/fuzz/targets/cloudflare_pools.rs"]
-pub(crate) mod fuzz;
+pub mod fuzz;
 mod kind;
 mod permissions;
 
@@ -44,19 +44,19 @@ use reqwest::Method;
 use super::client::{CallError, Client};
 use super::zones::Zones;
 use super::{CloudflareConfig, LONGEST_REQUEST};
-use crate::core::{
-    DomainName, Member, Record, RecordType, RecordValue, RegionName, RrSet, excerpt,
-};
-use crate::providers::budget::{Budget, Price, Prices};
-use crate::providers::http::CallKind;
-use crate::providers::shared_calls::{Gathering, ZoneCalls};
-use crate::providers::{
+use crate::budget::{Budget, Price, Prices};
+use crate::http::CallKind;
+use crate::shared_calls::{Gathering, ZoneCalls};
+use crate::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result,
 };
 use balancer::{Balancer, Pool, Pools};
-pub(in crate::providers) use kind::KIND;
+pub(crate) use kind::KIND;
 pub use permissions::policy;
+use quorate_core::{
+    DomainName, Member, Record, RecordType, RecordValue, RegionName, RrSet, excerpt,
+};
 
 /// How to reach an account's load balancers.
 #[derive(Debug, Clone)]

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::super::permissions::{IMPOSSIBLE_ID, token_finding, token_policy};
 use super::{BalancerState, CallError, CallKind, CloudflarePools};
-use crate::core::{Record, RegionName, RrSet, excerpt};
-use crate::providers::{Finding, Grant, ProviderError, subject};
+use crate::{Finding, Grant, ProviderError, subject};
+use quorate_core::{Record, RegionName, RrSet, excerpt};
 
 /// The subject of the finding on the account's pools.
 const POOLS: &str = "pools";
@@ -14,7 +14,7 @@ const POOLS: &str = "pools";
 const STEERING: &str = "steering";
 
 impl CloudflarePools {
-    /// The findings of [`Provider::check_permissions`](crate::providers::Provider::check_permissions).
+    /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let mut findings = vec![token_finding(&self.client).await];
         let found = match self.find(record).await {
@@ -45,7 +45,7 @@ impl CloudflarePools {
         findings
     }
 
-    /// The findings of [`Provider::check_region_values`](crate::providers::Provider::check_region_values).
+    /// The findings of [`Provider::check_region_values`](crate::Provider::check_region_values).
     pub(super) async fn region_value_findings(
         &self,
         record: &Record,

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::farm_name::{FarmName, Ids, Weights};
-use crate::core::{DomainName, Member, Part, Record, RecordType, RecordValue, RrSet, excerpt};
-use crate::providers::{ProviderError, Reading, Result};
+use crate::{ProviderError, Reading, Result};
+use quorate_core::{DomainName, Member, Part, Record, RecordType, RecordValue, RrSet, excerpt};
 
 /// How the API addresses a farm. The record's zone is the load balancer. Its name, such as `http-12345`, is the farm's
 /// kind and id.
@@ -315,7 +315,7 @@ impl Farm {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::providers::FenceReading;
+    use crate::FenceReading;
 
     fn record(name: &str) -> Record {
         Record {

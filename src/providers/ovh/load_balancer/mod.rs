@@ -45,13 +45,13 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 
 use super::{Ovh, after_publication, client::CallError, interim_fence};
-use crate::core::{ClusterId, DomainName, Epoch, Fence, Record, RecordValue, Sabotage, excerpt};
-use crate::dns::backoff::Backoff;
-use crate::providers::http::CallKind;
-use crate::providers::{ConditionalWrite, FenceReading, ProviderError, Reading, Receipt, Result};
+use crate::http::CallKind;
+use crate::{ConditionalWrite, FenceReading, ProviderError, Reading, Receipt, Result};
 use farm::{Farm, FarmDetails, FarmPath, PendingChanges, Server, Task, TaskStatus};
 use farm_name::{FarmName, FenceNote, Ids, StartedSwitch, Weights};
 pub(super) use permissions::{calls, iam_actions};
+use quorate_base::dns::backoff::Backoff;
+use quorate_core::{ClusterId, DomainName, Epoch, Fence, Record, RecordValue, Sabotage, excerpt};
 
 /// The most servers that are read: more than any farm that fails over has.
 const SERVERS_LIMIT: usize = 100;

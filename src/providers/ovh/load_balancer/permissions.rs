@@ -6,8 +6,8 @@ use super::super::Ovh;
 use super::super::permissions::{Rule, quoted, unknown_to_us};
 use super::farm::FarmPath;
 use super::{describe_pending, is_ours};
-use crate::core::{Record, RegionName, RrSet};
-use crate::providers::{Finding, ProviderError, subject};
+use crate::{Finding, ProviderError, subject};
+use quorate_core::{Record, RegionName, RrSet};
 
 /// The subject of the finding on changes that others have staged.
 const STAGED: &str = "staged";
@@ -167,7 +167,7 @@ fn may_switch(rules: &[Rule], record: &Record) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::{RecordType, RuleOutcome};
+    use quorate_core::{RecordType, RuleOutcome};
 
     fn record() -> Record {
         Record {

@@ -1,7 +1,7 @@
 //! Tests without a real server.
 
 use super::*;
-use crate::core::RecordType;
+use quorate_core::RecordType;
 
 fn record(name: &str, rtype: RecordType) -> Record {
     Record {
@@ -61,7 +61,7 @@ fn a_permission_check_has_a_prerequisite_and_deletes_single_values_only() {
 
 #[test]
 fn clocks_may_differ_as_far_as_tsig_allows() {
-    use crate::core::RuleOutcome::{Fail, Pass};
+    use quorate_core::RuleOutcome::{Fail, Pass};
     for (seconds_ahead, outcome, hint) in [
         (0, Pass, false),
         (-12, Pass, false),
@@ -86,13 +86,15 @@ async fn a_server_that_ignores_prerequisites_fails_the_check() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    use crate::{core::RuleOutcome, providers::rfc2136::Rfc2136Config, secret::Secret};
+    use crate::rfc2136::Rfc2136Config;
+    use quorate_base::secret::Secret;
+    use quorate_core::RuleOutcome;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = Rfc2136Config {
         server: listener.local_addr().unwrap().into(),
         key_name: "quorate-key".parse().unwrap(),
-        algorithm: crate::dns::tsig::Algorithm::HmacSha256,
+        algorithm: quorate_base::dns::tsig::Algorithm::HmacSha256,
         secret: Secret::new("MDEyMzQ1Njc4OWFiY2RlZg=="),
         timeout: Rfc2136Config::TIMEOUT,
     };

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use openraft::entry::RaftEntry;
 use prost::Message;
 
-use crate::core::{
+use crate::store::format::{self, NO_HASH};
+use crate::types::{Entry, LoggedCommand, log_id};
+use crate::wire;
+use quorate_core::{
     Action, Check, Command, Endpoint, EndpointId, LogTime, Observation, Probe, Target, TcpCheck,
 };
-use crate::probe::ReportTracker;
-use crate::raft::store::format::{self, NO_HASH};
-use crate::raft::types::{Entry, LoggedCommand, log_id};
-use crate::raft::wire;
+use quorate_probe::ReportTracker;
 
 const ENDPOINTS: u32 = 1_000;
 /// The longest record, in bytes, for a report of one site.

@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::*;
-use crate::raft::state_machine::StateMachine;
+use crate::state_machine::StateMachine;
 
 /// A closed store with eight entries and a vote.
 async fn filled() -> TestStore {

@@ -3,13 +3,13 @@
 use openraft::storage::RaftLogStorage;
 
 use super::{damage::copy, *};
-use crate::core::Site;
-use crate::raft::Member;
-use crate::raft::state_machine::StateMachine;
-use crate::raft::types::Membership;
+use crate::Member;
+use crate::state_machine::StateMachine;
+use crate::types::Membership;
+use quorate_core::Site;
 
 fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/store-v1")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/store-v1")
 }
 
 /// One entry of each kind, and ten more commands.

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::{fixtures::earlier_store, *};
-use crate::raft::store::format::{Kind, write_frame_of_version};
-use crate::raft::{Backup, OpenedStore};
-use crate::upgrade::FORMAT;
+use crate::store::format::{Kind, write_frame_of_version};
+use crate::{Backup, OpenedStore};
+use quorate_stored::upgrade::FORMAT;
 
 fn stored_format(dir: &Path) -> u32 {
     format::frame_version(&fs::read(dir.join(IDENTITY)).unwrap())

@@ -4,10 +4,10 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::*;
-use crate::raft::state_machine::StateMachine;
+use crate::state_machine::StateMachine;
 
 /// The suite needs default members.
-impl Default for crate::raft::Member {
+impl Default for crate::Member {
     fn default() -> Self {
         Self {
             site: "suite".parse().unwrap(),

@@ -1,0 +1,22 @@
+//! What all other parts stand on. It knows the core's types, and nothing of providers, consensus or the API.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
+//! | [`text_file`], [`settings`] | files that people write: their encodings; the reader of TOML, which reports every mistake at once |
+//! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
+//! | [`dns`] | the DNS protocol: messages, TSIG signatures, questions to authoritative nameservers |
+//! | [`http`], [`signature`], [`process`] | calls to other people's servers and programs |
+
+pub mod dns;
+#[cfg(feature = "testing")]
+#[path = "../../tests/fuzz/targets/target.rs"]
+pub mod fuzz;
+pub mod http;
+pub mod process;
+pub mod runtime;
+pub mod secret;
+pub mod settings;
+pub mod signature;
+pub mod text_file;
+pub mod tls;

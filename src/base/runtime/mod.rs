@@ -1,0 +1,212 @@
+//! Wall time, connections and listeners: the system's, or those of a simulation.
+//!
+//! A release has the system's alone. With the feature `testing`, a node that runs inside turmoil uses turmoil's network and
+//! clock. A whole cluster then runs in one thread, and does the same again from the same seed.
+
+#[cfg(feature = "testing")]
+#[path = "../../../tests/simulation/runtime.rs"]
+pub mod simulated;
+pub mod telemetry;
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    time::Duration,
+};
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::statvfs::statvfs;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::transport::{Channel, Endpoint};
+
+/// The common trait of both kinds of connection.
+pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
+/// A connection of either kind.
+pub type Connection = Box<dyn Io>;
+
+/// The wall clock. It serves people, schedules and the windows of a policy. No verdict depends on it.
+#[derive(Debug, Clone, Default)]
+pub struct WallClock {
+    #[cfg(feature = "testing")]
+    simulated: simulated::ClockShift,
+}
+
+impl WallClock {
+    /// The time since 1970.
+    pub fn now(&self) -> Duration {
+        #[cfg(feature = "testing")]
+        if let Some(now) = self.simulated.now() {
+            return now;
+        }
+        unix_time()
+    }
+}
+
+/// The time since 1970 by the system's clock, also in a simulation.
+pub fn unix_time() -> Duration {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// Lets this process open as many files and sockets as the system allows, and returns the number.
+pub fn raise_descriptor_limit() -> u64 {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else {
+        return 1_024;
+    };
+    if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+        hard
+    } else {
+        soft
+    }
+}
+
+/// The free space on the disk of this directory, in bytes.
+pub fn free_bytes(dir: &Path) -> io::Result<u64> {
+    let disk = statvfs(dir)?;
+    Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
+}
+
+/// Connects to one address.
+pub async fn connect(address: SocketAddr) -> io::Result<Connection> {
+    #[cfg(feature = "testing")]
+    if turmoil::in_simulation() {
+        return Ok(Box::new(turmoil::net::TcpStream::connect(address).await?));
+    }
+    let stream = tokio::net::TcpStream::connect(address).await?;
+    // Messages are small and single: waiting to fill a segment would only delay them.
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
+}
+
+/// Asks the kernel from which address it would reach this one. Nothing is sent.
+pub fn source_address(to: SocketAddr) -> io::Result<IpAddr> {
+    #[cfg(feature = "testing")]
+    if turmoil::in_simulation() {
+        return Ok(to.ip());
+    }
+    let any = if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let socket = std::net::UdpSocket::bind(any)?;
+    socket.connect(to)?;
+    Ok(socket.local_addr()?.ip())
+}
+
+/// A gRPC channel that connects when it is first used.
+pub fn channel(endpoint: &Endpoint) -> Channel {
+    #[cfg(feature = "testing")]
+    if turmoil::in_simulation() {
+        return endpoint.connect_with_connector_lazy(tower::service_fn(simulated::dial));
+    }
+    endpoint.connect_lazy()
+}
+
+pub enum Listener {
+    System(tokio::net::TcpListener),
+    #[cfg(feature = "testing")]
+    Simulated(turmoil::net::TcpListener),
+}
+
+impl Listener {
+    pub async fn bind(address: SocketAddr) -> io::Result<Self> {
+        #[cfg(feature = "testing")]
+        if turmoil::in_simulation() {
+            return Ok(Self::Simulated(
+                turmoil::net::TcpListener::bind(address).await?,
+            ));
+        }
+        Ok(Self::System(tokio::net::TcpListener::bind(address).await?))
+    }
+
+    pub async fn accept(&self) -> io::Result<AcceptedConnection> {
+        match self {
+            Self::System(listener) => {
+                let (stream, from) = listener.accept().await?;
+                // Without this each answer, and so each commit, would wait some 40 ms for a delayed acknowledgement.
+                stream.set_nodelay(true)?;
+                Ok(AcceptedConnection {
+                    from,
+                    stream: Box::new(stream),
+                })
+            }
+            #[cfg(feature = "testing")]
+            Self::Simulated(listener) => {
+                let (stream, from) = listener.accept().await?;
+                Ok(AcceptedConnection {
+                    from,
+                    stream: Box::new(stream),
+                })
+            }
+        }
+    }
+}
+
+pub struct AcceptedConnection {
+    /// The client's address.
+    pub from: SocketAddr,
+    stream: Connection,
+}
+
+mod accepted {
+    use std::io::{self, IoSlice};
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+    use tonic::transport::server::{Connected, TcpConnectInfo};
+
+    use super::AcceptedConnection;
+
+    impl Connected for AcceptedConnection {
+        /// Tonic provides the caller's certificate only with this type.
+        type ConnectInfo = TcpConnectInfo;
+        fn connect_info(&self) -> TcpConnectInfo {
+            TcpConnectInfo {
+                local_addr: None,
+                remote_addr: Some(self.from),
+            }
+        }
+    }
+
+    impl AsyncRead for AcceptedConnection {
+        fn poll_read(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stream).poll_read(cx, buf)
+        }
+    }
+
+    impl AsyncWrite for AcceptedConnection {
+        fn poll_write(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &[u8],
+        ) -> Poll<io::Result<usize>> {
+            Pin::new(&mut self.stream).poll_write(cx, buf)
+        }
+
+        // Without these two, hyper would keep a copy of the largest answer for each connection.
+        fn poll_write_vectored(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            bufs: &[IoSlice<'_>],
+        ) -> Poll<io::Result<usize>> {
+            Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+        }
+
+        fn is_write_vectored(&self) -> bool {
+            self.stream.is_write_vectored()
+        }
+
+        fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stream).poll_flush(cx)
+        }
+
+        fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stream).poll_shutdown(cx)
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Logs one line for each event to stderr, as text or JSON. Panics are logged too.
+//!
+//! Types that hold a secret redact it. The environment variable `RUST_LOG` overrides the configured level, also for single modules
+//! (`quorate=debug,openraft=info`). There and in the log, a module is called `quorate::raft::store`, whichever crate has it.
+
+use std::{backtrace::Backtrace, borrow::Cow, io, panic, panic::PanicHookInfo};
+
+use tracing::{Level, Metadata, error, info};
+use tracing_subscriber::filter::{FilterFn, LevelFilter, ParseError, Targets, filter_fn};
+use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::{field::RecordFields, fmt, prelude::*};
+
+use quorate_core::{printable_json, printable_lines};
+
+/// The environment variable with filter directives.
+pub const ENVIRONMENT: &str = "RUST_LOG";
+
+/// `[log]` in a node's configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogSection {
+    /// The least severe level that is logged.
+    pub level: Level,
+    pub format: LogFormat,
+}
+
+impl Default for LogSection {
+    fn default() -> Self {
+        Self {
+            level: Level::INFO,
+            format: LogFormat::Text,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    Text,
+    /// One JSON object a line.
+    Json,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum TelemetryError {
+    #[error("{ENVIRONMENT}: {0}")]
+    Filter(#[from] ParseError),
+    #[error("logging is set up already")]
+    Twice,
+}
+
+/// Starts logging, and logs the version.
+pub fn init(log: &LogSection) -> Result<(), TelemetryError> {
+    let filter = filter(std::env::var(ENVIRONMENT).ok().as_deref(), log.level)?;
+    let lines = fmt::layer();
+    let lines = match log.format {
+        LogFormat::Json => lines
+            .json()
+            .flatten_event(true)
+            .with_writer(Stderr(LogFormat::Json))
+            .boxed(),
+        // Colours are for terminals. A journal or a file gets plain text.
+        LogFormat::Text => lines
+            .fmt_fields(PrintableFields)
+            .with_writer(Stderr(LogFormat::Text))
+            .with_ansi(io::IsTerminal::is_terminal(&io::stderr()))
+            .boxed(),
+    };
+    tracing_subscriber::registry()
+        .with(by_public_name(filter))
+        .with(lines)
+        .try_init()
+        .map_err(|_| TelemetryError::Twice)?;
+    panic::set_hook(Box::new(log_panic));
+    info!(version = env!("CARGO_PKG_VERSION"), "quorate is starting");
+    Ok(())
+}
+
+/// Writes message and fields of an event so that others' text in them cannot steer a terminal or forge an event.
+struct PrintableFields;
+
+impl<'w> FormatFields<'w> for PrintableFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'w>,
+        fields: R,
+    ) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        // Only an event begins in the first column.
+        writer.write_str(&printable_lines(&text).replace('\n', "\n    "))
+    }
+}
+
+/// The name of a module in `RUST_LOG` and in the log. Users rely on it, so it does not say how the code is split into crates.
+fn public_name(target: &str) -> Cow<'_, str> {
+    // The first two crates are collections of modules. Each other one is a module itself.
+    ["quorate_base::", "quorate_stored::", "quorate_"]
+        .iter()
+        .find_map(|prefix| target.strip_prefix(prefix))
+        .map_or(target.into(), |module| format!("quorate::{module}").into())
+}
+
+/// Applies directives to the names that users know.
+pub fn by_public_name(targets: Targets) -> FilterFn<impl Fn(&Metadata<'_>) -> bool> {
+    let levels = targets.iter().map(|(_, level)| level);
+    let most_verbose = levels.chain(targets.default_level()).max();
+    filter_fn(move |event| targets.would_enable(&public_name(event.target()), event.level()))
+        .with_max_level_hint(most_verbose.unwrap_or(LevelFilter::OFF))
+}
+
+struct Stderr(LogFormat);
+
+impl MakeWriter<'_> for Stderr {
+    type Writer = EventWriter;
+
+    fn make_writer(&self) -> EventWriter {
+        EventWriter {
+            format: self.0,
+            target: String::new(),
+        }
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> EventWriter {
+        EventWriter {
+            format: self.0,
+            target: event.target().to_owned(),
+        }
+    }
+}
+
+/// Gets one whole event with each write.
+struct EventWriter {
+    format: LogFormat,
+    target: String,
+}
+
+impl io::Write for EventWriter {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let line = String::from_utf8_lossy(event);
+        let name = public_name(&self.target);
+        let line = match self.format {
+            // The target comes before the message.
+            LogFormat::Text => line.replacen(&self.target, &name, 1),
+            // A message cannot look like the field, because its quotes are escaped.
+            LogFormat::Json => {
+                let field = |target: &str| format!(r#""target":"{target}""#);
+                printable_json(&line.replacen(&field(&self.target), &field(&name), 1))
+            }
+        };
+        io::stderr().write_all(line.as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+/// The configured level is for Quorate alone. Dependencies log warnings, and openraft errors: it warns of an absent peer at every
+/// heartbeat, and `raft/network.rs` logs that once. It also calls it an error when a node stops in order.
+fn filter(environment: Option<&str>, level: Level) -> Result<Targets, ParseError> {
+    match environment.filter(|directives| !directives.trim().is_empty()) {
+        Some(directives) => directives.parse(),
+        None => {
+            format!("warn,openraft=error,openraft::raft::stream_append=off,quorate={level}").parse()
+        }
+    }
+}
+
+fn log_panic(panic: &PanicHookInfo<'_>) {
+    let place = panic
+        .location()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let message = panic.payload_as_str().unwrap_or("no message");
+    error!(backtrace = %Backtrace::capture(), "panic at {place}: {message}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_module_has_its_released_name_in_every_crate() {
+        for (target, name) in [
+            ("quorate_raft", "quorate::raft"),
+            ("quorate_providers::ovh", "quorate::providers::ovh"),
+            ("quorate_base::runtime", "quorate::runtime"),
+            ("quorate_stored::recording", "quorate::recording"),
+            ("quorate::node::reporter", "quorate::node::reporter"),
+            ("openraft::core", "openraft::core"),
+        ] {
+            assert_eq!(public_name(target), name);
+        }
+    }
+
+    #[test]
+    fn the_environment_wins_and_is_checked() {
+        let directives =
+            |environment, level| filter(environment, level).map(|filter| filter.to_string());
+        assert_eq!(
+            directives(None, Level::INFO).unwrap(),
+            "openraft::raft::stream_append=off,openraft=error,quorate=info,warn"
+        );
+        assert_eq!(
+            directives(Some(" "), Level::DEBUG).unwrap(),
+            "openraft::raft::stream_append=off,openraft=error,quorate=debug,warn"
+        );
+        assert_eq!(
+            directives(Some("quorate=trace"), Level::INFO).unwrap(),
+            "quorate=trace"
+        );
+        assert!(directives(Some("quorate=loud"), Level::INFO).is_err());
+    }
+}

@@ -1,0 +1,463 @@
+//! `quoratectl`: the cluster from a shell. One file a command family; it speaks the public API (`quorate.v1`) only. `restore`
+//! opens the store of a node, which must not run, and `cluster` reaches the nodes' machines over ssh. `setup` is a
+//! command of `quorated`.
+//!
+//! Absent on purpose: colours, and questions that no option can answer. Tables are for people and are never cut. JSON is for programs: it
+//! shows the API's messages, and beside them the keys of earlier releases. The exit code is a [`failure::Exit`].
+
+mod backup;
+mod cluster;
+pub mod connect;
+pub mod context;
+pub mod documents;
+mod dynamodb;
+mod explain;
+pub mod failure;
+pub mod files;
+mod freeze;
+#[cfg(feature = "testing")]
+#[path = "../../tests/fuzz/targets/cli.rs"]
+pub mod fuzz;
+mod health_checks;
+mod history;
+pub mod lease;
+pub mod local_probes;
+mod lookup;
+mod member;
+mod notify;
+mod output;
+mod pki;
+mod provider;
+mod provider_test;
+pub mod reach;
+mod region;
+mod rollout;
+mod service;
+pub mod setup;
+mod switch;
+pub mod terminal;
+mod verdict;
+
+use std::{ffi::OsString, io::Write, path::PathBuf};
+
+use clap::{Args, CommandFactory, Parser, Subcommand};
+use futures::future::LocalBoxFuture;
+
+pub use failure::Exit;
+use failure::Failure;
+use output::{Output, Screen};
+
+use quorate_stored::upgrade::names::commands::{self, Translation};
+
+/// clap lists commands in one block. This list is grouped by task and also names the commands one level down.
+const HELP: &str = "\
+Asks and changes a Quorate cluster
+Usage: quoratectl [OPTIONS] COMMAND
+
+Everyday:
+  verdict      Which regions are up, and which one is active (list, get, watch)
+  explain      Why a service does or does not switch
+  switch       Switches to another region (list, show, start, abort, approve, retry, skip, drill)
+  rollout      Moves traffic to another region in steps (start, plan, status, pause, resume, abort)
+  region       Moves all services out of a region (list, drain, undrain)
+  freeze       Stops automatic switches
+  unfreeze     Lets automatic switches resume
+  lease        Runs a command only in the region that holds the lease (run)
+Set up:
+  cluster      Sets up the nodes over ssh (create, upgrade, replace)
+  service      Service files (init, check, apply, list, show, remove, health-checks, schema)
+  provider     DNS providers and what their credentials may do (list, check, test, policy)
+  dynamodb     Replicas of DynamoDB tables (replicas, replicate, lag)
+  member       The nodes of the cluster (init, list, add, promote, remove, replace, lead)
+  notify       The channels that tell people what happens (test)
+  pki          Certificates (init, issue, renew, revoke, reinstate, revocations)
+  backup       Saves the cluster's whole state to a file
+  restore      Makes a node the whole cluster, after the others were lost
+Look back:
+  history      Outages and past changes (incidents, audit, evidence, verify, export, replay)
+
+  completions  Prints a completion script for a shell
+  help         `help COMMAND` for its options, `help options` for connection, output and exit codes
+
+Examples:
+  quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait
+";
+
+/// The command line.
+#[derive(Debug, Parser)]
+#[command(name = "quoratectl", version, help_template = HELP, mut_args(|arg| arg.hide(true)))]
+pub struct Cli {
+    #[command(flatten)]
+    global: Global,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The options of every command. Only `quoratectl help options` shows them.
+#[derive(Debug, Args)]
+struct Global {
+    #[command(flatten)]
+    connection: connect::Options,
+    /// `table` for people, `json` for programs
+    #[arg(
+        long,
+        short,
+        global = true,
+        value_name = "FORMAT",
+        hide_possible_values = true,
+        default_value = "table"
+    )]
+    output: Output,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Which regions are up, and which one is active
+    #[command(subcommand)]
+    Verdict(verdict::Command),
+    /// Why a service does or does not switch: every rule with its result
+    Explain(explain::Arguments),
+    /// Switches to another region: past, open and new ones
+    #[command(subcommand)]
+    Switch(switch::Command),
+    /// Moves traffic to another region in steps, and takes it back if that region is worse
+    #[command(subcommand)]
+    Rollout(rollout::Command),
+    /// The regions of all services, and their drains
+    #[command(subcommand)]
+    Region(region::Command),
+    /// Stops automatic switches of one service or of all
+    Freeze(freeze::FreezeArguments),
+    /// Lets automatic switches resume
+    Unfreeze(freeze::UnfreezeArguments),
+    /// Runs a command only in the region that holds the lease
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quoratectl lease run app eu-west-3 -- ./worker"
+    )]
+    Lease(lease::Command),
+    /// Sets up, upgrades and replaces the nodes over ssh
+    #[command(subcommand)]
+    Cluster(cluster::Command),
+    /// Service files: write, check, apply, show and remove them
+    #[command(subcommand)]
+    Service(service::Command),
+    /// DNS providers, and what the nodes' credentials may do there
+    #[command(subcommand)]
+    Provider(provider::Command),
+    /// Replicas of `DynamoDB` tables, and how far they lag behind
+    #[command(subcommand)]
+    Dynamodb(dynamodb::Command),
+    /// The nodes of the cluster
+    #[command(subcommand)]
+    Member(member::Command),
+    /// The channels that tell people what happens
+    #[command(subcommand)]
+    Notify(notify::Command),
+    /// The certificate authority, and certificates for nodes and people
+    #[command(subcommand)]
+    Pki(pki::Command),
+    /// Saves the cluster's whole state to a file: services, switches, members and the audit log, but no secrets
+    Backup(backup::BackupArguments),
+    /// Makes this machine's node the whole cluster, after the others were lost. Shows first what would happen
+    Restore(backup::RestoreArguments),
+    /// What happened, and what another policy would have done
+    #[command(subcommand)]
+    History(history::Command),
+    /// Prints a completion script for a shell
+    #[command(after_help = "Examples:\n  quoratectl completions zsh > ~/.zfunc/_quoratectl")]
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Writes the manual pages and completion scripts for a package
+    #[command(
+        hide = true,
+        after_help = "Examples:\n  quoratectl documents ./documents"
+    )]
+    Documents {
+        /// Where to; it must exist
+        directory: PathBuf,
+    },
+    /// How every command reaches the cluster and answers
+    #[command(hide = true, override_usage = "quoratectl [OPTIONS] COMMAND", after_help = concat!(
+        "A context file has the keys nodes, ca, cert, key, timeout and consistency.\n",
+        "Options override the environment, the environment overrides the file.\n\n",
+        "Examples:\n",
+        "  quoratectl --node 192.0.2.1:7700 --ca ca.crt --cert ada.crt --key ada.key verdict list -o json\n\n",
+        "Exit codes:\n",
+        "  0   done\n",
+        "  1   unexpected failure\n",
+        "  2   wrong usage: options, context file, unreadable files\n",
+        "  3   refused, nothing was changed; after a drill or a provider check: something would stop a switch\n",
+        "  4   not found\n",
+        "  5   no node, leader or quorum is reachable: nothing was changed\n",
+        "  6   the outcome is unknown: read the state before you try again\n",
+        "  7   no permission, or a certificate was not accepted\n",
+        "  8   invalid input, or evidence that does not verify\n",
+        "  10  `verdict get --exit-code`: the active region is down\n",
+        "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
+        "  12  `rollout start --wait`: traffic returned to the old region\n",
+        "  13  `service apply --dry-run --exit-code`: something would change\n",
+        "  14  `region drain`: the drain is in force, but some traffic has not left\n",
+        "  15  `switch … --wait`: an approval, a rule or a failed step holds the switch",
+    ))]
+    Options(Global),
+}
+
+/// Runs one command line, program name first. Answers go to `out`, progress and errors to `err`.
+///
+/// The box keeps the commands' code in this crate: every crate that awaits an `async fn` compiles it again.
+pub fn run<'a>(
+    args: Vec<OsString>,
+    out: &'a mut (dyn Write + Send),
+    err: &'a mut (dyn Write + Send),
+) -> LocalBoxFuture<'a, Exit> {
+    Box::pin(parse_and_run(args, out, err))
+}
+
+async fn parse_and_run(
+    args: Vec<OsString>,
+    out: &mut (dyn Write + Send),
+    err: &mut (dyn Write + Send),
+) -> Exit {
+    let Translation {
+        words,
+        warnings,
+        outdated_keys,
+        accepts_unread_records,
+    } = commands::translate(args, &Cli::command());
+    let parsed = Cli::try_parse_from(words);
+    let format = parsed
+        .as_ref()
+        .map_or(Output::Table, |cli| cli.global.output);
+    let mut screen = Screen::new(format, outdated_keys, out, err);
+    for warning in warnings {
+        screen.warn(warning);
+    }
+    let mut cli = match parsed {
+        Ok(cli) => cli,
+        Err(usage) => {
+            // clap also returns help and version this way.
+            let (written, exit) = if usage.use_stderr() {
+                (write!(screen.err, "{}", usage.render()), Exit::Usage)
+            } else {
+                (write!(screen.out, "{}", usage.render()), Exit::Done)
+            };
+            return written.map_or_else(|error| Failure::from(error).exit, |()| exit);
+        }
+    };
+    if let Command::Service(service::Command::Apply(apply)) = &mut cli.command {
+        apply.accepts_unread_records = accepts_unread_records;
+    }
+
+    let ended = cli
+        .run(&mut screen)
+        .await
+        .and_then(|exit| screen.out.flush().map(|()| exit).map_err(Failure::from));
+    // An error that stderr does not accept has nowhere else to go.
+    let _ = screen.end(
+        ended
+            .as_ref()
+            .err()
+            .filter(|failure| failure.exit != Exit::Done),
+    );
+    ended.unwrap_or_else(|failure| failure.exit)
+}
+
+impl Cli {
+    async fn run(self, screen: &mut Screen<'_>) -> Result<Exit, Failure> {
+        let Self {
+            global: Global { connection, .. },
+            command,
+        } = self;
+        // A command opens its session itself, because some of them work without a cluster.
+        match command {
+            Command::Verdict(command) => {
+                verdict::run(command, &connection.session()?, screen).await
+            }
+            Command::Explain(arguments) => {
+                explain::run(arguments, &connection.session()?, screen).await
+            }
+            Command::Switch(command) => switch::run(command, &connection.session()?, screen).await,
+            Command::Rollout(command) => {
+                rollout::run(command, &connection.session()?, screen).await
+            }
+            Command::Region(command) => region::run(command, &connection.session()?, screen).await,
+            Command::Freeze(arguments) => {
+                freeze::freeze(arguments, &connection.session()?, screen).await
+            }
+            Command::Unfreeze(arguments) => {
+                freeze::unfreeze(arguments, &connection.session()?, screen).await
+            }
+            Command::Lease(command) => Box::pin(lease::run(command, connection)).await,
+            Command::Cluster(command) => Box::pin(cluster::run(command, connection, screen)).await,
+            Command::Service(command) => service::run(command, connection, screen).await,
+            Command::Provider(command) => provider::run(command, connection, screen).await,
+            Command::Dynamodb(command) => dynamodb::run(command, connection, screen).await,
+            Command::Member(command) => member::run(command, &connection.session()?, screen).await,
+            Command::Notify(command) => notify::run(command, &connection.session()?, screen).await,
+            Command::Pki(command) => pki::run(command, connection, screen).await,
+            Command::Backup(arguments) if arguments.check => backup::check_file(&arguments, screen),
+            Command::Backup(arguments) => {
+                backup::backup(arguments, &connection.session()?, screen).await
+            }
+            Command::Restore(arguments) => backup::restore(arguments, screen).await,
+            Command::History(command) => history::run(command, connection, screen).await,
+            Command::Completions { shell } => {
+                // clap panics when a script cannot be written, so it writes to memory.
+                let mut script = vec![];
+                clap_complete::generate(shell, &mut Self::command(), "quoratectl", &mut script);
+                Ok(screen.out.write_all(&script).map(|()| Exit::Done)?)
+            }
+            Command::Documents { directory } => {
+                documents::write(Self::command(), &directory)
+                    .map_err(|error| files::cannot("write", &directory, error))?;
+                Ok(Exit::Done)
+            }
+            Command::Options(_) => {
+                let mut cli = Self::command();
+                cli.build();
+                let help = cli
+                    .find_subcommand_mut("options")
+                    .map(clap::Command::render_help);
+                Ok(write!(screen.out, "{}", help.unwrap_or_default()).map(|()| Exit::Done)?)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum as _;
+
+    use super::*;
+
+    /// Splits as a shell does, as far as the examples need it: blanks and single quotes; a redirection ends it.
+    fn split_words(line: &str) -> Vec<String> {
+        let mut words = vec![String::new()];
+        let mut quoted = false;
+        for c in line.chars() {
+            match c {
+                '\'' => quoted = !quoted,
+                '>' | '|' if !quoted => break,
+                ' ' if !quoted => words.push(String::new()),
+                c => words.last_mut().unwrap().push(c),
+            }
+        }
+        words.retain(|word| !word.is_empty());
+        words
+    }
+
+    /// Checks what `--help` prints for a command and for those below it; returns how many there are.
+    fn check_help(command: &clap::Command, path: &str) -> usize {
+        let help = Cli::try_parse_from(path.split(' ').chain(["--help"]))
+            .unwrap_err()
+            .to_string();
+        let limit = if path == "quoratectl options" { 40 } else { 30 };
+        assert!(
+            help.lines().count() <= limit,
+            "the help of `{path}` has {} lines:\n{help}",
+            help.lines().count()
+        );
+        assert!(
+            path == "quoratectl options" || !help.contains("--consistency"),
+            "`{path}` repeats the connection options"
+        );
+        // clap wraps longer lines, and a wrapped example cannot be pasted.
+        let after_help = command
+            .get_after_help()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        let after_help = after_help.lines().filter(|line| line.starts_with("  "));
+        let long = help
+            .lines()
+            .chain(after_help)
+            .find(|line| line.chars().count() > 100);
+        assert_eq!(long, None, "a long line in the help of `{path}`");
+        // A backslash continues an example in the next line.
+        let joined = help.replace("\\\n", "");
+        let examples: Vec<_> = joined
+            .lines()
+            .filter(|line| line.starts_with("  quoratectl "))
+            .collect();
+        assert!(
+            help.contains("Examples:\n") && !examples.is_empty(),
+            "`{path}` has no example"
+        );
+        for example in examples {
+            if let Err(error) = Cli::try_parse_from(split_words(example)) {
+                panic!("the example `{example}` of `{path}` does not parse: {error}");
+            }
+            let name = path
+                .trim_start_matches("quoratectl")
+                .trim_start_matches(" options");
+            assert!(
+                example.contains(name),
+                "the example `{example}` is not one of `{path}`"
+            );
+        }
+        1 + command
+            .get_subcommands()
+            .map(|below| check_help(below, &format!("{path} {}", below.get_name())))
+            .sum::<usize>()
+    }
+
+    #[test]
+    fn every_help_fits_on_a_screen_and_its_examples_parse() {
+        let count = check_help(&Cli::command(), "quoratectl");
+        assert!(count > 40, "only {count} commands were checked");
+    }
+
+    #[test]
+    fn the_top_help_lists_every_command() {
+        let cli = Cli::command();
+        let listed = |name: &str| {
+            HELP.lines()
+                .find(|line| line.starts_with(&format!("  {name} ")))
+        };
+        for command in cli
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+        {
+            let line = listed(command.get_name())
+                .unwrap_or_else(|| panic!("`{}` is not listed", command.get_name()));
+            let names: Vec<_> = command
+                .get_subcommands()
+                .map(clap::Command::get_name)
+                .collect();
+            let expected = if names.is_empty() {
+                String::new()
+            } else {
+                format!("({})", names.join(", "))
+            };
+            assert!(
+                line.ends_with(&expected),
+                "`{line}` does not list {expected}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_exit_code_is_documented() {
+        let mut cli = Cli::command();
+        let help = cli
+            .find_subcommand_mut("options")
+            .unwrap()
+            .render_help()
+            .to_string();
+        for exit in Exit::value_variants() {
+            let code = format!("  {:<3} ", *exit as u8);
+            assert!(
+                help.lines().any(|line| line.starts_with(&code)),
+                "exit code {} is not documented",
+                *exit as u8
+            );
+        }
+    }
+}

@@ -1,0 +1,475 @@
+//! A node's own configuration: TOML to a validated [`Config`].
+//!
+//! All errors are reported at once, each with its line, and unknown keys are refused. Credentials are loaded here too, so a
+//! node either starts with everything that it needs or not at all. Services and members are not configured here: they are in
+//! the cluster's log.
+
+mod dynamodb;
+mod http_access;
+mod notify;
+mod outdated;
+mod provider;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub use dynamodb::DynamodbSection;
+pub use http_access::{HttpAccess, HttpTls};
+
+use quorate_actions::Definitions;
+use quorate_base::runtime::telemetry::{LogFormat, LogSection};
+use quorate_base::secret::Environment;
+use quorate_base::settings::diagnostic::{Diagnostic, Problems};
+use quorate_base::settings::{Document, MAX_BYTES, Table, Value, absolute};
+use quorate_base::text_file;
+use quorate_core::validate::{self, ProbeDraft, Problem, Warning, url};
+use quorate_core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
+use quorate_notify::Channel;
+use quorate_probe::access::{self, ProbeAccess};
+use quorate_probe::networks::{self, Networks};
+use quorate_providers::config::ProviderConfig;
+use quorate_stored::recording::Retention;
+
+/// The configuration of one node.
+#[derive(Debug)]
+pub struct Config {
+    pub node: NodeSection,
+    pub tls: TlsSection,
+    pub timing: Timing,
+    /// `[[control]]`: independent endpoints. A node that cannot reach them declares itself blind.
+    pub controls: Vec<Probe>,
+    /// `[probes]`: where probes may connect to, the controls included.
+    pub probes: Networks,
+    /// The tables within `[probes]`.
+    pub probe_access: ProbeAccess,
+    /// `[provider.NAME]`
+    pub providers: BTreeMap<ProviderName, ProviderConfig>,
+    pub log: LogSection,
+    pub dynamodb: DynamodbSection,
+    /// `[history]`; `None` when it is off.
+    pub history: Option<Retention>,
+    /// The keys of `[node]` that protect the HTTP port.
+    pub http_access: HttpAccess,
+    /// `[notify.NAME]`: how people get notices.
+    pub channels: Vec<Channel>,
+    /// `[action.NAME]`: what steps, gates and guards can name.
+    pub actions: Definitions,
+}
+
+/// Who and where this node is.
+#[derive(Debug)]
+pub struct NodeSection {
+    /// The cluster's identity, the same on all its nodes; written into every fence.
+    pub cluster: ClusterId,
+    /// This node's number; never used again.
+    pub id: NodeId,
+    /// Where it runs; votes are counted by site.
+    pub site: Site,
+    /// The directory of its store, absolute.
+    pub data: PathBuf,
+    /// Where peers and clients are served (gRPC, mTLS).
+    pub listen: SocketAddr,
+    /// How peers and clients reach it.
+    pub advertise: Target,
+    /// Where metrics and health are served (HTTP); `None` when off.
+    pub http: Option<SocketAddr>,
+    /// Whether that port speaks HTTPS.
+    pub has_https: bool,
+    /// Where the health checks of DNS providers ask about services without records (HTTP); `None` when off.
+    pub public_http: Option<SocketAddr>,
+    /// Whether `/metrics` has the durations of the probes.
+    pub has_probe_metrics: bool,
+}
+
+/// The files of mutual TLS (PEM), absolute paths.
+#[derive(Debug, Clone)]
+pub struct TlsSection {
+    /// The CA that issues all certificates.
+    pub ca: PathBuf,
+    /// This node's certificate.
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+/// `[timing]`, which must be the same on all nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timing {
+    /// The longest usual round trip between two sites. Heartbeats and elections follow from it.
+    pub round_trip: Duration,
+    /// The interval between reports of this node while nothing changes.
+    pub report: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self {
+            round_trip: Duration::from_millis(100),
+            report: Duration::from_secs(1),
+        }
+    }
+}
+
+/// Why a configuration could not be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    #[error("cannot read {}: {error}{}", path.display(), if error.kind() == io::ErrorKind::NotFound { "; `quorated setup` creates it" } else { "" })]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error(transparent)]
+    Wrong(#[from] Problems),
+}
+
+/// Loads a configuration file with its credentials. Also returns warnings.
+pub fn load(path: &Path) -> Result<(Config, Vec<Diagnostic>), ConfigError> {
+    let text = read_text(path)?;
+    parse(&text, &|name| std::env::var(name).ok())
+        .map_err(|problems| problems.in_file(path.display().to_string()).into())
+}
+
+/// Loads `[node]` and `[tls]` alone, for commands that need no credentials.
+pub fn load_node(path: &Path) -> Result<(NodeSection, TlsSection), ConfigError> {
+    parse_node(&read_text(path)?)
+        .map_err(|problems| problems.in_file(path.display().to_string()).into())
+}
+
+/// As [`load_node`], from a text.
+pub fn parse_node(text: &str) -> Result<(NodeSection, TlsSection), Problems> {
+    let document = Document::parse(text, Some("provider"))?;
+    let read_node = |table: &Table<'_, '_>| {
+        http_access::skip(table);
+        node(table)
+    };
+    let node = document.read(|file| {
+        file.ignore_rest();
+        let node = file
+            .need("node")
+            .and_then(|value| value.table(read_node))
+            .flatten();
+        node.zip(
+            file.need("tls")
+                .and_then(|value| value.table(tls))
+                .flatten(),
+        )
+    });
+    document.finish(node)
+}
+
+fn read_text(path: &Path) -> Result<String, ConfigError> {
+    text_file::read(path, MAX_BYTES as u64).map_err(|error| ConfigError::Unreadable {
+        path: path.to_owned(),
+        error,
+    })
+}
+
+/// Reads a configuration with its credentials. Also returns warnings.
+pub fn parse(
+    text: &str,
+    environment: Environment<'_>,
+) -> Result<(Config, Vec<Diagnostic>), Problems> {
+    let document = Document::parse(text, Some("provider"))?;
+    let (build, controls) = document.read(|file| {
+        let read_node =
+            |table: &Table<'_, '_>| (node(table), http_access::read(table, environment));
+        let (node, http_access) = file
+            .need("node")
+            .and_then(|value| value.table(read_node))
+            .unwrap_or_default();
+        let tls = file
+            .need("tls")
+            .and_then(|value| value.table(tls))
+            .flatten();
+        let timing = file.table("timing", timing).unwrap_or_default();
+        let providers = file
+            .table("provider", |table| provider::all(table, environment))
+            .unwrap_or_default();
+        let channels = file
+            .table("notify", |table| notify::all(table, environment))
+            .unwrap_or_default();
+        let actions = file
+            .table("action", |table| Definitions::read(table, environment))
+            .unwrap_or_default();
+        let log = file.table("log", log).unwrap_or_default();
+        let read_probes =
+            |table: &Table<'_, '_>| (networks::read(table), access::read(table, environment));
+        let (probes, probe_access) = file
+            .table("probes", read_probes)
+            .unwrap_or_else(|| (Some(Networks::default()), ProbeAccess::default()));
+        let dynamodb = file.table("dynamodb", |table| dynamodb::read(table, environment));
+        let dynamodb = dynamodb.unwrap_or_else(|| Some(DynamodbSection::default()));
+        let history = file
+            .table("history", history)
+            .unwrap_or_else(|| Some(Retention::default()));
+        let build = move |controls| {
+            let (node, tls, probes, dynamodb) = (node?, tls?, probes?, dynamodb?);
+            Some(Config {
+                node,
+                tls,
+                timing,
+                controls,
+                probes,
+                probe_access,
+                providers,
+                log,
+                dynamodb,
+                history,
+                http_access,
+                channels,
+                actions,
+            })
+        };
+        (build, file.tables("control", quorate_service_file::probe))
+    });
+    let mut warnings = document.outdated_keys();
+    let controls = self::controls(&document, &controls, &mut warnings);
+    let config = controls.and_then(build);
+    if let Some(config) = &config {
+        document.validated(check_controls(config));
+        let closed_page = config.http_access.closed_page(config.node.http);
+        warnings.extend(closed_page.map(|warning| document.place(warning)));
+    }
+    document.finish(config.map(|config| (config, warnings)))
+}
+
+/// Validates the controls. The whole file must have been read, so that unreadable keys are known.
+fn controls(
+    document: &Document<'_>,
+    drafts: &[ProbeDraft],
+    warnings: &mut Vec<Diagnostic>,
+) -> Option<Vec<Probe>> {
+    let list = validate::Path::default().key("control");
+    if drafts.is_empty() {
+        let message =
+            "without [[control]] a node tells its own isolation from an outage by its peers alone"
+                .to_owned();
+        warnings.push(document.place(Warning {
+            path: list.clone(),
+            message,
+        }));
+    }
+    let mut probes = Vec::new();
+    for (i, draft) in drafts.iter().enumerate() {
+        let validated = document.validated(draft.validate(&list.index(i)));
+        probes.push(validated.map(|(probe, found)| {
+            warnings.extend(found.into_iter().map(|warning| document.place(warning)));
+            probe
+        }));
+    }
+    probes.into_iter().collect()
+}
+
+/// A control that probes may not reach, or whose secret is missing, would make this node blind.
+fn check_controls(config: &Config) -> Result<(), Vec<Problem>> {
+    let mut problems = Vec::new();
+    for (i, control) in config.controls.iter().enumerate() {
+        let address = control
+            .check
+            .target()
+            .and_then(|target| target.host.parse().ok());
+        let refusal = address.and_then(|address| config.probes.check(address).err());
+        if let Some(message) = refusal.or_else(|| config.probe_access.find(&control.check).err()) {
+            let path = validate::Path::default().key("control").index(i);
+            problems.push(Problem {
+                path,
+                message,
+                hint: None,
+                because: Vec::new(),
+            });
+        }
+    }
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems)
+    }
+}
+
+fn node(table: &Table<'_, '_>) -> Option<NodeSection> {
+    let cluster = table.need("cluster").and_then(|value| value.parse());
+    let id = table.need("id").and_then(|value| node_id(&value));
+    let site = table.need("site").and_then(|value| value.parse());
+    let data = table.need("data").and_then(|value| absolute(&value));
+    let listen = table.need("listen").and_then(|value| socket(&value));
+    let written = table.get("advertise");
+    let advertise = written
+        .as_ref()
+        .map(|value| value.read(|text| url::target(text, None)));
+    let advertise = match (advertise, listen) {
+        (Some(written), _) => written,
+        (None, Some(listen)) if listen.ip().is_unspecified() => {
+            table.need_one_of(
+                &["advertise"],
+                format!(
+                    "`advertise` is missing: nobody can connect to {}",
+                    listen.ip()
+                ),
+                Some("add advertise = \"host:port\", as peers and clients reach this node"),
+            );
+            None
+        }
+        (None, listen) => listen.map(|listen| Target {
+            host: listen.ip().to_string(),
+            port: listen.port(),
+        }),
+    };
+    let optional_port = |key, default| match table.get(key) {
+        None => Some(default),
+        Some(value) if value.raw().as_str() == Some("off") => Some(None),
+        Some(value) => socket(&value).map(Some),
+    };
+    let http = optional_port("http", Some(SocketAddr::from(([127, 0, 0, 1], 7701))));
+    let public_http = optional_port("public_http", None);
+    let ports = [
+        ("listen", listen),
+        ("http", http.flatten()),
+        ("public_http", public_http.flatten()),
+    ];
+    refuse_shared_ports(table, &ports);
+    let has_probe_metrics = table.boolean("probe_metrics").unwrap_or(true);
+    Some(NodeSection {
+        cluster: cluster?,
+        id: id?,
+        site: site?,
+        data: data?,
+        listen: listen?,
+        advertise: advertise?,
+        http: http?,
+        has_https: http_access::has_certificate(table),
+        public_http: public_http?,
+        has_probe_metrics,
+    })
+}
+
+fn refuse_shared_ports(table: &Table<'_, '_>, ports: &[(&str, Option<SocketAddr>)]) {
+    for (i, (key, address)) in ports.iter().enumerate() {
+        for (other_key, other) in &ports[i + 1..] {
+            if let (Some(a), Some(b)) = (address, other)
+                && a.port() == b.port()
+                && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
+            {
+                let message = format!("{key} ({a}) and {other_key} ({b}) cannot share a port");
+                table.refuse(message, None);
+            }
+        }
+    }
+}
+
+fn node_id(value: &Value<'_, '_>) -> Option<NodeId> {
+    let id = value.integer()?;
+    let id = u64::try_from(id).ok().filter(|id| *id > 0);
+    if id.is_none() {
+        value.refuse("a node's id is 1 or more", None);
+    }
+    id
+}
+
+fn socket(value: &Value<'_, '_>) -> Option<SocketAddr> {
+    let address = value
+        .text()?
+        .trim()
+        .parse::<SocketAddr>()
+        .ok()
+        .filter(|address| address.port() > 0);
+    if address.is_none() {
+        value.refuse(
+            "this is not an address and a port",
+            Some("write \"0.0.0.0:7700\" or \"[::]:7700\""),
+        );
+    }
+    address
+}
+
+fn tls(table: &Table<'_, '_>) -> Option<TlsSection> {
+    let file = |key| table.need(key).and_then(|value| absolute(&value));
+    let (ca, certificate, key) = (file("ca"), file("certificate"), file("key"));
+    Some(TlsSection {
+        ca: ca?,
+        certificate: certificate?,
+        key: key?,
+    })
+}
+
+fn timing(table: &Table<'_, '_>) -> Timing {
+    const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(5);
+    let default = Timing::default();
+    let within = |key, low, high| {
+        table
+            .get(key)
+            .and_then(|value| value.duration_within(low, high))
+    };
+    let round_trip = within("round_trip", Duration::from_millis(10), LONGEST_ROUND_TRIP);
+    let choose = |asked_for: Duration| {
+        round_trip.unwrap_or(asked_for.clamp(default.round_trip, LONGEST_ROUND_TRIP))
+    };
+    Timing {
+        round_trip: outdated::round_trip(table, choose),
+        report: within(
+            "report",
+            Duration::from_millis(100),
+            Duration::from_secs(10),
+        )
+        .unwrap_or(default.report),
+    }
+}
+
+fn log(table: &Table<'_, '_>) -> LogSection {
+    let level = |value: &Value<'_, '_>| {
+        value.read(|text| match text.to_ascii_lowercase().as_str() {
+            "error" => Ok(tracing::Level::ERROR),
+            "warn" => Ok(tracing::Level::WARN),
+            "info" => Ok(tracing::Level::INFO),
+            "debug" => Ok(tracing::Level::DEBUG),
+            "trace" => Ok(tracing::Level::TRACE),
+            _ => Err("the levels are error, warn, info, debug and trace".to_owned()),
+        })
+    };
+    let format = |value: &Value<'_, '_>| {
+        value.read(|text| match text.to_ascii_lowercase().as_str() {
+            "text" => Ok(LogFormat::Text),
+            "json" => Ok(LogFormat::Json),
+            _ => Err("the formats are text and json".to_owned()),
+        })
+    };
+    LogSection {
+        level: table
+            .get("level")
+            .as_ref()
+            .and_then(level)
+            .unwrap_or(tracing::Level::INFO),
+        format: table
+            .get("format")
+            .as_ref()
+            .and_then(format)
+            .unwrap_or(LogFormat::Text),
+    }
+}
+
+/// `None` when the history is off.
+fn history(table: &Table<'_, '_>) -> Option<Retention> {
+    let default = Retention::default();
+    let enabled = table.boolean("enabled").unwrap_or(true);
+    let keep = table.get("keep");
+    let (shortest, longest) = (Duration::from_hours(1), Duration::from_hours(400 * 24));
+    let keep = keep.map_or(Some(default.keep), |value| {
+        value.duration_within(shortest, longest)
+    });
+    let bytes = table.get("size_mib").map_or(Some(default.bytes), |value| {
+        let mib = value
+            .integer()
+            .and_then(|mib| u64::try_from(mib).ok())
+            .filter(|mib| (8..=65_536).contains(mib));
+        if mib.is_none() {
+            value.refuse(
+                "the history takes from 8 to 65536 MiB",
+                Some("write enabled = false to have none"),
+            );
+        }
+        mib.map(|mib| mib << 20)
+    });
+    Some(Retention {
+        keep: keep?,
+        bytes: bytes?,
+    })
+    .filter(|_| enabled)
+}

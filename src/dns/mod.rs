@@ -1,9 +1,0 @@
-//! The DNS protocol: messages, signatures, and asking every authoritative nameserver.
-
-pub mod backoff;
-pub mod nameservers;
-mod stagger;
-pub mod text;
-pub mod tsig;
-pub(crate) mod wildcard;
-pub mod wire;

@@ -1,0 +1,354 @@
+//! What only the leader does: propose due decisions, and deliver them to the records.
+//!
+//! ```text
+//! dispatch:  due ─▶ propose the intent ─▶ (committed; `apply` checks again)
+//!                                              │
+//! delivery, a loop for each record:            └▶ ReadIndex ─▶ read ─▶ conditional write ─▶ read back ─▶ ask every nameserver
+//!                                                 └────────── under a lease that is renewed ─────────┘
+//! ```
+//! A node's belief that it leads decides nothing. Proposals carry the term, and the log refuses those of another term. A write
+//! names a committed intent, begins only after a quorum confirmed the leader, and goes on only while a quorum confirms it
+//! (invariant 2). A node that loses leadership drops its work. Its successor finds the intent in the state and continues under
+//! the same epoch (invariant 10).
+
+pub mod adopt;
+mod delivery;
+mod dispatch;
+mod gates;
+mod guards;
+mod lease;
+mod measure;
+mod nameservers;
+mod pace;
+pub mod plan;
+mod provider_test;
+mod publication;
+pub mod reconcile;
+mod reminders;
+mod steps;
+mod telemetry;
+mod tenure;
+mod term_clocks;
+#[cfg(test)]
+mod tests;
+mod turns;
+mod verdict_log;
+mod write;
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+pub use guards::Guards;
+pub use pace::rest_after_reading;
+pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
+pub use reminders::Reminders;
+pub use steps::Actions;
+pub use tenure::Tenure;
+pub use term_clocks::TermClocks;
+pub use verdict_log::{VerdictChange, VerdictLog};
+
+use quorate_aws::dynamodb::Tables;
+use quorate_base::runtime::WallClock;
+use quorate_core::{
+    Action, ClusterId, Command, NameserverLine, NodeId, Position, Record, Report, Response, RrSet,
+    Sabotage, ServiceName, ServiceState, State, millis,
+};
+use quorate_providers::Providers;
+
+/// How many reports may wait for the next log entry.
+const PENDING_REPORTS_LIMIT: usize = 64;
+/// How long the reports in one log entry may be together, in bytes. A longer one has an entry of its own.
+const REPORTS_LIMIT: usize = 512 * 1024;
+/// The pause after no quorum confirmed the leader.
+const UNCONFIRMED_PAUSE: Duration = Duration::from_millis(200);
+
+/// This node no longer leads, or no quorum confirms it. Its successor continues the work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("this node does not lead, or no quorum confirms it")]
+pub struct LeadershipLost;
+
+/// A leadership that a quorum confirmed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lease {
+    /// The confirmed term.
+    pub term: u64,
+    /// No other leader can have been elected before this instant.
+    pub until: Instant,
+}
+
+/// What a leader needs from consensus.
+pub trait Log: Send + Sync + 'static {
+    /// Reads the applied state.
+    fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R;
+
+    /// Changes whenever an entry was applied.
+    fn applied(&self) -> watch::Receiver<Position>;
+
+    /// Commits and applies a command as the leader of exactly `term`.
+    fn propose(
+        &self,
+        term: u64,
+        command: Command,
+    ) -> impl Future<Output = Result<(Position, Response), LeadershipLost>> + Send;
+
+    /// Has a quorum confirm the leader (ReadIndex), then waits until everything committed by then is applied.
+    fn confirm(&self) -> impl Future<Output = Result<Lease, LeadershipLost>> + Send;
+}
+
+/// Asks the authoritative nameservers.
+#[async_trait]
+pub trait Nameservers: Send + Sync {
+    /// Asks every nameserver of the record's zone once whether it answers `wanted`. Empty if DNS cannot show such values.
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine>;
+
+    /// What a wildcard answers for the record's name, in words, if these are other values than `wanted`.
+    async fn wildcard_answer(&self, _: &Record, _wanted: &RrSet) -> Option<String> {
+        None
+    }
+
+    /// Whether they show that the record's name exists, with records of any type.
+    async fn knows_name(&self, _: &Record) -> bool {
+        false
+    }
+}
+
+/// What a leader works with.
+#[derive(Clone)]
+pub struct LeaderContext {
+    /// Written into every fence.
+    pub cluster: ClusterId,
+    /// Where records are written.
+    pub providers: Providers,
+    /// How the leader checks that the world sees a switch.
+    pub nameservers: Arc<dyn Nameservers>,
+    /// Stamps commands with the time of day.
+    pub wall: WallClock,
+    /// What rollouts check besides the verdicts.
+    pub guards: Arc<dyn Guards>,
+    /// What gates and steps call.
+    pub actions: Arc<dyn Actions>,
+    /// Where replication is measured.
+    pub tables: Arc<dyn Tables>,
+    /// The interval between two heartbeats in a table.
+    pub heartbeat: Duration,
+    /// When the heartbeats of earlier leaders were written.
+    pub term_clocks: TermClocks,
+}
+
+/// The leader's answer to a report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReportReply {
+    /// The reporter must send a full report with a number above this one.
+    pub needs_full: Option<u64>,
+}
+
+/// The leader's work during one term.
+pub struct Leader<L> {
+    log: Arc<L>,
+    context: LeaderContext,
+    tenure: Arc<Tenure>,
+    reports: mpsc::Sender<PendingReport>,
+    lease: lease::SharedLease,
+    cues: pace::Cues,
+}
+
+/// A report that waits for the next log entry.
+struct PendingReport {
+    report: Report,
+    received: Instant,
+    reply: oneshot::Sender<ReportReply>,
+}
+
+impl PendingReport {
+    /// Notes how long the report waited: a leader that was cut off must not log old observations as fresh ones.
+    fn stamp(self) -> (Report, oneshot::Sender<ReportReply>) {
+        let waited = millis(self.received.elapsed());
+        (
+            Report {
+                waited,
+                ..self.report
+            },
+            self.reply,
+        )
+    }
+}
+
+impl<L: Log> Leader<L> {
+    /// Leads until leadership is lost or `cancel` is triggered, and is published in `local_leader` meanwhile.
+    ///
+    /// `tenure` is kept by the caller from one run to the next.
+    pub async fn run(
+        log: Arc<L>,
+        context: LeaderContext,
+        term: u64,
+        tenure: &mut Option<Arc<Tenure>>,
+        local_leader: watch::Sender<Option<Arc<Self>>>,
+        cancel: CancellationToken,
+    ) {
+        // After a confirmation, everything that earlier terms committed is applied, and so the log time is theirs.
+        let confirm = async {
+            Sabotage::NoReadIndex.active() || plan::may_act(term, log.confirm().await.ok())
+        };
+        let mut applied = log.applied();
+        let is_new_term = applied.borrow().term < term;
+        let confirmed = tokio::select! {
+            confirmed = confirm => confirmed,
+            // The term's first commit shows the same, and often one round trip sooner.
+            first = applied.wait_for(|at| at.term >= term), if is_new_term => first.is_ok_and(|at| at.term == term),
+            () = cancel.cancelled() => return,
+        };
+        // A provisional state belongs to an earlier release, and only that release may act on it.
+        if !confirmed || log.with_state(State::is_provisional) {
+            return;
+        }
+        tenure.take_if(|earlier| earlier.term != term);
+        let tenure = tenure
+            .get_or_insert_with(|| log.with_state(|state| Tenure::begin(term, state)))
+            .clone();
+        let (reports, inbox) = mpsc::channel(PENDING_REPORTS_LIMIT);
+        let leader = Arc::new(Self {
+            log,
+            context,
+            tenure,
+            reports,
+            lease: lease::SharedLease::expired(),
+            cues: pace::Cues::default(),
+        });
+        local_leader.send_replace(Some(leader.clone()));
+        metrics::counter!("quorate_leaderships_total").increment(1);
+        info!(term, "became leader");
+        tokio::select! {
+            () = leader.clone().log_reports(inbox) => {}
+            () = leader.clone().dispatch() => {}
+            () = leader.keep_lease() => {}
+            () = leader.clone().measure() => {}
+            () = leader.clone().guard_rollouts() => {}
+            () = leader.clone().finish_earlier_tests() => {}
+            () = cancel.cancelled() => {}
+        }
+        local_leader.send_replace(None);
+        info!(term, "stepped down");
+    }
+
+    /// The term in which this node leads.
+    pub fn term(&self) -> u64 {
+        self.tenure.term
+    }
+
+    /// Commits and applies an action.
+    pub async fn propose(&self, action: Action) -> Result<Response, LeadershipLost> {
+        self.commit(action).await.map(|(_, response)| response)
+    }
+
+    /// Commits and applies an action, and returns its place in the log too.
+    pub async fn commit(&self, action: Action) -> Result<(Position, Response), LeadershipLost> {
+        let wall = millis(self.context.wall.now());
+        let deciding = telemetry::service_to_decide(&action);
+        // The end of its last step ends a switch.
+        let stepping = match action.inner() {
+            Action::Step { service, .. } | Action::Intervene { service, .. } => {
+                Some(service.clone())
+            }
+            _ => None,
+        };
+        let command = Command::stamped(self.tenure.now(), wall, action);
+        let (position, response) = self.log.propose(self.term(), command).await?;
+        if let Some(name) = stepping {
+            self.with_service(&name, |_, service| {
+                telemetry::note_progress(service, position)
+            });
+        }
+        if let Some(name) = deciding {
+            self.with_service(&name, |_, service| {
+                telemetry::note_switch_without_records(service, position);
+            });
+        }
+        Ok((position, response))
+    }
+
+    /// Takes a node's report; answers once it is committed.
+    pub async fn report(&self, report: Report) -> Result<ReportReply, LeadershipLost> {
+        let (reply, answer) = oneshot::channel();
+        let pending = PendingReport {
+            report,
+            received: Instant::now(),
+            reply,
+        };
+        self.reports
+            .send(pending)
+            .await
+            .map_err(|_| LeadershipLost)?;
+        answer.await.map_err(|_| LeadershipLost)
+    }
+
+    /// Commits reports. Those that arrive while an entry is being committed share the next one.
+    async fn log_reports(self: Arc<Self>, mut inbox: mpsc::Receiver<PendingReport>) {
+        let mut pending = Vec::with_capacity(PENDING_REPORTS_LIMIT);
+        while inbox.recv_many(&mut pending, PENDING_REPORTS_LIMIT).await > 0 {
+            // A sender that gave up sends a newer report.
+            pending.retain(|report: &PendingReport| !report.reply.is_closed());
+            while !pending.is_empty() {
+                let mut length = 0;
+                let fitting = pending.iter().take_while(|next| {
+                    length += next.report.length();
+                    length <= REPORTS_LIMIT
+                });
+                let count = fitting.count().max(1);
+                let (reports, replies): (Vec<_>, Vec<_>) =
+                    pending.drain(..count).map(PendingReport::stamp).unzip();
+                let nodes: Vec<NodeId> = reports.iter().map(|report| report.node).collect();
+                let needs_full: BTreeMap<NodeId, u64> =
+                    match self.propose(Action::Reports(reports)).await {
+                        Ok(Response::Reports { needs_full }) => needs_full.into_iter().collect(),
+                        Ok(other) => {
+                            warn!(?nodes, ?other, "reports were refused");
+                            continue;
+                        }
+                        Err(LeadershipLost) => return,
+                    };
+                for (node, reply) in nodes.into_iter().zip(replies) {
+                    let _ = reply.send(ReportReply {
+                        needs_full: needs_full.get(&node).copied(),
+                    });
+                }
+            }
+        }
+    }
+
+    /// Reads the applied state of one service; `None` if it was removed.
+    fn with_service<R>(
+        &self,
+        name: &ServiceName,
+        read: impl FnOnce(&State, &ServiceState) -> R,
+    ) -> Option<R> {
+        self.log
+            .with_state(|state| Some(read(state, state.services().get(name)?)))
+    }
+
+    /// Whether the service exists, and the condition holds for it.
+    fn service_is(
+        &self,
+        name: &ServiceName,
+        condition: impl FnOnce(&ServiceState) -> bool,
+    ) -> bool {
+        self.with_service(name, |_, service| condition(service)) == Some(true)
+    }
+
+    async fn wait_for_state(&self, is_reached: impl Fn(&State) -> bool) {
+        let mut applied = self.log.applied();
+        while !self.log.with_state(&is_reached) {
+            if applied.changed().await.is_err() {
+                // The node is stopping, and this task with it.
+                return std::future::pending().await;
+            }
+        }
+    }
+}

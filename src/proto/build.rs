@@ -1,0 +1,68 @@
+//! Compiles the protocol without `protoc`: protox parses, tonic generates. The public messages also get `serde::Serialize`.
+
+use std::{collections::BTreeSet, env, error::Error, path::PathBuf};
+
+use tonic_prost_build::{Config, FileDescriptorSet};
+
+const PROTOCOL: &str = "../../proto";
+const PUBLIC: [&str; 4] = [
+    "quorate/v1/verdict.proto",
+    "quorate/v1/admin.proto",
+    "quorate/v1/history.proto",
+    "quorate/v1/lease.proto",
+];
+const PEERS: [&str; 2] = ["quorate/raft/v1/peer.proto", "quorate/raft/v1/store.proto"];
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo:rerun-if-changed={PROTOCOL}");
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let files = protox::compile(PUBLIC.iter().chain(&PEERS), [PROTOCOL])?;
+    // The reflection service of the daemon publishes the API, not the peers' protocol.
+    let public = protox::compile(PUBLIC, [PROTOCOL])?;
+    std::fs::write(
+        out.join("quorate_v1.bin"),
+        prost::Message::encode_to_vec(&public),
+    )?;
+    let mut config = Config::new();
+    config.bytes(["."]).btree_map([".quorate.v1"]);
+    derive_serialize(&mut config, &public);
+    tonic_prost_build::configure().compile_fds_with_config(files, config)?;
+    Ok(())
+}
+
+/// Makes the public messages their own JSON. `lib.rs` has the functions for what serde cannot know.
+fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
+    config.type_attribute(".quorate.v1", "#[derive(serde::Serialize)]");
+    config.enum_attribute(".quorate.v1", "#[serde(rename_all = \"lowercase\")]");
+    config.field_attribute(".quorate.v1.ExportHistoryResponse.data", "#[serde(skip)]");
+    config.field_attribute(".quorate.v1.ExportEvidenceResponse.data", "#[serde(skip)]");
+    config.field_attribute(".quorate.v1.BackupResponse.data", "#[serde(skip)]");
+    config.field_attribute(
+        ".quorate.v1.PreviewServiceResponse.confirmation",
+        "#[serde(skip)]",
+    );
+    let files = || {
+        public
+            .file
+            .iter()
+            .filter(|file| file.package() == "quorate.v1")
+    };
+    let enums: BTreeSet<&str> = files()
+        .flat_map(|file| &file.enum_type)
+        .map(protox::prost_reflect::prost_types::EnumDescriptorProto::name)
+        .collect();
+    for message in files().flat_map(|file| &file.message_type) {
+        for field in &message.field {
+            let function = match field.type_name().trim_start_matches(".quorate.v1.") {
+                ".google.protobuf.Timestamp" => "timestamp".to_owned(),
+                name if enums.contains(name) => format!("enum_word::<{name}, _>"),
+                _ => continue,
+            };
+            let attribute = format!("#[serde(serialize_with = \"crate::{function}\")]");
+            config.field_attribute(
+                format!(".quorate.v1.{}.{}", message.name(), field.name()),
+                attribute,
+            );
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Writes a first service file, which its owner then keeps and edits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use toml::Value;
+
+use quorate_core::{DomainName, ProviderName, RecordType, RecordValue, ServiceName};
+
+/// The values of one region.
+pub type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
+
+#[derive(Debug, Clone)]
+pub struct Starter {
+    pub service: ServiceName,
+    pub provider: ProviderName,
+    pub zone: DomainName,
+    /// In the zone.
+    pub name: DomainName,
+    pub ttl: u32,
+    /// In order of preference, all with values of the same types.
+    pub regions: Vec<StarterRegion>,
+    /// What the owner must still correct, in whole sentences.
+    pub remarks: Vec<String>,
+}
+
+#[derive(Debug, Clone)]
+pub struct StarterRegion {
+    pub values: Values,
+    pub probes: Vec<StarterProbe>,
+}
+
+#[derive(Debug, Clone)]
+pub struct StarterProbe {
+    pub url: String,
+    /// The name under which the application answers.
+    pub host: Option<String>,
+    pub insecure: bool,
+}
+
+/// The record that leads to a host: its address, or else its name.
+pub fn value_for(host: &str) -> Option<(RecordType, RecordValue)> {
+    let types: &[_] = if host.parse::<std::net::IpAddr>().is_ok() {
+        &[RecordType::A, RecordType::Aaaa]
+    } else {
+        &[RecordType::Cname]
+    };
+    types
+        .iter()
+        .find_map(|rtype| Some((*rtype, RecordValue::parse(*rtype, host).ok()?)))
+}
+
+/// The first label of the name that a service can be called after.
+pub fn service_name(name: &DomainName) -> ServiceName {
+    let mut labels = name.as_str().split('.').chain(["app"]);
+    labels
+        .find_map(|label| label.parse().ok())
+        .expect("`app` is a name")
+}
+
+/// The name of the region at this place.
+pub fn region_name(index: usize) -> String {
+    match index {
+        0 => "primary".to_owned(),
+        1 => "standby".to_owned(),
+        _ => format!("standby-{index}"),
+    }
+}
+
+fn quoted(text: &impl ToString) -> Value {
+    Value::from(text.to_string())
+}
+
+impl fmt::Display for Starter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "# A service of Quorate. service-file.md in its manual explains every key."
+        )?;
+        for remark in &self.remarks {
+            writeln!(f, "# {remark}")?;
+        }
+        writeln!(f, "name = {}", quoted(&self.service))?;
+
+        let relative = self
+            .name
+            .relative_to(&self.zone)
+            .filter(|name| !name.is_empty());
+        for rtype in self
+            .regions
+            .iter()
+            .take(1)
+            .flat_map(|region| region.values.keys())
+        {
+            writeln!(f, "\n[[record]]\nprovider = {}", quoted(&self.provider))?;
+            writeln!(
+                f,
+                "zone = {}\nname = {}",
+                quoted(&self.zone),
+                quoted(&relative.unwrap_or("@"))
+            )?;
+            writeln!(f, "type = {}\nttl = {}", quoted(rtype), self.ttl)?;
+        }
+
+        for (i, region) in self.regions.iter().enumerate() {
+            writeln!(f, "\n[[region]]\nname = {}", quoted(&region_name(i)))?;
+            for (rtype, values) in &region.values {
+                let values = Value::Array(values.iter().map(quoted).collect());
+                writeln!(f, "values.{rtype} = {values}")?;
+            }
+            for probe in &region.probes {
+                writeln!(f, "\n[[region.probe]]\nhttp = {}", quoted(&probe.url))?;
+                if let Some(host) = &probe.host {
+                    writeln!(f, "host = {}", quoted(host))?;
+                }
+                if probe.insecure {
+                    writeln!(f, "insecure = true")?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,4 @@
+//! What lasts beyond a release: the formats and names of earlier ones ([`upgrade`]), and the [`recording`] of the log.
+
+pub mod recording;
+pub mod upgrade;

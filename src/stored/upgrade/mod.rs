@@ -1,0 +1,66 @@
+//! Everything that earlier releases wrote or named. No other module knows their formats or their words.
+//!
+//! ```text
+//!  format 1a ──▶ format 1b ──▶ format 2: the types of `core`
+//!  (3003dda)     (7eae42b)     (0.2.0)
+//! ```
+//! An entry of the log has the result that the release which wrote it gave it. So each earlier format has a frozen reader with
+//! that release's rules, and `core` is free to change. Only states are converted, one format to the next.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `format_1a`, `format_1b` | the types and rules of a released format. Their results never change |
+//! | `format_2` | from format 1b to the types of `core`. It changes when they do |
+//! | `earlier` | a state of either earlier format, and how it follows a log |
+//! | `recording` | the records of an earlier recording as today's |
+//! | `store` | the copy of an earlier store |
+//! | [`names`] | earlier keys, commands, methods and metrics |
+//!
+//! `raft/upgrade.rs` says when a running cluster converts its state.
+
+mod cbor;
+mod earlier;
+mod format_1a;
+mod format_1b;
+mod format_2;
+pub mod names;
+mod recording;
+mod store;
+
+pub use self::earlier::{EarlierState, Followed, is_earlier_command};
+pub use self::recording::{Converted, EarlierSegment};
+pub use self::store::keep_copy;
+
+/// The format that this release writes: of stores, backups, recordings and evidence.
+pub const FORMAT: u32 = 2;
+/// What the formats 1a and 1b both call themselves. Only their content tells them apart.
+pub const EARLIER_FORMAT: u32 = 1;
+
+/// A site's opinion in the formats 1a and 1b: unknown unless all its nodes have the same one.
+pub fn earlier_site_opinion(nodes: &[quorate_core::Opinion]) -> quorate_core::Opinion {
+    match nodes {
+        [first, others @ ..] if others.iter().all(|other| other == first) => *first,
+        _ => quorate_core::Opinion::Unknown,
+    }
+}
+
+/// A later release wrote this. Nothing is wrong with it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("its format is newer than Quorate {release} knows ({0}): use the release that wrote it", release = env!("CARGO_PKG_VERSION"))]
+pub struct NewerFormat(pub String);
+
+impl NewerFormat {
+    /// It names a version that this release does not know.
+    pub fn version(version: impl std::fmt::Display) -> Self {
+        Self(format!("version {version}"))
+    }
+}
+
+/// Why something that calls itself an earlier format cannot be read as one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UpgradeError {
+    #[error("no release wrote this {what}: {why}")]
+    Unknown { what: &'static str, why: String },
+    #[error("the parts of the state do not fit together: {0}")]
+    Inconsistent(String),
+}

@@ -1,8 +1,0 @@
-//! Names that earlier releases had, and what they mean today. They keep working, and `--help` does not show them.
-
-pub mod commands;
-pub mod files;
-pub mod grpc;
-pub mod json;
-pub mod metrics;
-pub mod rules;
