@@ -1,0 +1,93 @@
+//! Histories that fill the state's lists beyond their limits, which no short random history does.
+
+use quorate_core::{
+    Action, CHANNELS_LIMIT, ENDPOINTS_LIMIT, Holder, NoticeChange, REVOCATIONS_LIMIT, RecordType,
+    RecordValue, Topic,
+};
+
+use super::cluster::Cluster;
+use super::{files, mistakes, people, probes, scripts};
+use crate::fixture::History;
+
+const ENTRIES_PER_HASH: usize = 200;
+
+pub fn histories() -> Vec<History> {
+    vec![
+        fill_lists().into_history("full lists", ENTRIES_PER_HASH),
+        renumber().into_history("many former values", ENTRIES_PER_HASH),
+        flap().into_history("endless flapping", ENTRIES_PER_HASH),
+    ]
+}
+
+fn fill_lists() -> Cluster {
+    let mut cluster = Cluster::new(0);
+    cluster.set_sites("a");
+
+    let mut file = files::plain("app");
+    file.regions[0].probes = vec![file.regions[0].probes[0].clone(); ENDPOINTS_LIMIT];
+    people::apply_file(&mut cluster, file);
+
+    // These fill the audit log too.
+    for node in (2..).take(REVOCATIONS_LIMIT + 1) {
+        let reason = "x".repeat(if node == 500 { 600 } else { 0 });
+        cluster.propose_as_person(Action::Revoke {
+            holder: Holder::Node(node),
+            by: "ann".into(),
+            reason,
+        });
+    }
+
+    for channel in 0..=CHANNELS_LIMIT {
+        let changes = (0..8).flat_map(|node| {
+            [
+                NoticeChange::Begins {
+                    topic: Topic::Node(node),
+                    text: "silent".into(),
+                    group: None,
+                },
+                NoticeChange::Ends {
+                    topic: Topic::Node(node),
+                    text: "back".into(),
+                },
+            ]
+        });
+        cluster.propose(Action::Notices(changes.collect()));
+        let up_to = cluster.state().notices().last_index();
+        cluster.propose(Action::NoticesDelivered {
+            channel: format!("chat{channel}"),
+            up_to,
+        });
+    }
+    cluster
+}
+
+/// The regions fail in turn: first as separate incidents, then as relapses of one.
+fn flap() -> Cluster {
+    let file = scripts::quick_file();
+    let mut cluster = scripts::at_rest(file.clone());
+    for (turn, region) in file.regions.iter().cycle().take(230).enumerate() {
+        cluster.wait(if turn < 210 { 400_000 } else { 10_000 });
+        scripts::fail_only(&mut cluster, &[region.name.as_str()]);
+        // The early incidents only fill the list. Switches would slow the replay.
+        if turn >= 180 {
+            mistakes::propose_too_early(&mut cluster);
+            cluster.wait(5_000);
+            probes::report(&mut cluster);
+            scripts::decide(&mut cluster);
+            scripts::settle(&mut cluster);
+        }
+    }
+    cluster
+}
+
+/// A service remembers the values that its regions had.
+fn renumber() -> Cluster {
+    let mut file = scripts::quick_file();
+    let mut cluster = scripts::at_rest(file.clone());
+    for host in 0..135 {
+        let value = RecordValue::A([198, 51, 100, host].into());
+        file.regions[1].values.insert(RecordType::A, [value].into());
+        people::apply_file(&mut cluster, file.clone());
+    }
+    cluster
+}
