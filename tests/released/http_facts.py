@@ -11,6 +11,7 @@ of facts it waits for these facts instead, and prints what it has seen even if s
 
 import http.client
 import json
+import os
 import re
 import shutil
 import socket
@@ -24,12 +25,17 @@ from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+sys.dont_write_bytecode = True
+
+import http_situations
+from cli.world import World
+
 LOOPBACK = "127.0.0.1"
 SITES = ["paris", "oslo", "rome"]
 # The first lease takes half a minute, and the machine may be busy.
 PATIENCE_SECONDS = 120
 # Labels whose values the user chooses. The values of all others are words that queries rely on.
-NAMED_BY_USERS = {"service", "region", "member", "site", "provider", "channel"}
+NAMED_BY_USERS = {"service", "region", "member", "site", "provider", "channel", "step"}
 
 
 def until(what, look):
@@ -74,7 +80,7 @@ class Region(ThreadingHTTPServer):
 
 
 def start_nameserver(records):
-    """Answers every question with the addresses that the example of an exec provider has stored. Returns its port."""
+    """Answers every question with the addresses that the example of an exec provider has stored for `app`. Returns its port."""
     server = socket.socket(type=socket.SOCK_DGRAM)
     server.bind((LOOPBACK, 0))
 
@@ -86,6 +92,7 @@ def start_nameserver(records):
             answers = [
                 struct.pack("!HHHIH", 0xC00C, 1, 1, record["ttl"], 4) + socket.inet_aton(value)
                 for record in stored.values()
+                if record["service"] == "app"
                 for value in record["values"]
             ]
             header = query[:2] + struct.pack("!HHHHH", 0x8400, 1, len(answers), 0, 0)
@@ -93,12 +100,6 @@ def start_nameserver(records):
 
     in_background(serve)
     return server.getsockname()[1]
-
-
-def free_ports(count):
-    with ExitStack() as sockets:
-        bound = [sockets.enter_context(socket.create_server((LOOPBACK, 0))) for _ in range(count)]
-        return [server.getsockname()[1] for server in bound]
 
 
 def get(port, path):
@@ -115,21 +116,29 @@ def get(port, path):
         connection.close()
 
 
+def provider_example(sources: Path) -> Path:
+    """Users keep their copy of the example, so the nodes get that of a release if the environment names one."""
+    return Path(os.environ.get("EXEC_EXAMPLE", sources / "deploy/exec-example.py"))
+
+
 class Cluster:
     def __init__(self, sources, programs, home, cleanup):
         self.programs = programs
         self.home = home
-        ports = free_ports(2 * len(SITES))
+        self.world = World(programs)
+        ports = [self.world.reserve_port() for _ in range(2 * len(SITES))]
         self.addresses = [f"{LOOPBACK}:{port}" for port in ports[::2]]
         self.http_ports = ports[1::2]
         self.run("quoratectl", "pki", "init", "pki", "--cluster", "facts")
         self.run("quoratectl", "pki", "issue", "pki", "--person", "ada", "--role", "admin")
         # Only the first release lacks this command, and with it the settings and flags that are left out for it.
         self.is_first_release = self.run("quoratectl", "member", "init", "--help", check=False).returncode != 0
+        self.is_since_1fcfdca = self.run("quoratectl", "region", "--help", check=False).returncode == 0
+        self.public_port = self.world.reserve_port()
         records = home / "records.json"
         self.provider = (
             f"[provider.main]\ntype = 'exec'\ngrade = 'B'\nprogram = '{sys.executable}'\n"
-            f"arguments = ['{sources}/deploy/exec-example.py', '{records}']\n"
+            f"arguments = ['{provider_example(sources)}', '{records}']\n"
             f"nameservers = ['{LOOPBACK}:{start_nameserver(records)}']\n"
         )
         for index in range(len(SITES)):
@@ -162,12 +171,17 @@ class Cluster:
             text += "[probes]\nallow = ['127.0.0.0/8']\n"
             text += "[notify.works]\ntype = 'exec'\nprogram = '/bin/cat'\n"
             text += "[notify.fails]\ntype = 'exec'\nprogram = '/bin/false'\n"
+        if self.is_since_1fcfdca:
+            text += http_situations.node_settings(self.world)
+            if node == 1:
+                text = text.replace("[tls]", f"public_http = '{LOOPBACK}:{self.public_port}'\n[tls]")
         config = self.home / f"node-{node}.toml"
         config.write_text(text)
         self.run("quoratectl", "pki", "issue", "pki", "--node-id", str(node))
         self.run("quorated", "init", "--config", config)
         command = ["setpriv", "--pdeathsig", "KILL", self.programs / "quorated", "run", "--config", config]
-        process = cleanup.enter_context(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr))
+        environment = self.world.environment
+        process = cleanup.enter_context(subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=sys.stderr))
         cleanup.callback(process.kill)
         until("the node answers", lambda: get(self.http_ports[index], "/livez")[0] == 200)
 
@@ -191,9 +205,23 @@ class Cluster:
         confirmation = [] if self.is_first_release else ["--yes"]
         until("the service is applied", lambda: self.succeeds("service", "apply", "app.toml", *confirmation))
 
-    def serves(self, region):
+    def insist(self, *arguments: str) -> None:
+        until(f"{arguments} succeeds", lambda: self.succeeds(*arguments))
+
+    def verdicts(self, service: str) -> list[dict]:
+        """That of the service, if node 1 has it."""
         status, _, body = get(self.http_ports[0], "/v1/verdicts")
         verdicts = json.loads(body)["verdicts"] if status == 200 else []
+        return [verdict for verdict in verdicts if verdict["service"] == service]
+
+    def await_up(self, service: str) -> None:
+        def sites_up() -> set[int]:
+            return {region["sites_up"] for verdict in self.verdicts(service) for region in verdict["regions"]}
+
+        until(f"all sites see {service} up", lambda: sites_up() == {len(SITES)})
+
+    def serves(self, region):
+        verdicts = self.verdicts("app")
         return any(verdict["phase"] == "serving" and verdict["active_region"] == region for verdict in verdicts)
 
     def metrics(self):
@@ -224,6 +252,15 @@ def route_facts(port, route):
     return facts
 
 
+def public_facts(port: int) -> set[str]:
+    """Health checks compare the body too."""
+    facts = set()
+    for region in ("east", "west", "nowhere"):
+        status, _, body = get(port, f"/v1/services/asked/regions/{region}/active")
+        facts.add(f"the public port answers {status} with {body.strip()!r} for {region}")
+    return facts
+
+
 def main(sources, programs, expected, home, cleanup):
     code = "".join(file.read_text() for file in sorted(sources.glob("src/**/*.rs")))
     routes = re.findall(r'\.route\(\s*"([^"]+)"', code)
@@ -240,11 +277,14 @@ def main(sources, programs, expected, home, cleanup):
     until("west is up", lambda: up.search(cluster.metrics()))
     regions["west"].status = 503
     until("the service fails over", lambda: cluster.serves("east"))
+    if cluster.is_since_1fcfdca:
+        http_situations.bring_about(cluster.world, home, cluster.insist, cluster.await_up)
 
     port = cluster.http_ports[0]
 
     def look():
-        return metric_facts(cluster.metrics()).union(*(route_facts(port, route) for route in routes))
+        public = public_facts(cluster.public_port) if cluster.is_since_1fcfdca else set()
+        return metric_facts(cluster.metrics()).union(public, *(route_facts(port, route) for route in routes))
 
     if not expected:
         for lease in (route.format(service="app", region="east") for route in routes if route.endswith("/lease")):

@@ -47,6 +47,7 @@ class Cluster:
             "CHAT_URL": f"http://{WORLD}/chat",
         }
         self.is_first_release = self.run("quoratectl", "rollout", "--help").returncode != 0
+        self.has_format_2 = self.run("quoratectl", "region", "--help").returncode == 0
 
     def run(self, program, *arguments):
         return subprocess.run(
@@ -136,6 +137,12 @@ class Cluster:
             grade = "B"
             {"" if self.is_first_release else "rollouts = true"}
         """
+        if self.has_format_2:
+            text += f"""
+                [action.work]
+                check.url = "http://{WORLD}/action"
+                run.url = "http://{WORLD}/action"
+            """
         (self.home / f"node-{node}.toml").write_text(text)
 
     def create(self, node):

@@ -1,5 +1,7 @@
 """A service file, and what people and outages do to the service."""
 
+import json
+
 from waiting import say, until
 from world import WORLD
 
@@ -7,7 +9,7 @@ HOSTS = {"west": 10, "east": 20, "north": 30}
 
 
 class Service:
-    """One service, with its regions and records. `policy` is for both releases; the other two are for one of them."""
+    """One service, with its regions and records. `policy` is for all releases, `first` for 3003dda, and `later` for the others."""
 
     def __init__(self, cluster, name, regions=("west", "east"), policy="", first=None, later='steady = "1s"'):
         self.cluster = cluster
@@ -17,11 +19,18 @@ class Service:
         self.types = ["A"]
         self.is_observed = False
         self.guards = ""
+        self.region_keys = ""
         own_keys = (first or 'cooldown = "1s"\nbudget = 20') if cluster.is_first_release else later
         self.policy = f'fall = 2\nrise = 2\nreconcile = "5s"\n{policy}\n{own_keys}\n'
+        if cluster.has_format_2:
+            # The world has no nameserver.
+            self.policy += "ask_nameservers = false\n"
 
     def value(self, kind, region):
         return f"192.0.2.{self.hosts[region]}" if kind == "A" else f"2001:db8::{self.hosts[region]}"
+
+    def values(self, kind: str, region: str) -> list[str]:
+        return [self.value(kind, region)]
 
     def probes(self, region):
         url = f"http://{WORLD}/{self.name}/{region}"
@@ -35,22 +44,24 @@ class Service:
             text += '\n[[record]]\nprovider = "main"\nzone = "example.test"\n'
             text += f'name = "{self.name}"\ntype = "{kind}"\nttl = 30\n'
         for region in self.hosts:
-            values = ", ".join(f'{kind} = ["{self.value(kind, region)}"]' for kind in self.types)
+            values = ", ".join(f"{kind} = {json.dumps(self.values(kind, region))}" for kind in self.types)
             text += f'\n[[region]]\nname = "{region}"\nvalues = {{ {values} }}\nprobe = [{self.probes(region)}]\n'
+            text += self.region_keys
         (self.cluster.home / f"{self.name}.toml").write_text(f"{text}\n[policy]\n{self.policy}{self.guards}")
         self.cluster.ctl("service apply --yes", f"{self.name}.toml")
 
-    def set_record(self, kind, value):
+    def set_record(self, kind, *values):
         """Changes a record as a person would at the provider. The fence stays."""
         with self.world.lock:
             key = (f"{self.name}.example.test", kind)
-            self.world.records[key] = self.world.records.get(key, {"ttl": 30, "fence": None}) | {"values": [value]}
+            self.world.records[key] = self.world.records.get(key, {"ttl": 30, "fence": None}) | {"values": list(values)}
 
     def create(self):
+        first_region = next(iter(self.hosts))
         for kind in self.types:
-            self.set_record(kind, self.value(kind, "west"))
+            self.set_record(kind, *self.values(kind, first_region))
         self.apply()
-        self.await_serving("west")
+        self.await_serving(first_region)
         self.await_up()
 
     def remove(self):

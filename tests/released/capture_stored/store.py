@@ -14,7 +14,7 @@ def describe(cluster, evidence_file, *flags):
     ask = functools.partial(ask_node_1, cluster, flags)
     services = ask("service list")
     names = [service["name"] for service in services["services"]]
-    return {
+    description = {
         "verdicts": ask("verdict list"),
         "services": services,
         "audit": ask("history audit", "--limit", 1000),
@@ -23,6 +23,11 @@ def describe(cluster, evidence_file, *flags):
         "sources": {name: ask("service show", name) for name in names},
         "evidence": ask("history evidence", "--out", evidence_file),
     }
+    if cluster.has_format_2:
+        description["regions"] = ask("region list")
+        incidents = ask("history incidents", "--limit", 200)["incidents"]
+        description["incidents"] = [ask("history incidents", incident["id"]) for incident in incidents]
+    return description
 
 
 def ask_node_1(cluster, flags, command, *arguments):

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 
+import format_2_stories
 from cluster import as_member
 from service import HOSTS, ManyProbes, Service
 from waiting import say
@@ -209,6 +210,8 @@ def live(cluster, era):
     stories = [outages, failback, manual_switches, abort_and_revision, drift, removals, many_switches, open_switch]
     stories += [probes]
     stories += [spent_budget] if cluster.is_first_release else [rollouts, observation, revocations]
+    if cluster.has_format_2:
+        stories += format_2_stories.STORIES
 
     def tell(story):
         try:

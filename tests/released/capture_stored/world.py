@@ -1,4 +1,4 @@
-"""Everything outside the cluster: the regions, the provider's records and a chat."""
+"""Everything outside the cluster: the regions, the provider's records, an action and a chat."""
 
 import http.server
 import json
@@ -20,6 +20,7 @@ class World(http.server.ThreadingHTTPServer):
         self.records = {}
         self.dead_paths = set()
         self.refused_services = set()
+        self.endless_steps = set()
 
     def handle_error(self, request, client_address):
         # A node that stops closes its connections in the middle of a question.
@@ -40,6 +41,10 @@ class Answer(http.server.BaseHTTPRequestHandler):
         question = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if self.path == "/chat":
             self.answer(200, {})
+            return
+        if self.path == "/action":
+            is_endless = (question["service"], question["step"]) in self.server.endless_steps
+            self.answer(202 if is_endless and question["call"] == "run" else 200, {"detail": "fine", "lag_ms": 120})
             return
         with self.server.lock:
             status, body = self.provide(question)

@@ -52,8 +52,8 @@ def example_files(sources):
         "example.service.toml": (sources / "deploy/service.toml.example").read_text(),
         "every-key.service.toml": (sources / "tests/fixtures/services/every-key.toml").read_text(),
     }
-    guide = sources / "deploy/guide/quickstart.md"
-    quickstart = (guide if guide.exists() else sources / "README.md").read_text()
+    guides = [sources / name for name in ("deploy/guide/manual-setup.md", "deploy/guide/quickstart.md", "README.md")]
+    quickstart = next(guide for guide in guides if guide.exists()).read_text()
     kinds = {"node": "node", "app": "service", "config": "context"}
     for name, text in re.findall(r"^cat > \S*?(\w+)\.toml <<'?END'?\n(.*?)^END$", quickstart, re.DOTALL | re.MULTILINE):
         # The quickstart sets these variables for its first node.
@@ -62,6 +62,8 @@ def example_files(sources):
     if Path("setup/node.toml").exists():
         written = Path("setup/node.toml").read_text().replace(f"{Path.cwd()}/setup/data", "/var/lib/quorate")
         files["quickstart.node.toml"] = written.replace(f"{Path.cwd()}/setup", "/etc/quorate")
+    if Path("init.toml").exists():
+        files["init.service.toml"] = Path("init.toml").read_text()
     return files
 
 

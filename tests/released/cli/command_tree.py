@@ -79,6 +79,8 @@ def describe(programs):
         while waiting:
             words = waiting.pop(0)
             _, text = ask(programs, [*words, "--help"])
+            # The second line of an example may begin with a flag, and would pass for its description.
+            text = text.replace("\\\n", "")
             below = subcommands(text)
             waiting += [[*words, name] for name in below]
             if not below:

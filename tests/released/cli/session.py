@@ -11,6 +11,7 @@ import time
 import urllib.request
 from pathlib import Path
 
+import since_1fcfdca
 from world import HOST, REGIONS, SITES
 
 PATIENCE_SECONDS = 60
@@ -99,6 +100,7 @@ class Session:
     def __init__(self, world, release):
         self.world = world
         self.is_first_release = release == "3003dda"
+        self.is_since_1fcfdca = release not in ("3003dda", "7eae42b")
         self.sections = {}
         self.variables = {f"$m{node}": f"{node}={site}@{world.grpc[node]}" for node, site in SITES.items()}
         self.variables["$closed"] = f"{HOST}:{world.closed_port}"
@@ -111,7 +113,8 @@ class Session:
         if self.is_first_release:
             for later, first in FIRST_SPELLINGS.items():
                 line = line.replace(later, first)
-        return f"quoratectl {line} -o json"
+        own, dashes, command = line.partition(" -- ")
+        return f"quoratectl {own} -o json{dashes}{command}"
 
     def start(self, line):
         words = [self.variables.get(word, word) for word in shlex.split(self.spell(line))]
@@ -209,6 +212,8 @@ url = "http://{HOST}:{world.port}/provider"
 nameservers = ["{HOST}:{world.dns_port}"]
 {provider}
 """
+    if session.is_since_1fcfdca:
+        text += since_1fcfdca.node_settings(world)
     file = Path(f"node-{node}.toml")
     file.write_text(text + '[probes]\nallow = ["127.0.0.0/8"]\n')
     # The programs of 3003dda probe every address, and know no such section.
@@ -293,6 +298,9 @@ def read_everything(session):
         return succeeds(answer) and any(line["lag_ms"] is not None for line in answer.json["replications"])
 
     session.note("dynamodb lag", until=is_measured)
+    if session.is_since_1fcfdca:
+        # Until then a drill that passes says nothing of readiness.
+        session.wait_for_verdict(lambda verdict: not verdict["not_protected"])
     # On a busy machine, a fresh probe or a node's answer may come too late.
     session.note("switch drill app", until=succeeds)
     session.note("provider check --policy", until=succeeds)
@@ -465,8 +473,12 @@ def observe(world, release):
     steps = [prepare, form_cluster, read_everything, fail_over, look_back, change_services]
     if not session.is_first_release:
         steps.append(use_commands_since_7eae42b)
+    steps.append(change_members)
+    # These come last and leave the earlier answers as they are, so that one run checks 7eae42b too.
+    if session.is_since_1fcfdca:
+        steps.append(since_1fcfdca.use_commands)
     try:
-        for step in [*steps, change_members, stop_cluster, run_demo]:
+        for step in [*steps, stop_cluster, run_demo]:
             step(session)
     finally:
         world.stop_nodes()

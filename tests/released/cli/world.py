@@ -43,6 +43,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(text)))
+        if self.path == "/cached":
+            self.send_header("Age", "5")
         self.end_headers()
         self.wfile.write(text)
 
@@ -131,6 +133,9 @@ class World:
             return 200, record
         if question["expected"]["fence"] != record["fence"]:
             return 409, {"error": "the record is not as expected"}
+        if question["call"] == "remove":
+            self.records.pop(name, None)
+            return 200, {"receipt": "removed"}
         self.records[name] = {key: question[key] for key in NO_RECORD}
         return 200, {"receipt": "written"}
 
