@@ -64,7 +64,7 @@ Everyday:
   unfreeze     Lets automatic switches resume
   lease        Runs a command only in the region that holds the lease (run)
 Set up:
-  cluster      Sets up the nodes over ssh (create, upgrade, replace)
+  cluster      Sets up the nodes over ssh (create, upgrade, version, replace)
   service      Service files (init, check, apply, list, show, remove, health-checks, schema)
   provider     DNS providers and what their credentials may do (list, check, test, policy)
   dynamodb     Replicas of DynamoDB tables (replicas, replicate, lag)

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, printable, table};
-use quorate_core::{Site, is_host_and_port};
+use quorate_core::{Site, Version, is_host_and_port};
 use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, ListMembersResponse, MemberHealth, MemberRole, MemberStatus};
 
@@ -285,11 +285,32 @@ fn describe(answer: &ListMembersResponse) -> String {
     } else {
         ", which is not a member any more: ask another node"
     };
+    let version = match &answer.version {
+        None => format!(
+            "cluster version {} is not taken yet: node {answered_by} still follows an earlier release\n",
+            Version::NEWEST
+        ),
+        known => describe_version(known.as_ref()),
+    };
     format!(
         "cluster {cluster}: {leader}, term {term}, applied {applied_index} of {last_log_index}, as node {answered_by} sees it\
-         {outsider}\n\n{}{advice}",
+         {outsider}\n\n{}{version}{advice}",
         members(&answer.members)
     )
+}
+
+/// One sentence a line. Nodes of earlier releases say nothing.
+pub(crate) fn describe_version(version: Option<&v1::ClusterVersion>) -> String {
+    let Some(version) = version else {
+        return String::new();
+    };
+    let mut text = printable(&version.summary).replace(". ", ".\n");
+    if let Some(by) = &version.held_by
+        && !version.waits_for.is_empty()
+    {
+        text += &format!(".\nIt is also held off by {}", printable(by));
+    }
+    text + "\n"
 }
 
 fn members(members: &[MemberStatus]) -> String {

@@ -56,7 +56,7 @@ pub use self::decision::rules::{Rule, RuleForecast, RuleOutcome, RuleResult, Unk
 pub use self::decision::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal_json, sums};
 pub use self::decision::sentence::Sentence;
 pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
-pub use self::decision::switch::{Inherited, Intent, RULES_VERSION, Switch, SwitchStatus};
+pub use self::decision::switch::{Inherited, Intent, Switch, SwitchStatus};
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
 pub use self::delivery::records::Delivery;
 pub use self::health::degradation::Degradation;
@@ -101,6 +101,7 @@ pub use self::model::text::{
     changed_lines, clip, clock_difference, earliest, excerpt, file_duration, human_duration,
     innermost, is_host_and_port, join,
 };
+pub use self::model::version::{ClusterVersion, RulesVersion, UnknownVersion, Version};
 pub use self::model::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};
 pub use self::rollout::plan::{
     GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Steps, StepsError,
@@ -116,7 +117,7 @@ pub use self::state::command::{Action, Command, Freeze, Position, Response};
 pub use self::state::drain::{Deadline, Drain};
 pub use self::state::refusal::Refusal;
 pub use self::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
-pub use self::state::version::{ClusterVersion, UnknownVersion};
+pub use self::state::version::{MemberProgram, VersionProgress};
 pub use self::state::{HISTORY, ServiceState, State};
 pub use self::status::drain::{DrainHold, DrainProgress};
 pub use self::status::explain::Explanation;

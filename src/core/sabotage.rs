@@ -80,9 +80,9 @@ sabotages! {
     IgnoreFailedSteps = "ignore-failed-steps",
     /// A switch is withdrawn although its fence phase has begun.
     WithdrawPromotion = "withdraw-promotion",
-    /// This process is the release before, which does not know the cluster version that tests have. No rule is broken.
+    /// This process is the release before, which does not know the newest cluster version. No rule is broken.
     LastRelease = "last-release",
-    /// This process is the next release, which proposes that version. No rule is broken.
+    /// This process is the next release, with a version of its own that it takes after seconds. No rule is broken.
     NextRelease = "next-release",
 }
 

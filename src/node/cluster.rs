@@ -11,12 +11,12 @@ use prost_types::Timestamp;
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
-use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing};
+use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, VersionChange};
 use quorate_base::runtime::WallClock;
 use quorate_core::{
-    Action, Actor, AuditOutcome, ClusterVersion, EndpointId, MembershipChange, NodeId, Position,
-    ProviderName, Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site,
-    State, human_duration, millis,
+    Action, Actor, AuditOutcome, EndpointId, MembershipChange, NodeId, Position, ProviderName,
+    Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site, State,
+    human_duration, millis,
 };
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
@@ -27,7 +27,7 @@ use quorate_raft::{InitError, Member, MemberError, MemberStatus, PeerHandler};
 use quorate_stored::recording::Recorder;
 
 /// A member that was not heard from for longer does not run, or is cut off.
-const SILENT: Duration = Duration::from_secs(5);
+pub(super) const SILENT: Duration = Duration::from_secs(5);
 /// A member that lacks more entries than this counts as behind. They are about half a minute of the log.
 const BEHIND: u64 = 100;
 
@@ -263,7 +263,18 @@ impl Cluster for Node {
             applied_index: status.applied.index,
             state_hash: String::new(),
             answered_by: self.raft.id(),
+            version: self.version_status(),
         }
+    }
+
+    async fn change_version(
+        &self,
+        by: Actor,
+        change: VersionChange,
+    ) -> Result<Response, ClusterError> {
+        self.initialised()?;
+        self.refuse_if_retired()?;
+        self.commit_version_change(by, change).await
     }
 
     fn state_hash(&self) -> (u64, String) {
@@ -321,22 +332,6 @@ impl Node {
             }
             if leaders.changed().await.is_err() {
                 return;
-            }
-        }
-    }
-
-    /// Raises the cluster version once every member knows the one that this release proposes.
-    pub(super) async fn raise_version(self: Arc<Self>) {
-        let mut answers = self.reachable_peers.clone();
-        let version = ClusterVersion::proposed();
-        while answers.changed().await.is_ok() {
-            let is_older = self
-                .raft
-                .with_state(|state| state.version().number < version.number);
-            let knows_it = |member: &MemberStatus| member.program.known_version >= version.number;
-            if is_older && self.raft.status().members.iter().all(knows_it) {
-                // Another leader may have been first.
-                let _ = self.commit(Action::RaiseVersion(version.clone())).await;
             }
         }
     }

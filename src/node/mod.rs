@@ -27,6 +27,7 @@ mod reporter;
 mod sending;
 mod standing;
 mod table_checks;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -40,7 +41,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -148,6 +149,8 @@ pub struct Node {
     tls: watch::Receiver<PeerTls>,
     public_port: Option<SocketAddr>,
     known_channels: Mutex<channels::KnownChannels>,
+    /// Locked from the look at the version to the commit, so that no hold is accepted in between.
+    version_change: tokio::sync::Mutex<()>,
 }
 
 /// Resolves when a node must stop.
@@ -327,6 +330,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         tls: tls.clone(),
         public_port: config.node.public_http,
         known_channels: Mutex::default(),
+        version_change: tokio::sync::Mutex::default(),
         raft: raft.clone(),
     });
     let term_clocks = TermClocks::default();
@@ -369,7 +373,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         channels.clone(),
     ));
     tasks.spawn(node.clone().log_membership_outcomes());
-    tasks.spawn(node.clone().raise_version());
+    tasks.spawn(node.clone().take_version_when_due());
     tasks.spawn(
         node.clone()
             .run_notifications(config.node.site.clone(), channels),
@@ -583,8 +587,13 @@ async fn run_leader(
             }
             continue;
         }
+        let wall = millis(context.wall.now());
+        if raft.begin_with_newest_version(term, wall).await.is_err() {
+            sleep(LEADER_RETRY).await;
+            continue;
+        }
         if raft.with_state(State::is_provisional) {
-            upgrade.lead(&raft, term, millis(context.wall.now())).await;
+            upgrade.lead(&raft, term, wall).await;
             continue;
         }
         let cancel = CancellationToken::new();

@@ -182,6 +182,7 @@ impl Node {
     /// Everything that people should know now, with its text.
     fn news(&self) -> BTreeMap<Topic, String> {
         let mut news = self.raft.with_state(State::news);
+        news.extend(self.version_news().map(|text| (Topic::VERSION, text)));
         for (id, check) in self.raft.with_state(State::self_checks) {
             if let Some(why) = check.blind {
                 let text = format!(

@@ -53,10 +53,8 @@ impl Channel {
 
         let is_known = summary.occasion == Occasion::Consequence && wants("region-down");
         // Good news wakes nobody who has not asked for its topic.
-        let is_plain_pager =
-            matches!(config.target, Target::PagerDuty { .. }) && config.topics.is_none();
         if is_known
-            || summary.is_routine && is_plain_pager
+            || summary.is_routine && self.is_plain_pager()
             || !summary.topics.iter().any(|word| wants(word))
         {
             return None;

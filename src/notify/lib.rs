@@ -252,12 +252,19 @@ impl Channel {
         matches!(self.config().target, Target::Heartbeat(_))
     }
 
+    fn is_plain_pager(&self) -> bool {
+        let config = self.config();
+        matches!(config.target, Target::PagerDuty { .. }) && config.topics.is_none()
+    }
+
     /// Whether it wants notices about this.
     pub fn wants(&self, topic: &Topic) -> bool {
         match topic {
             _ if self.is_heartbeat() => false,
             // The channel that fails may be the only one with all topics.
             Topic::Channel(failing) => *failing != self.name,
+            // Nothing is wrong, so it wakes nobody who has not asked for it.
+            &Topic::VERSION if self.is_plain_pager() => false,
             _ => self
                 .config()
                 .topics
@@ -413,7 +420,7 @@ fn pagerduty_event(
 ) -> serde_json::Value {
     let severity = match message.topic {
         "stuck" | "blocked" => "critical",
-        "switch" | "frozen" | "drain" | "certificate" | "channel" | "test" => "warning",
+        "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "test" => "warning",
         _ => "error",
     };
     let mut event = json!({

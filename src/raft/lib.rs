@@ -28,6 +28,7 @@ pub(crate) mod store;
 mod test_node;
 mod types;
 mod upgrade;
+mod version;
 mod wire;
 
 use std::collections::BTreeMap;

@@ -220,7 +220,8 @@ impl Raft {
 
     /// Fails unless a new node answers. After a typing error in its address, the id would be used up.
     pub async fn greet(&self, id: NodeId, member: &Member) -> Result<(), MemberError> {
-        let Err(status) = self.peers().greet(id, member).await else {
+        let version = self.with_state(|state| state.version().clone());
+        let Err(status) = self.peers().greet(id, member, &version).await else {
             return Ok(());
         };
         let (address, why) = (&member.address, status.message());

@@ -31,8 +31,9 @@ use super::state_machine::StateMachine;
 use super::store::StoreKey;
 use super::store::writer::DurableWrites;
 use super::types::Member;
+use super::version::Trial;
 use super::{ANSWER_TIMEOUT, Raft, wire};
-use quorate_core::{ClusterVersion, NodeId, StoreMark, clean, millis};
+use quorate_core::{ClusterVersion, NodeId, StoreMark, Version, clean, millis};
 use quorate_proto::raft as pb;
 use quorate_stored::upgrade::FORMAT;
 
@@ -90,6 +91,7 @@ pub(super) struct PeerStatuses {
     state_machine: StateMachine,
     heard: Mutex<BTreeMap<NodeId, HeardStatus>>,
     refused: Mutex<BTreeMap<NodeId, RefusalReason>>,
+    trial: Trial,
 }
 
 /// The version of a node's program.
@@ -98,7 +100,9 @@ pub struct Program {
     /// Its release. Empty if the node was never heard from.
     pub release: String,
     /// The newest cluster version that it can apply.
-    pub known_version: u32,
+    pub known_version: Version,
+    /// For how long its process has seen all members know that version.
+    pub tried_for: Duration,
     /// The newest format that it can read. 0 if it does not say.
     pub format: u32,
 }
@@ -156,6 +160,7 @@ impl PeerStatuses {
             state_machine,
             heard: Mutex::default(),
             refused: Mutex::default(),
+            trial: Trial::default(),
         }
     }
 
@@ -177,7 +182,8 @@ impl PeerStatuses {
         if id == self.node {
             return Program {
                 release: RELEASE.to_owned(),
-                known_version: ClusterVersion::known(),
+                known_version: Version::known(),
+                tried_for: self.trial.lasted(),
                 format: FORMAT,
             };
         }
@@ -261,7 +267,8 @@ impl PeerStatuses {
                 .into_iter()
                 .map(|(index, hash)| pb::StateHash { index, hash })
                 .collect(),
-            known_version: ClusterVersion::known(),
+            known_version: Version::known().0,
+            tried_for_ms: millis(self.trial.lasted()),
             round_trip_ms: millis(round_trip),
             format: FORMAT,
         }
@@ -361,7 +368,12 @@ fn differing_nodes(
 
 impl Peers {
     /// Waits for an answer from a node that is not a member yet. It may have been started a moment ago.
-    pub(super) async fn greet(&self, id: NodeId, member: &Member) -> Result<(), Status> {
+    pub(super) async fn greet(
+        &self,
+        id: NodeId,
+        member: &Member,
+        version: &ClusterVersion,
+    ) -> Result<(), Status> {
         let until = Instant::now() + ANSWER_TIMEOUT * 2;
         loop {
             let mut client = self.client(id, member)?;
@@ -375,6 +387,15 @@ impl Peers {
             {
                 Ok(answer) if answer.applied.unwrap_or_default() > 0 => {
                     let why = "it is in another cluster already: `quorated init` creates the store of a new node";
+                    return Err(Status::failed_precondition(why));
+                }
+                Ok(answer) if Version(answer.known_version) < version.number => {
+                    let why = format!(
+                        "it runs Quorate {}, which does not know cluster version {}: install {} there",
+                        clean(&answer.release),
+                        version.number,
+                        version.oldest_release()
+                    );
                     return Err(Status::failed_precondition(why));
                 }
                 Ok(_) => return Ok(()),
@@ -419,7 +440,8 @@ impl Raft {
             .collect();
         let program = Program {
             release: answer.release,
-            known_version: answer.known_version,
+            known_version: Version(answer.known_version),
+            tried_for: Duration::from_millis(answer.tried_for_ms),
             format: answer.format,
         };
         let lacks = refusal
@@ -509,6 +531,10 @@ impl Raft {
         self.peers()
             .statuses()
             .compare_states(&membership.voter_ids().collect());
+
+        let statuses = self.peers().statuses();
+        let members = membership.nodes().map(|(id, _)| statuses.program(*id));
+        statuses.trial.follow(&members.collect::<Vec<_>>());
         answered
     }
 }

@@ -395,6 +395,14 @@ impl Cluster for Fake {
         Bytes::from_static(b"half a backup")
     }
 
+    async fn change_version(
+        &self,
+        _: quorate::core::Actor,
+        _: grpc::VersionChange,
+    ) -> Result<Response, ClusterError> {
+        Ok(Response::Unchanged)
+    }
+
     fn membership(&self) -> v1::ListMembersResponse {
         self.membership_reads.fetch_add(1, Ordering::Relaxed);
         let (members, is_alone) = (
@@ -441,6 +449,15 @@ impl Cluster for Fake {
         v1::ListMembersResponse {
             cluster: self.cluster.into(),
             members: members.iter().map(status).collect(),
+            version: Some(v1::ClusterVersion {
+                current: 1,
+                newest: 1,
+                taken: true,
+                oldest_release: "0.3.0".into(),
+                summary: "cluster version 1 is taken: every node needs Quorate 0.3.0 or later"
+                    .into(),
+                ..Default::default()
+            }),
             leader: (!is_alone).then_some(1),
             term: 2,
             last_log_index: 8,

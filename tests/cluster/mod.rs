@@ -34,6 +34,7 @@ mod killed;
 mod lease_run;
 mod leases;
 mod live_traffic;
+mod log_names;
 mod mass_failover;
 mod members;
 mod monitoring;

@@ -1,14 +1,14 @@
-//! Nodes of two releases in one cluster: a region may die at any moment of an upgrade or a downgrade.
+//! Nodes of two releases in one cluster: a region may die at any moment of an upgrade.
 //!
-//! One program plays three releases in a row. The next one raises the cluster version, and with it a changed rule: automatic switches
-//! no longer count as recent. It also words a sentence differently. This release knows the rule, and the one before does not.
+//! One program plays this release and the next. The next one has a version with a changed rule: automatic switches no longer count
+//! as recent. It also words a sentence differently, and takes its version after seconds.
 //! `tests/released/upgrade` has the upgrades from the programs that were released.
 #![cfg(feature = "testing")]
 
 use serde_json::Value;
 
 use crate::cluster::stage::{Health, POLICY, Regions, Watch};
-use crate::common::cluster::{Cluster, EAST, SOON, WEST, ZONE, until};
+use crate::common::cluster::{Cluster, EAST, Place, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
 
 /// The release that the program plays.
@@ -16,7 +16,6 @@ use crate::common::dns_server::DnsServer;
 struct Release(Option<&'static str>);
 
 const THIS: Release = Release(None);
-const LAST: Release = Release(Some("last-release"));
 const NEXT: Release = Release(Some("next-release"));
 
 fn start(cluster: &mut Cluster, id: u64, release: Release) {
@@ -52,18 +51,20 @@ fn counted(cluster: &Cluster) -> u64 {
     })
 }
 
-/// Installs `new` on one node after the other. The active region dies after each step.
-async fn replace_programs(server: &DnsServer, old: Release, new: Release) -> Cluster {
+/// Installs the next release on one node after the other. The active region dies after each step.
+async fn replace_programs(server: &DnsServer) -> Cluster {
     let regions = Regions::start().await;
     let mut cluster = Cluster::on(server);
-    for id in (1..=3).filter(|_| old != THIS) {
-        install(&mut cluster, id, old);
-    }
     cluster.apply(&regions.service(POLICY));
     let watch = Watch::begin(server.address());
     let sides = [(&regions.west, "east", EAST), (&regions.east, "west", WEST)];
     for (id, (active, other, value)) in (1..=3).zip(sides.into_iter().cycle()) {
-        install(&mut cluster, id, new);
+        install(&mut cluster, id, NEXT);
+        if id == 3 {
+            until("the cluster takes the version by itself", SOON, || {
+                (cluster.ctl(&["member", "list"]).json["version"]["taken"] == true).then_some(())
+            });
+        }
         until("both regions are up", SOON, || {
             let app = cluster.app()?;
             app["regions"]
@@ -79,6 +80,9 @@ async fn replace_programs(server: &DnsServer, old: Release, new: Release) -> Clu
             moved.as_millis()
         );
         cluster.serves(other, id + 1);
+        if id == 2 {
+            assert_releases_word_the_state_differently(&cluster);
+        }
         cluster.check_hashes();
         active.set(Health::Up);
     }
@@ -86,45 +90,33 @@ async fn replace_programs(server: &DnsServer, old: Release, new: Release) -> Clu
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_region_dies_at_every_step_of_an_upgrade() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
-        return;
-    };
-    let mut cluster = replace_programs(&server, THIS, NEXT).await;
-    assert!(
-        counted(&cluster) < 3,
-        "with the new rule the last switch does not count"
-    );
-    // The two releases word the same state differently.
-    install(&mut cluster, 1, THIS);
+fn assert_releases_word_the_state_differently(cluster: &Cluster) {
     for (id, sentence) in [
-        (1, "east is up long enough"),
-        (2, "east has been up long enough"),
+        (3, "west is up long enough"),
+        (2, "west has been up long enough"),
     ] {
         until(sentence, SOON, || {
-            let shown = cluster.at(id, &["switch", "show", "app", "4"]);
+            let shown = cluster.at(id, &["switch", "show", "app", "3"]);
             shown.json.to_string().contains(sentence).then_some(())
         });
     }
-    cluster.check_hashes();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_region_dies_at_every_step_of_a_downgrade() {
+async fn a_rule_changes_when_all_nodes_know_it() {
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
     };
-    let mut cluster = replace_programs(&server, NEXT, THIS).await;
+    let mut cluster = replace_programs(&server).await;
     assert_eq!(
         counted(&cluster),
-        0,
-        "this release applies the new rule too"
+        2,
+        "only the last switch has the new rule"
     );
-    // The release before does not know it, and says so before it applies anything.
-    start(&mut cluster, 3, LAST);
+
+    // This release does not know the rule, and says so before it applies anything.
+    start(&mut cluster, 3, THIS);
     until("the node stops", SOON, || cluster.node(3).ended());
     let log = cluster.node(3).log();
     let advice = concat!(
@@ -133,6 +125,24 @@ async fn a_region_dies_at_every_step_of_a_downgrade() {
         ", and start this node again"
     );
     assert!(log.contains(advice), "{log}");
-    install(&mut cluster, 3, THIS);
+    install(&mut cluster, 3, NEXT);
     cluster.check_hashes();
+}
+
+#[test]
+fn a_new_cluster_has_the_newest_version_and_takes_no_earlier_node() {
+    let mut cluster = Cluster::single(Place::local(""));
+    cluster.ctl(&["unfreeze"]).ok();
+    let version = &cluster.ctl(&["member", "list"]).ok()["version"];
+    assert_eq!(version["current"], quorate::core::Version::NEWEST.0);
+
+    let member = cluster.add_node(Place::local("")).as_member();
+    start(&mut cluster, 2, Release(Some("last-release")));
+    until("the node is refused for its release", SOON, || {
+        let error = cluster.at(1, &["member", "add", &member]).refused(3);
+        error
+            .to_string()
+            .contains("does not know cluster version")
+            .then_some(())
+    });
 }

@@ -1,9 +1,10 @@
-//! Lets only two clusters of three nodes run at a time. On a small machine more would starve each other.
+//! Lets only three clusters of three nodes run at a time. On a small machine more would starve each other.
 
 use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::Instant;
 
 const NODES_OF_A_CLUSTER: usize = 3;
-const NODES_LIMIT: usize = 2 * NODES_OF_A_CLUSTER;
+const NODES_LIMIT: usize = 3 * NODES_OF_A_CLUSTER;
 static TAKEN: Mutex<usize> = Mutex::new(0);
 static FREED: Condvar = Condvar::new();
 
@@ -24,12 +25,15 @@ impl Seat {
     }
 
     fn take_for(nodes: usize) -> Self {
+        let began = Instant::now();
         // A failed test has released its permit, too.
         let taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
         let mut taken = FREED
             .wait_while(taken, |taken| *taken + nodes > NODES_LIMIT)
             .unwrap_or_else(PoisonError::into_inner);
         *taken += nodes;
+        // `tests/run.sh` subtracts it from the time of the test.
+        println!("QUEUED: {}", began.elapsed().as_secs());
         Self { nodes }
     }
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tonic::{Code, Request, Response, Status};
 
 use super::auth::caller;
-use super::cluster::{Cluster, ClusterError};
+use super::cluster::{Cluster, ClusterError, VersionChange};
 use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
@@ -117,6 +117,16 @@ impl Admin {
         };
         let unchanged = self.propose(by, action).await? == Applied::Unchanged;
         Ok(Response::new(v1::InterventionResponse { unchanged }))
+    }
+
+    async fn change_version(&self, by: Actor, change: VersionChange) -> Reply<v1::VersionResponse> {
+        match self.cluster.change_version(by, change).await? {
+            Applied::Refused(refusal) => Err(refused(refusal)),
+            applied => Ok(Response::new(v1::VersionResponse {
+                version: self.cluster.membership().version,
+                unchanged: applied == Applied::Unchanged,
+            })),
+        }
     }
 
     fn members(&self) -> Response<v1::MembershipResponse> {
@@ -749,6 +759,24 @@ impl AdminService for Admin {
         Ok(Response::new(v1::TransferLeadershipResponse { leader: to }))
     }
 
+    async fn take_version(
+        &self,
+        request: Request<v1::TakeVersionRequest>,
+    ) -> Reply<v1::VersionResponse> {
+        self.change_version(caller(&request)?, VersionChange::Take)
+            .await
+    }
+
+    async fn hold_version(
+        &self,
+        request: Request<v1::HoldVersionRequest>,
+    ) -> Reply<v1::VersionResponse> {
+        let by = caller(&request)?;
+        let reason = bounded(request.into_inner().reason)?;
+        self.change_version(by, VersionChange::Hold { reason })
+            .await
+    }
+
     async fn list_audit_log(
         &self,
         request: Request<v1::ListAuditLogRequest>,
@@ -817,13 +845,7 @@ impl AdminService for Admin {
         request: Request<v1::ListRevocationsRequest>,
     ) -> Reply<v1::ListRevocationsResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
-        let look = |state: &State| {
-            state
-                .revocations()
-                .iter()
-                .map(convert::revocation)
-                .collect()
-        };
+        let look = |state: &State| state.revocations().map(convert::revocation).collect();
         let (revocations, read) = self.cluster.read(consistency, look).await?;
         Ok(Response::new(v1::ListRevocationsResponse {
             revocations,

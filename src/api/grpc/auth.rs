@@ -57,7 +57,7 @@ pub fn access(path: &str) -> Option<Access> {
             "quorate.v1.AdminService",
             "StartSwitch" | "Freeze" | "Unfreeze" | "DrainRegion" | "UndrainRegion"
             | "TransferLeadership" | "CheckProviders" | "TestChannels" | "ApproveSwitch"
-            | "RetryStep" | "SkipStep",
+            | "RetryStep" | "SkipStep" | "HoldVersion",
         ) => &[Role::Operator],
         ("quorate.v1.AdminService", "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill") => {
             &[Role::Operator, Role::Pipeline]
@@ -68,7 +68,7 @@ pub fn access(path: &str) -> Option<Access> {
         (
             "quorate.v1.AdminService",
             "InitCluster" | "AddMember" | "PromoteMember" | "RemoveMember" | "ReplaceMember"
-            | "Revoke" | "Reinstate" | "TestProvider",
+            | "Revoke" | "Reinstate" | "TestProvider" | "TakeVersion",
         ) => &[Role::Admin],
         ("quorate.v1.LeaseService", "GetLease" | "WaitForLeaseChange") => {
             &[Role::Viewer, Role::Watchdog]

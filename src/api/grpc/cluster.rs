@@ -78,6 +78,17 @@ impl From<ProviderTestError> for ClusterError {
     }
 }
 
+/// What to do about the cluster version of this release.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VersionChange {
+    Take,
+    /// Only if its trial is over, and nobody holds it off.
+    TakeIfDue,
+    Hold {
+        reason: String,
+    },
+}
+
 /// The cluster, from one node. Every call ends within a bounded time, whatever the peers do.
 #[async_trait]
 pub trait Cluster: Send + Sync + 'static {
@@ -204,6 +215,13 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// The index of the last applied entry, and the hash of the state after it. This reads the whole state.
     fn state_hash(&self) -> (u64, String);
+
+    /// Takes or holds off the cluster version. Only the leader can.
+    async fn change_version(
+        &self,
+        by: Actor,
+        change: VersionChange,
+    ) -> Result<Response, ClusterError>;
 
     /// Changes the membership, and waits until that is done. Only the leader can, but any node forms a new cluster.
     async fn change_members(&self, change: MembershipChange) -> Result<(), ClusterError>;

@@ -43,7 +43,7 @@ use tonic::{service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 pub use audit::run_audited;
-pub use cluster::{Cluster, ClusterError};
+pub use cluster::{Cluster, ClusterError, VersionChange};
 pub use quorate_proto::errors::Violation;
 pub use quorate_proto::v1::{Consistency, ReadInfo};
 pub use quorate_proto::{MAX_STATE_AGE, SCRATCH_LABEL};

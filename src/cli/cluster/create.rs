@@ -354,7 +354,7 @@ impl Creation {
             }
             let needs_programs = self.needs_programs(node, host);
             if needs_programs {
-                self.programs.check_fit(host)?;
+                self.programs.check_fit(host, None)?;
             }
             let settings = match (&found.node, found.is_unedited) {
                 (None, _) => "write settings and certificates",

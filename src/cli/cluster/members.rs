@@ -59,6 +59,34 @@ impl Members {
         }
     }
 
+    /// The cluster version, as the most advanced node of the newest release knows it.
+    pub async fn version(&self) -> Result<Option<v1::ClusterVersion>, Failure> {
+        let session = self.session()?;
+        let answers = session
+            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
+            .await;
+        let newest = answers
+            .into_iter()
+            .filter_map(|(_, answer)| Some((answer.version?, answer.applied_index)))
+            .max_by_key(|(version, index)| (version.newest, *index));
+        Ok(newest.map(|(version, _)| version))
+    }
+
+    /// The same after a restart. The nodes need a moment to hear of each other's programs.
+    pub async fn settled_version(&self) -> Result<Option<v1::ClusterVersion>, Failure> {
+        let give_up_at = Instant::now() + ANSWER;
+        loop {
+            let version = self.version().await?;
+            let waits = version
+                .as_ref()
+                .is_some_and(|version| !version.waits_for.is_empty());
+            if !waits || Instant::now() >= give_up_at {
+                return Ok(version);
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
     /// Whether the node itself has all that a quorum has committed.
     pub async fn check(&self, member: &Member) -> Result<(), Failure> {
         let request = v1::ListRevocationsRequest {

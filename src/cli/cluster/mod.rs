@@ -15,6 +15,7 @@ mod programs;
 mod replace;
 mod ssh;
 mod upgrade;
+mod version;
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -35,6 +36,8 @@ pub enum Command {
     Create(create::Arguments),
     /// Gives each node this machine's programs, one after the other
     Upgrade(upgrade::Arguments),
+    /// Whether an upgrade can still go back; takes the new rules, or holds them off
+    Version(version::Arguments),
     /// Puts a new node in the place of a lost one
     Replace(replace::Arguments),
 }
@@ -47,6 +50,7 @@ pub async fn run(
     match command {
         Command::Create(arguments) => create::run(arguments, &connection, screen).await,
         Command::Upgrade(arguments) => upgrade::run(arguments, &connection, screen).await,
+        Command::Version(arguments) => version::run(arguments, &connection, screen).await,
         Command::Replace(arguments) => replace::run(arguments, &connection, screen).await,
     }
 }

@@ -13,10 +13,11 @@ use super::{AtSite, agree_on};
 use crate::backup;
 use crate::connect::Options;
 use crate::failure::{Exit, Failure, usage};
+use crate::member::describe_version;
 use crate::output::{Screen, table};
 use quorate_base::runtime::unix_time;
 use quorate_core::NodeId;
-use quorate_proto::v1::{ListMembersResponse, Member};
+use quorate_proto::v1::{ClusterVersion, ListMembersResponse, Member};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quoratectl cluster upgrade\n  \
@@ -37,6 +38,8 @@ struct Upgraded {
     upgraded: Vec<NodeId>,
     /// The state before the first node was upgraded.
     backup: Option<PathBuf>,
+    /// Whether the nodes can go back.
+    version: Option<ClusterVersion>,
 }
 
 /// A member that lacks the programs.
@@ -56,11 +59,12 @@ pub(super) async fn run(
     let inventory = Inventory::of(&members.0)?;
     let programs = arguments.programs.find().await?;
     let cluster = members.list().await?;
+    let version = members.version().await?;
 
     let mut turns = vec![];
     for (member, host) in connect(&cluster, &arguments.hosts, inventory.as_ref(), screen).await? {
         if !programs.are_on(&host) {
-            programs.check_fit(&host)?;
+            programs.check_fit(&host, version.as_ref())?;
             let (is_working, is_leader) = (
                 members.check(&member).await.is_ok(),
                 cluster.leader == Some(member.id),
@@ -78,10 +82,15 @@ pub(super) async fn run(
     let mut upgraded = Upgraded {
         upgraded: vec![],
         backup: None,
+        version,
     };
     if turns.is_empty() {
         return screen.answer(&upgraded, |_| {
-            format!("every node has {} already\n", programs.describe())
+            format!(
+                "every node has {} already\n{}",
+                programs.describe(),
+                describe_version(upgraded.version.as_ref())
+            )
         });
     }
 
@@ -117,8 +126,13 @@ pub(super) async fn run(
         members.wait_for(member, host, screen).await?;
         upgraded.upgraded.push(member.id);
     }
+    upgraded.version = members.settled_version().await?;
     screen.answer(&upgraded, |_| {
-        format!("every node runs {}\n", programs.describe())
+        format!(
+            "every node runs {}\n{}",
+            programs.describe(),
+            describe_version(upgraded.version.as_ref())
+        )
     })
 }
 

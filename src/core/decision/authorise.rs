@@ -12,6 +12,7 @@ use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
 use crate::model::names::{Epoch, LogTime, RegionName};
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 use crate::sabotage::Sabotage;
 use crate::state::command::Freeze;
 use crate::state::refusal::Refusal;
@@ -20,7 +21,7 @@ use crate::state::{ServiceState, State};
 impl State {
     pub(crate) fn authorise(&mut self, stamp: Stamp, intent: &Intent) -> Result<Epoch, Refusal> {
         let switch = self.check_intent(stamp, intent)?;
-        let counts_as_flapping = switch.cause.counts_as_flapping() && !self.has_test_rule();
+        let counts_as_flapping = switch.cause.counts_as_flapping() && self.counts_flapping();
         let wall = self.wall;
 
         let service = self.service_mut(&intent.service)?;
@@ -50,8 +51,8 @@ impl State {
     }
 
     /// Tests need one rule that differs between two versions of the cluster.
-    fn has_test_rule(&self) -> bool {
-        cfg!(feature = "testing") && self.version.number > 0
+    fn counts_flapping(&self) -> bool {
+        !cfg!(feature = "testing") || self.version.number < Version::OF_TESTS
     }
 
     /// The switch that an intent asks for, unless something forbids it.
@@ -97,6 +98,7 @@ impl State {
                 intent.cause.clone(),
                 stamp,
                 evidence,
+                self.version.number,
             )
         })
     }

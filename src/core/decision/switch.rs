@@ -24,6 +24,7 @@ use crate::decision::seal::{Hash, Sealed, seal, seal_json};
 use crate::decision::sentence::Sentence;
 use crate::model::names::{Epoch, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
+use crate::model::version::{RulesVersion, Version};
 use crate::steps::procedure::Procedure;
 
 /// A leader's proposal to switch. It authorises nothing until the state has checked it.
@@ -78,6 +79,9 @@ pub struct Switch {
     /// Its steps, and how far they have come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<Procedure>>,
+    /// The rules that authorised it, so that no release judges it by others.
+    #[serde(default, skip_serializing_if = "RulesVersion::is_of_v0")]
+    pub rules_version: RulesVersion,
 }
 
 /// What a switch of an earlier release has that today's types cannot hold.
@@ -89,13 +93,10 @@ pub struct Inherited {
     pub retired_rules: Vec<RuleResult<String>>,
 }
 
-/// The rules that decide switches today. A sealed switch names them, so that no release judges it by others.
-pub const RULES_VERSION: u64 = 2;
-
-/// A switch of this release as it is sealed.
+/// A switch as it is sealed. It names its rules also where the state leaves them out.
 #[derive(Serialize)]
 struct Decided<'s> {
-    rules_version: u64,
+    rules_version: RulesVersion,
     #[serde(flatten)]
     switch: &'s Switch,
 }
@@ -126,6 +127,7 @@ impl Switch {
         cause: Cause,
         authorised: Stamp,
         evidence: Evidence,
+        version: Version,
     ) -> Self {
         Self {
             epoch,
@@ -144,6 +146,7 @@ impl Switch {
             evidence,
             inherited: None,
             procedure: None,
+            rules_version: version.into(),
         }
     }
 
@@ -154,7 +157,7 @@ impl Switch {
                 service,
                 previous,
                 &Decided {
-                    rules_version: RULES_VERSION,
+                    rules_version: self.rules_version,
                     switch: self,
                 },
             ),

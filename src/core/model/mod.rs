@@ -11,4 +11,5 @@ pub(crate) mod service;
 pub(crate) mod stamp;
 pub(crate) mod step;
 pub(crate) mod text;
+pub(crate) mod version;
 pub(crate) mod window;

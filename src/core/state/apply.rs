@@ -231,13 +231,7 @@ impl State {
                     .retain(|revocation| revocation.holder != *holder);
                 Ok(done_if(self.revocations.len() < before))
             }
-            Action::RaiseVersion(version) => {
-                let is_newer = version.number > self.version.number;
-                if is_newer {
-                    self.version = version.clone();
-                }
-                Ok(done_if(is_newer))
-            }
+            Action::RaiseVersion(version) => Ok(done_if(self.raise_version(version))),
             Action::Rollout { service, change } => self.change_rollout(service, change),
             Action::NoticeBegins { topic, text } => {
                 Ok(done_if(self.notices.begin(stamp, topic, text, None, None)))

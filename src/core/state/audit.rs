@@ -16,6 +16,7 @@ use crate::model::names::{Epoch, NodeId, RegionName, ServiceName, Site};
 use crate::model::record::{DomainName, Record};
 use crate::model::stamp::Stamp;
 use crate::model::text::human_duration;
+use crate::model::version::Version;
 use crate::rollout::plan::{RolloutChange, RolloutPlan};
 use crate::state::refusal::Refusal;
 use crate::state::revocation::Holder;
@@ -34,7 +35,7 @@ pub struct Actor {
 }
 
 impl Actor {
-    /// The cluster itself, when a leader that cannot write hands over. No certificate has this role.
+    /// The cluster itself, when a leader that cannot write hands over, or takes a version. No certificate has this role.
     pub fn cluster() -> Self {
         Self {
             name: "quorate".to_owned(),
@@ -153,6 +154,8 @@ pub enum AuditAction {
         intervention: Intervention,
         reason: String,
     },
+    /// Apply the rules of this cluster version from now on.
+    TakeVersion(Version),
 }
 
 /// How an action ended.
@@ -328,6 +331,8 @@ impl AuditAction {
                 Intervention::Retry => "retry-step",
                 Intervention::Skip(_) => "skip-step",
             },
+            Self::TakeVersion(_) => "take-version",
+            Self::Revoke { holder, .. } if holder.is_next_version() => "hold-version",
             Self::Revoke { .. } => "revoke",
             Self::Reinstate { .. } => "reinstate",
             Self::RestoreCluster { .. } => "restore-cluster",
@@ -355,6 +360,7 @@ impl AuditAction {
             | Self::RestoreCluster { .. }
             | Self::Revoke { .. }
             | Self::TestProvider(_)
+            | Self::TakeVersion(_)
             | Self::Drain { .. }
             | Self::Undrain { .. }
             | Self::Reinstate { .. } => None,
@@ -382,6 +388,7 @@ impl AuditAction {
             | Self::Unfreeze { .. }
             | Self::Membership(_)
             | Self::TestProvider(_)
+            | Self::TakeVersion(_)
             | Self::Undrain { .. }
             | Self::Reinstate { .. } => "",
         }
@@ -441,6 +448,7 @@ impl fmt::Display for AuditAction {
             Self::Intervene { epoch, .. } => write!(f, "epoch {epoch}"),
             Self::Membership(change) => change.fmt(f),
             Self::TestProvider(record) => record.fmt(f),
+            Self::TakeVersion(version) => write!(f, "cluster version {version}"),
             Self::RestoreCluster { node, source, .. } => {
                 write!(f, "node {node} alone, from {source}")
             }

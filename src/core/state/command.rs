@@ -18,13 +18,13 @@ use crate::model::names::{Epoch, LogTime, NodeId, RegionName, ServiceName};
 use crate::model::record::Record;
 use crate::model::service::Service;
 use crate::model::text::changed_lines;
+use crate::model::version::ClusterVersion;
 use crate::rollout::plan::RolloutChange;
 use crate::sabotage::Sabotage;
 use crate::state::audit::{Actor, AuditAction, AuditOutcome, MembershipChange};
 use crate::state::drain::Deadline;
 pub use crate::state::refusal::Refusal;
 use crate::state::revocation::Holder;
-use crate::state::version::ClusterVersion;
 use crate::status::notice::NoticeChange;
 use crate::status::topic::Topic;
 use crate::steps::intervention::Intervention;
@@ -354,6 +354,7 @@ impl Action {
                 change: change.clone(),
             },
             Self::MembershipChangeStarted(change) => AuditAction::Membership(change.clone()),
+            Self::RaiseVersion(version) => AuditAction::TakeVersion(version.number),
             Self::ProviderTestStarted(record) => AuditAction::TestProvider(record.clone()),
             Self::Revoke { holder, reason, .. } => AuditAction::Revoke {
                 holder: holder.clone(),

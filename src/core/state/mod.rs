@@ -5,7 +5,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `service` | the state of one service |
-//! | `command`, `refusal`, `version` | what the log carries, what the state answers, and the version of the rules |
+//! | `command`, `refusal`, `version` | what the log carries, what the state answers, and when newer rules begin |
 //! | `apply` | one committed command after the other |
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
 //! | `times` | what each entry must know of all service files |
@@ -49,12 +49,12 @@ use crate::model::names::{
     EndpointId, Epoch, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site,
 };
 use crate::model::service::Probe;
+use crate::model::version::ClusterVersion;
 use crate::state::audit::Audit;
 use crate::state::command::{Freeze, Position};
 use crate::state::drain::Drain;
 use crate::state::revocation::Revocation;
 use crate::state::times::TimesCache;
-use crate::state::version::ClusterVersion;
 use crate::status::notice::Notices;
 
 /// How many ended switches of a service are kept with their evidence.
@@ -192,8 +192,11 @@ impl State {
         &self.audit
     }
 
-    pub fn revocations(&self) -> &[Revocation] {
-        &self.revocations
+    /// Those of certificates.
+    pub fn revocations(&self) -> impl Iterator<Item = &Revocation> {
+        self.revocations
+            .iter()
+            .filter(|revocation| !revocation.holder.is_next_version())
     }
 
     pub fn notices(&self) -> &Notices {

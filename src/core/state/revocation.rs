@@ -13,6 +13,8 @@ use crate::model::names::NodeId;
 
 /// How many can be in force at a time.
 pub const REVOCATIONS_LIMIT: usize = 1_000;
+/// No certificate has a name with blanks.
+const NEXT_VERSION: &str = "the next cluster version";
 
 /// The holder of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,15 @@ pub struct Revocation {
 }
 
 impl Holder {
+    /// Its revocation holds off the next cluster version. Every release keeps a revocation, also through elections and backups.
+    pub fn next_version() -> Self {
+        Self::Person(NEXT_VERSION.to_owned())
+    }
+
+    pub(crate) fn is_next_version(&self) -> bool {
+        matches!(self, Self::Person(name) if name == NEXT_VERSION)
+    }
+
     /// Whether both name the same holder, in whatever case.
     pub fn is_same_as(&self, other: &Self) -> bool {
         match (self, other) {

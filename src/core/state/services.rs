@@ -62,6 +62,7 @@ impl State {
         by: &str,
     ) -> Result<(), Refusal> {
         let evidence = self.evidence(self.known_service(name)?, vec![]);
+        let version = self.version.number;
         let state = self.service_mut(name)?;
         let Some(before) = &state.placement else {
             return Ok(());
@@ -70,7 +71,15 @@ impl State {
         let from = Some(placement.primary.clone());
         let cause = Cause::Revise { by: by.to_owned() };
         state.decide(
-            Switch::new(state.epoch.next(), from, placement, cause, stamp, evidence),
+            Switch::new(
+                state.epoch.next(),
+                from,
+                placement,
+                cause,
+                stamp,
+                evidence,
+                version,
+            ),
             stamp,
         );
         Ok(())

@@ -1,72 +1,154 @@
-//! The cluster version: which rules all nodes apply.
+//! When an upgraded cluster takes the [version](crate::model::version) of its release.
 //!
-//! During an upgrade, nodes of two releases apply the same log, and their states must stay equal (invariant 8). So a changed rule
-//! takes two releases:
-//!
-//! 1. The first one raises `KNOWN`. It can apply the new rule, but does so only where [`State::version`](crate::state::State)
-//!    says so.
-//! 2. The next one raises `PROPOSED` to the same number. Its leader commits this version once every member knows it.
-//!
-//! So a cluster can go back by one release. New commands, and new fields in commands and in the state, take the same way:
-//! before the version has them, nobody writes them. A change that is too deep for this needs a new format (module `upgrade`).
+//! Until then the earlier release can take over again, so log and state must have nothing that it cannot read. That includes a
+//! person's hold and the notice: they are [`Holder::next_version`] and [`Topic::VERSION`](crate::status::topic::Topic::VERSION).
 
-use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
+use crate::model::names::NodeId;
+use crate::model::text::{human_duration, join};
+use crate::model::version::{ClusterVersion, Version};
 use crate::sabotage::Sabotage;
+use crate::state::State;
+use crate::state::revocation::Holder;
 
-/// The newest version that this release can apply. Tests have one more.
-const KNOWN: u32 = if cfg!(feature = "testing") { 1 } else { 0 };
-/// The newest version that the release before this one can apply.
-const PROPOSED: u32 = 0;
-
-/// The version that the cluster agreed on.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterVersion {
-    /// Its number; 0 in a new cluster.
-    pub number: u32,
-    /// A release of Quorate that knows it.
-    pub release: String,
+/// For how long a release must have run on all members before the cluster takes its version by itself.
+fn trial_time() -> Duration {
+    if Sabotage::NextRelease.active() {
+        Duration::from_secs(5)
+    } else {
+        Duration::from_hours(24)
+    }
 }
 
-/// The cluster has a version that this program does not know.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the cluster applies rules that this program does not know: install Quorate {0}, and start this node again"
-)]
-pub struct UnknownVersion(String);
+/// What a node has heard of one member's program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemberProgram {
+    /// Somebody may be installing the earlier release there.
+    Silent,
+    Running {
+        knows: Version,
+        /// For how long that process has seen all members know its version.
+        tried_for: Duration,
+    },
+}
 
-impl ClusterVersion {
-    /// The newest version that this program can apply.
-    pub fn known() -> u32 {
-        if Sabotage::LastRelease.active() {
-            0
-        } else {
-            KNOWN
-        }
+/// How far the cluster is from the version of this release.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VersionProgress {
+    Taken,
+    /// These members run an earlier release.
+    Mixed(Vec<NodeId>),
+    /// These members do not answer.
+    Unheard(Vec<NodeId>),
+    /// All members know the version. Only a person can take it.
+    Held {
+        by: String,
+    },
+    /// All members know the version. The leader takes it after this time.
+    OnTrial {
+        remaining: Duration,
+    },
+}
+
+impl VersionProgress {
+    pub fn is_due(&self) -> bool {
+        matches!(self, Self::OnTrial { remaining } if remaining.is_zero())
     }
 
-    /// What a leader with this program proposes.
-    pub fn proposed() -> Self {
-        let number = if Sabotage::NextRelease.active() {
-            1
-        } else {
-            PROPOSED
+    /// Whether the cluster can go back, and what happens next.
+    pub fn describe(&self, current: &ClusterVersion) -> String {
+        let release = current.oldest_release();
+        let nodes = |ids: &[NodeId]| join(ids.iter().map(|id| format!("node {id}")), " and ");
+        let next_step = match self {
+            Self::Taken => {
+                return format!(
+                    "cluster version {} is taken: every node needs Quorate {release} or later",
+                    current.number
+                );
+            }
+            Self::Mixed(ids) => format!("It waits for the upgrade of {}", nodes(ids)),
+            Self::Unheard(ids) => format!("It waits for an answer from {}", nodes(ids)),
+            Self::Held { by } => {
+                format!("It is held off by {by}, until `quoratectl cluster version --take`")
+            }
+            Self::OnTrial { remaining } => format!(
+                "The cluster takes it in {}. `quoratectl cluster version --take` does so now, and `--hold` holds it off",
+                human_duration(*remaining)
+            ),
         };
-        Self {
-            number,
-            release: env!("CARGO_PKG_VERSION").to_owned(),
+        format!(
+            "cluster version {} is not taken yet, so the nodes can go back to Quorate {release}. {next_step}",
+            Version::known()
+        )
+    }
+}
+
+impl State {
+    /// `members` has the learners too: they apply the same log.
+    pub fn version_progress(
+        &self,
+        members: impl IntoIterator<Item = (NodeId, MemberProgram)>,
+    ) -> VersionProgress {
+        if self.version.number >= Version::known() {
+            return VersionProgress::Taken;
+        }
+
+        let mut earlier = vec![];
+        let mut silent = vec![];
+        let mut remaining = Duration::ZERO;
+        for (id, program) in members {
+            match program {
+                MemberProgram::Silent => silent.push(id),
+                MemberProgram::Running { knows, .. } if knows < Version::known() => {
+                    earlier.push(id)
+                }
+                // The shortest trial counts. So all nodes name the same time, and a release that crashes is never taken.
+                MemberProgram::Running { tried_for, .. } => {
+                    remaining = remaining.max(trial_time().saturating_sub(tried_for));
+                }
+            }
+        }
+
+        if !earlier.is_empty() {
+            VersionProgress::Mixed(earlier)
+        } else if !silent.is_empty() {
+            VersionProgress::Unheard(silent)
+        } else if let Some(by) = self.version_held_by() {
+            VersionProgress::Held { by: by.to_owned() }
+        } else {
+            VersionProgress::OnTrial { remaining }
         }
     }
 
-    /// Whether this program can apply it.
-    ///
-    /// # Errors
-    /// Which release can.
-    pub fn check(&self) -> Result<(), UnknownVersion> {
-        if self.number <= Self::known() {
-            Ok(())
-        } else {
-            Err(UnknownVersion(self.release.clone()))
+    /// Who keeps the cluster from taking a newer version by itself.
+    pub fn version_held_by(&self) -> Option<&str> {
+        let mut revocations = self.revocations.iter();
+        let hold = revocations.find(|revocation| revocation.holder.is_next_version())?;
+        Some(&hold.by)
+    }
+
+    /// Why the announcement of a version has ended.
+    pub(crate) fn version_outcome(&self) -> String {
+        let next = Version::known();
+        match self.version_held_by() {
+            _ if self.version.number >= next => VersionProgress::Taken.describe(&self.version),
+            Some(by) => VersionProgress::Held { by: by.to_owned() }.describe(&self.version),
+            None => {
+                format!("cluster version {next} is put off, because a node runs an earlier release")
+            }
         }
+    }
+
+    /// Returns whether the version is newer. Nothing may refuse it here, because an earlier release would not refuse it.
+    pub(super) fn raise_version(&mut self, version: &ClusterVersion) -> bool {
+        let is_newer = version.number > self.version.number;
+        if is_newer {
+            self.version = version.clone();
+            let hold = Holder::next_version();
+            self.revocations
+                .retain(|revocation| revocation.holder != hold);
+        }
+        is_newer
     }
 }

@@ -110,6 +110,7 @@ impl State {
             | Topic::Switch { .. }
             | Topic::Frozen(_)
             | Topic::Drain(_)
+            | &Topic::VERSION
             | Topic::Certificate(_) => 0,
             Topic::Stuck(_)
             | Topic::Blocked(_)
@@ -289,6 +290,7 @@ impl State {
             return match topic {
                 Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
                 Topic::Drain(region) => format!("region {region} is not drained any more"),
+                &Topic::VERSION => self.version_outcome(),
                 Topic::Node(id) => format!("node {id} is healthy again"),
                 Topic::Certificate(id) => format!("node {id} has a new certificate"),
                 Topic::Channel(name) => format!("the channel `{name}` does not fail any more"),

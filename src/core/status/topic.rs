@@ -51,6 +51,9 @@ pub enum Topic {
 }
 
 impl Topic {
+    /// The cluster will take a newer version. The earlier release must still read this topic, so it is that of an id that no node has.
+    pub const VERSION: Self = Self::Node(0);
+
     /// Its word in configurations and messages.
     pub fn word(&self) -> &'static str {
         match self {
@@ -63,6 +66,7 @@ impl Topic {
             Self::NotProtected(_) => "not-protected",
             Self::AtRisk(_) => "at-risk",
             Self::Rollout(_) => "rollout",
+            &Self::VERSION => "version",
             Self::Node(_) => "node",
             Self::Certificate(_) => "certificate",
             Self::Channel(_) => "channel",
@@ -73,7 +77,7 @@ impl Topic {
     }
 
     /// The words of all topics.
-    pub const WORDS: [&str; 15] = [
+    pub const WORDS: [&str; 16] = [
         "region-down",
         "switch",
         "stuck",
@@ -89,6 +93,7 @@ impl Topic {
         "degraded",
         "warning",
         "drain",
+        "version",
     ];
 
     /// The service that it is about.

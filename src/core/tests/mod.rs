@@ -20,6 +20,7 @@ mod scenarios;
 mod seal;
 mod stage;
 mod steps;
+mod version;
 mod without_records;
 
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{FORMAT, Fault, VERSION, document::canonical_text, judge::judge, sums};
-use quorate_core::{Hash, RULES_VERSION, Service, Switch, digest};
+use quorate_core::{Hash, RulesVersion, Service, Switch, digest};
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::NewerFormat;
 
@@ -62,7 +62,7 @@ struct Link {
     epoch: u64,
     previous: Option<Hash>,
     hash: Hash,
-    rules_version: Option<u64>,
+    rules_version: Option<RulesVersion>,
 }
 
 /// Verifies a file.
@@ -260,7 +260,12 @@ fn check_chain(
         let has_earlier_file = file
             .and_then(|file| files.get(file))
             .is_some_and(Option::is_none);
-        if link.rules_version != Some(RULES_VERSION) || has_earlier_file {
+        if link
+            .rules_version
+            .and_then(RulesVersion::cluster_version)
+            .is_none()
+            || has_earlier_file
+        {
             summary.not_judged.push(link.epoch);
             earlier.clear();
             continue;

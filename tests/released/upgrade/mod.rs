@@ -4,3 +4,4 @@ mod killed;
 mod rolling;
 mod stage;
 mod stopped;
+mod versions;

@@ -9,10 +9,10 @@ use crate::cluster::stage::Watch;
 use crate::common::cluster::{EAST, Node, Place, SOON, WEST, rfc2136, run_quoratectl, until};
 
 /// What the guide promises.
-const LONGEST_GAP: Duration = Duration::from_secs(10);
+pub(super) const LONGEST_GAP: Duration = Duration::from_secs(10);
 
 /// Stops a node as systemd does, and starts this release there.
-fn upgrade(stage: &mut Stage, id: u64) {
+pub(super) fn upgrade(stage: &mut Stage, id: u64) {
     stage.cluster.node(id).terminate();
     stage.install(id);
     stage.cluster.node(id).start();
@@ -20,7 +20,7 @@ fn upgrade(stage: &mut Stage, id: u64) {
 
 /// Waits as the guide says between two nodes.
 #[track_caller]
-fn wait_until_all_are_well(stage: &Stage) {
+pub(super) fn wait_until_all_are_well(stage: &Stage) {
     until("all nodes are well", SOON, || {
         let seen = stage.cluster.seen();
         let is_well = |member: &Value| member["health"] == "ok" && member["release"] != "";
@@ -42,7 +42,7 @@ fn is_converted(stage: &Stage) -> bool {
 }
 
 /// The followers, and then the leader.
-fn leader_last(stage: &Stage) -> [u64; 3] {
+pub(super) fn leader_last(stage: &Stage) -> [u64; 3] {
     let leader = stage.cluster.leader();
     [leader % 3 + 1, (leader + 1) % 3 + 1, leader]
 }
@@ -118,6 +118,14 @@ async fn a_region_dies_whenever_the_leader_is_upgraded() {
     }
     assert_eq!(watch.end(), [EAST, WEST, EAST, WEST]);
     stage.wait_until_converted();
+
+    // It has skipped a release, and takes today's version all the same.
+    stage
+        .cluster
+        .ctl(&["cluster", "version", "--take", "--yes"])
+        .ok();
+    stage.fail_over();
+    stage.cluster.check_hashes();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -19,6 +19,7 @@ use crate::common::dns_server::DnsServer;
 
 pub const FIRST: &str = "3003dda";
 pub const SECOND: &str = "7eae42b";
+pub const THIRD: &str = "1fcfdca";
 /// The node of this release.
 pub const TODAY: &str = env!("CARGO_BIN_EXE_quorated");
 /// What a node logs at the entry that converts its state.
@@ -61,6 +62,11 @@ fn programs(release: &str) -> PathBuf {
 impl Stage {
     /// Three nodes of `release` that serve `app` from the region `west`.
     pub async fn start(release: &'static str) -> Option<Self> {
+        Self::start_with(release, "").await
+    }
+
+    /// The same with more tables in each node's file.
+    pub async fn start_with(release: &'static str, settings: &str) -> Option<Self> {
         let programs = programs(release);
         let server = DnsServer::bind(ZONE, &["app"])?;
         let timing = if release == FIRST {
@@ -70,7 +76,7 @@ impl Stage {
         };
         let place = Place {
             timing,
-            ..Place::local(rfc2136(server.address(), server.address()))
+            ..Place::local(rfc2136(server.address(), server.address()) + settings)
         };
         let cluster = Cluster::prepare(vec![place; 3]);
         let mut stage = Self {

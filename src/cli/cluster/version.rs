@@ -1,0 +1,89 @@
+//! `quoratectl cluster version`: the last step of an upgrade, which ends the way back. It needs no ssh.
+
+use clap::Args;
+
+use super::agree_on;
+use super::members::Members;
+use crate::connect::{Admin, Kind, Options};
+use crate::failure::{Exit, Failure};
+use crate::member::describe_version;
+use crate::output::Screen;
+use quorate_proto::v1;
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "An upgraded cluster keeps its rules for a day, so that its nodes can go back.\n\n\
+    Examples:\n  quoratectl cluster version\n  quoratectl cluster version --take\n  \
+    quoratectl cluster version --hold --reason 'until the sale is over'"
+)]
+pub struct Arguments {
+    /// Apply the new release's rules from now on. No node can go back after that
+    #[arg(long, conflicts_with_all = ["hold", "reason"])]
+    take: bool,
+    /// Keep the earlier rules until somebody says --take
+    #[arg(long)]
+    hold: bool,
+    /// Why it is held off, for the audit log
+    #[arg(long, requires = "hold")]
+    reason: Option<String>,
+    /// Do not ask before it is taken
+    #[arg(long, short)]
+    yes: bool,
+}
+
+pub(super) async fn run(
+    arguments: Arguments,
+    connection: &Options,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let members = Members(connection.context()?);
+    let cluster = members.list().await?;
+    let Some(version) = members.version().await? else {
+        return Err(not_upgraded(
+            "the nodes that were asked still follow Quorate 0.2.0 or earlier",
+        ));
+    };
+
+    // Only the leader can change it, and that of an earlier release may lack these calls.
+    if (arguments.take || arguments.hold)
+        && let Some(leader) = cluster.leader.filter(|id| version.waits_for.contains(id))
+    {
+        return Err(not_upgraded(&format!(
+            "node {leader} leads, and does not know cluster version {}",
+            version.newest
+        )));
+    }
+
+    let session = members.session()?;
+    let answer = if arguments.take {
+        if !version.taken {
+            let plan = format!(
+                "Cluster {} will take version {}. After that, no node can go back to Quorate {}.\n",
+                cluster.cluster, version.newest, version.oldest_release
+            );
+            agree_on(&plan, arguments.yes, screen)?;
+        }
+        session
+            .call(Kind::Write, v1::TakeVersionRequest {}, Admin::take_version)
+            .await?
+    } else if arguments.hold {
+        let request = v1::HoldVersionRequest {
+            reason: arguments.reason.unwrap_or_default(),
+        };
+        session
+            .call(Kind::Write, request, Admin::hold_version)
+            .await?
+    } else {
+        v1::VersionResponse {
+            version: Some(version),
+            unchanged: true,
+        }
+    };
+    screen.answer(&answer, |answer| describe_version(answer.version.as_ref()))
+}
+
+fn not_upgraded(why: &str) -> Failure {
+    Failure::new(Exit::Refused, why)
+        .reason("VERSION_UNKNOWN")
+        .hint("upgrade every node first: the cluster keeps its version for a day after that")
+}

@@ -1,0 +1,132 @@
+//! The cluster version: which rules all nodes apply.
+//!
+//! During an upgrade, nodes of two releases apply the same log, and their states must stay equal (invariant 8). So a release
+//! applies every earlier version exactly as it was released, and its own only after the log has raised the version.
+//!
+//! # How to change a rule
+//!
+//! * The first change after a release adds a version, and makes it [`Version::NEWEST`]. Later changes of that release share it.
+//! * What only the leader chooses needs no version, as long as `apply` accepts the proposal in every version.
+//! * Another result of `apply` is one named branch, such as `State::counts_flapping`. If `history verify` judges that result, it asks
+//!   [`RulesVersion::cluster_version`] of the switch.
+//! * Nobody proposes a new command or field before the cluster has its version. A new field is not encoded while it is empty.
+//!
+//! `tests/pinned_log` fails if an entry of a released version gets another result.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::sabotage::Sabotage;
+
+/// The number of a cluster version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Version(pub u32);
+
+impl Version {
+    /// The rules of Quorate 0.2.0.
+    pub const V0: Self = Self(0);
+    /// The rules of Quorate 0.3.0.
+    pub const V1: Self = Self(1);
+    /// The rules of this release.
+    pub const NEWEST: Self = Self::V1;
+    /// The rules of a later release, as tests play it.
+    pub const OF_TESTS: Self = Self(Self::NEWEST.0 + 1);
+
+    /// The newest version that this program can apply.
+    pub fn known() -> Self {
+        if Sabotage::LastRelease.active() {
+            Self(Self::NEWEST.0 - 1)
+        } else if Sabotage::NextRelease.active() {
+            Self::OF_TESTS
+        } else {
+            Self::NEWEST
+        }
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The version that the cluster agreed on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterVersion {
+    pub number: Version,
+    /// A release of Quorate that knows it. Empty for version 0, which no entry has raised.
+    pub release: String,
+}
+
+/// The cluster has a version that this program does not know.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster applies rules that this program does not know: install Quorate {0}, and start this node again"
+)]
+pub struct UnknownVersion(String);
+
+impl ClusterVersion {
+    /// What a leader with this program proposes.
+    pub fn proposed() -> Self {
+        Self {
+            number: Version::known(),
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+        }
+    }
+
+    /// The release from which on programs can be members.
+    pub fn oldest_release(&self) -> &str {
+        if self.number == Version::V0 {
+            "0.2.0"
+        } else {
+            &self.release
+        }
+    }
+
+    /// Whether this program can apply it.
+    ///
+    /// # Errors
+    /// Which release can.
+    pub fn check(&self) -> Result<(), UnknownVersion> {
+        if self.number <= Version::known() {
+            Ok(())
+        } else {
+            Err(UnknownVersion(self.release.clone()))
+        }
+    }
+}
+
+/// The rules that decided a switch, as evidence numbers them. Cluster version 0 has the number of its format, 2.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RulesVersion(u64);
+
+impl RulesVersion {
+    const OF_V0: Self = Self(2);
+
+    /// `None` if this program does not know these rules.
+    pub fn cluster_version(self) -> Option<Version> {
+        let number = self.0.checked_sub(Self::OF_V0.0)?;
+        let version = Version(number.try_into().ok()?);
+        (version <= Version::known()).then_some(version)
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
+    pub(crate) fn is_of_v0(&self) -> bool {
+        *self == Self::OF_V0
+    }
+}
+
+impl Default for RulesVersion {
+    fn default() -> Self {
+        Self::OF_V0
+    }
+}
+
+impl From<Version> for RulesVersion {
+    fn from(version: Version) -> Self {
+        Self(Self::OF_V0.0 + u64::from(version.0))
+    }
+}
