@@ -1,4 +1,4 @@
-//! Metrics, HTTP routes and the Laravel package: every fact that held for a release holds today.
+//! Metrics, HTTP routes, the Laravel package and the shipped actions: every fact that held for a release holds today.
 //!
 //! A script prints what a program may rely on, one fact a line. It wrote the fixtures from each release, and here it runs again.
 
@@ -7,7 +7,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::{RELEASES, fixture};
+use super::{RELEASES, fixture, has_format_1};
+use crate::common::databases::Kind;
 use crate::common::dns_server::available;
 use crate::common::seat::Seat;
 use crate::laravel::php_is_there;
@@ -45,10 +46,10 @@ fn output_of(command: &mut Command) -> String {
     printed
 }
 
-fn check(subject: &str, printed: &str) {
+fn check(subject: &str, releases: &[&str], printed: &str) {
     let today = facts(printed);
     let mut problems = vec![];
-    for release in RELEASES {
+    for release in releases {
         let released =
             facts(&fs::read_to_string(fixture(release, &format!("{subject}.txt"))).unwrap());
         assert!(
@@ -83,7 +84,11 @@ fn the_metrics_and_routes_of_each_release_are_kept() {
         .args(["tests/released/http_facts.py", ROOT])
         .arg(programs);
     script.args(RELEASES.map(|release| fixture(release, "http.txt")));
-    check("http", &output_of(&mut script));
+    script.env(
+        "EXEC_EXAMPLE",
+        fixture("1fcfdca", "shipped/exec-example.py"),
+    );
+    check("http", &RELEASES, &output_of(&mut script));
 }
 
 #[test]
@@ -97,10 +102,31 @@ fn the_laravel_package_of_each_release_is_kept() {
     );
     check(
         "laravel",
+        &RELEASES,
         &output_of(
             Command::new("php")
                 .arg("tests/released/laravel_facts.php")
                 .arg(app.path()),
         ),
     );
+}
+
+#[test]
+fn the_installed_actions_work_with_the_settings_of_each_release() {
+    let has_tools =
+        available("python3", "python3") && available("dpkg-deb", "dpkg") && available("jq", "jq");
+    if !has_tools || !Kind::PostgreSql.is_installed() || !Kind::MariaDb.is_installed() {
+        return;
+    }
+    let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
+    for release in RELEASES
+        .into_iter()
+        .filter(|release| !has_format_1(release))
+    {
+        let mut script = Command::new("python3");
+        script
+            .args(["-B", "tests/released/shipped", "observe", release, ROOT])
+            .arg(programs);
+        check("shipped/facts", &[release], &output_of(&mut script));
+    }
 }

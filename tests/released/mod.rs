@@ -6,6 +6,7 @@ mod cli;
 mod grpc;
 mod interface;
 mod protobuf;
+mod situations;
 mod stored;
 mod unchanged;
 mod upgrade;
@@ -13,7 +14,12 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 
 /// The released commits, the oldest first.
-pub const RELEASES: [&str; 2] = ["3003dda", "7eae42b"];
+pub const RELEASES: [&str; 3] = ["3003dda", "7eae42b", "1fcfdca"];
+
+/// Whether a release is older than 0.2.0. Those have other rules, and neither drains, incidents, steps nor actions.
+fn has_format_1(release: &str) -> bool {
+    matches!(release, "3003dda" | "7eae42b")
+}
 
 /// A file or directory that a release wrote.
 pub fn fixture(release: &str, name: &str) -> PathBuf {

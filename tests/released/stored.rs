@@ -11,7 +11,7 @@ use quorate::raft::{Backup, StoppedNode, create_store};
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
-use super::{RELEASES, fixture};
+use super::{RELEASES, fixture, has_format_1};
 use crate::cli::fake::{Fake, Pki};
 use crate::cli::{World, run};
 
@@ -20,6 +20,10 @@ const CLUSTER: &str = "e2e";
 const AGES: [&str; 2] = ["", "-young"];
 /// Keys that describe the moment of an answer, or the name of a file, and not what was stored.
 const MOMENTARY: [&str; 3] = ["read", "since_ms", "file"];
+/// Keys that follow the clock in an incident without an end, a drain, or the lost writes of a switch that waits.
+const RUNNING: [&str; 4] = ["bound_ms", "duration_ms", "affected_ms", "ends_in_ms"];
+/// How far the clock may have gone between the release's answers and its store or backup.
+const CLOCK_TOLERANCE_MS: u64 = 60_000;
 /// Keys of 3003dda with their successors.
 const RENAMED: [(&str, &str); 3] = [("trouble", "stalled"), ("act", "action"), ("holes", "gaps")];
 /// The exit code for evidence that does not verify.
@@ -37,7 +41,7 @@ fn expected(release: &str, age: &str) -> Value {
     read_json(&stored(release, &format!("expected{age}.json")))
 }
 
-fn text(path: &Path) -> &str {
+pub(super) fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
@@ -52,7 +56,7 @@ fn output_of(command: &mut Command) -> Vec<u8> {
 }
 
 /// The data directory of the release's node 1.
-fn unpack(release: &str, age: &str) -> TempDir {
+pub(super) fn unpack(release: &str, age: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let archive = stored(release, &format!("store{age}.tar.gz"));
     output_of(
@@ -79,7 +83,7 @@ fn gunzip(release: &str, name: &str, dir: &TempDir) -> PathBuf {
     file
 }
 
-async fn open(data: &Path) -> Backup {
+pub(super) async fn open(data: &Path) -> Backup {
     StoppedNode::open(data)
         .unwrap()
         .own_state(0)
@@ -89,7 +93,7 @@ async fn open(data: &Path) -> Backup {
 }
 
 /// Today's servers with this state.
-async fn serve(backup: &Backup) -> World {
+pub(super) async fn serve(backup: &Backup) -> World {
     let (fake, pki) = (
         Fake::holding(CLUSTER, backup.state().clone()),
         Pki::new(CLUSTER),
@@ -98,7 +102,7 @@ async fn serve(backup: &Backup) -> World {
     World { fake, pki, server }
 }
 
-async fn ask(world: &World, args: &[&str]) -> Value {
+pub(super) async fn ask(world: &World, args: &[&str]) -> Value {
     world
         .run(&[&["--output", "json"], args].concat())
         .await
@@ -107,14 +111,14 @@ async fn ask(world: &World, args: &[&str]) -> Value {
 }
 
 /// Runs a command that needs no cluster.
-async fn offline(args: &[&str]) -> Value {
+pub(super) async fn offline(args: &[&str]) -> Value {
     run(&[&["--output", "json"], args].concat())
         .await
         .ends(0)
         .json()
 }
 
-/// Asks what the release was asked for `expected.json`, except for the members.
+/// Asks what the release was asked for `expected.json`, except for members, regions and incidents.
 async fn describe(world: &World) -> Value {
     let services = ask(world, &["service", "list"]).await;
     let (mut switches, mut sources) = (Map::new(), Map::new());
@@ -147,6 +151,11 @@ fn successor(key: &str) -> &str {
         .map_or(key, |(_, successor)| successor)
 }
 
+fn is_near(then: &Value, today: &Value) -> bool {
+    let times = then.as_u64().zip(today.as_u64());
+    times.is_some_and(|(then, today)| then.abs_diff(today) < CLOCK_TOLERANCE_MS)
+}
+
 /// Each place at which `today` lacks something of `then`. Objects may have gained keys; lists must have the same items.
 fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
     match (then, today) {
@@ -154,7 +163,13 @@ fn losses(then: &Value, today: &Value, at: &str) -> Vec<String> {
             let lasting = then
                 .iter()
                 .filter(|(key, _)| !MOMENTARY.contains(&key.as_str()));
+            let is_running = then.get("ended_at").is_none_or(Value::is_null);
             let compare = |(key, then): (&String, &Value)| match today.get(successor(key)) {
+                Some(today)
+                    if is_running && RUNNING.contains(&key.as_str()) && is_near(then, today) =>
+                {
+                    vec![]
+                }
                 Some(today) => losses(then, today, &format!("{at}/{key}")),
                 None => vec![format!("{at}/{key} is missing, and was {then}")],
             };
@@ -204,7 +219,24 @@ async fn assert_whole(backup: &Backup, then: &Value, what: &str) {
         .collect();
     assert_eq!(members, members_then, "{what}");
 
-    let today = describe(&serve(backup).await).await;
+    let world = serve(backup).await;
+    if let Some(regions) = then.get("regions") {
+        assert_contains(
+            &ask(&world, &["region", "list"]).await,
+            regions,
+            &format!("{what}, regions"),
+        );
+    }
+    for incident in then["incidents"].as_array().into_iter().flatten() {
+        let id = incident["incident"]["id"].to_string();
+        assert_contains(
+            &ask(&world, &["history", "incidents", &id]).await,
+            incident,
+            &format!("{what}, incident {id}"),
+        );
+    }
+
+    let today = describe(&world).await;
     for part in ["verdicts", "services", "audit", "switches", "sources"] {
         assert_contains(&today[part], &then[part], &format!("{what}, {part}"));
     }
@@ -236,6 +268,15 @@ async fn a_converted_state_is_still_whole_in_the_format_of_today() {
         let converted = open(unpack(release, "").path()).await;
         let again = Backup::decode(&converted.encode()).unwrap();
         assert!(again.state() == converted.state(), "{release}");
+    }
+}
+
+/// Which of a release's epochs today's rules cannot judge.
+fn not_judged(release: &str, epochs: &Value) -> Value {
+    if has_format_1(release) {
+        epochs.clone()
+    } else {
+        json!([])
     }
 }
 
@@ -272,7 +313,7 @@ async fn evidence_of_today_continues_that_of_the_release() {
         let (newest, older) = busy["epochs"].as_array().unwrap().split_last().unwrap();
         assert_eq!(
             (newest, &busy["not_judged"]),
-            (&epoch, &json!(older)),
+            (&epoch, &not_judged(release, &json!(older))),
             "{release}"
         );
         let mail = &summary["services"]["mail"];
@@ -280,7 +321,11 @@ async fn evidence_of_today_continues_that_of_the_release() {
             mail["epochs"].as_array().unwrap().last().unwrap(),
             &then["services"]["mail"]["open"]
         );
-        assert_eq!(mail["not_judged"], mail["epochs"], "{release}");
+        assert_eq!(
+            mail["not_judged"],
+            not_judged(release, &mail["epochs"]),
+            "{release}"
+        );
 
         for (export, previous) in [
             (&converted, &exports[0]),
@@ -300,7 +345,7 @@ async fn evidence_of_today_continues_that_of_the_release() {
 }
 
 #[tokio::test]
-async fn evidence_of_a_release_verifies_and_is_not_judged() {
+async fn evidence_of_a_release_verifies_and_is_judged_only_by_its_own_rules() {
     let dir = tempfile::tempdir().unwrap();
     for release in RELEASES {
         let [last, earlier] =
@@ -316,7 +361,8 @@ async fn evidence_of_a_release_verifies_and_is_not_judged() {
         assert_contains(&summary, &expected(release, "")["evidence"], release);
         for (name, service) in summary["services"].as_object().unwrap() {
             assert_eq!(
-                service["not_judged"], service["epochs"],
+                service["not_judged"],
+                not_judged(release, &service["epochs"]),
                 "{release}, {name}"
             );
         }
@@ -369,7 +415,13 @@ async fn a_recording_of_a_release_replays_with_the_same_switches() {
         let switches = then.get("actual").unwrap_or(&then["happened"]);
         assert_contains(&today["actual"], switches, release);
         assert_contains(&today["recording"], &then["recording"], release);
-        assert_eq!(today["recording"]["has_earlier_rules"], true);
+        assert_eq!(
+            today["recording"]["has_earlier_rules"],
+            has_format_1(release)
+        );
+        if !has_format_1(release) {
+            assert_eq!(today["reproduces_recording"], then["reproduces_recording"]);
+        }
     }
 }
 
@@ -387,7 +439,15 @@ async fn a_backup_of_a_release_has_everything() {
             CLUSTER
         );
         let backup = Backup::decode(&fs::read(file).unwrap()).unwrap();
-        assert_whole(&backup, &expected(release, ""), release).await;
+        let mut then = expected(release, "");
+        // The backup of 1fcfdca is from within the TTL after the last failover of incident 3. The answers are from after it.
+        for incident in then["incidents"].as_array_mut().into_iter().flatten() {
+            if release == "1fcfdca" && incident["incident"]["id"] == 3 {
+                incident["incident"]["affects_users"] = true.into();
+                incident["services"][0]["affects_users"] = true.into();
+            }
+        }
+        assert_whole(&backup, &then, release).await;
     }
 }
 
@@ -434,11 +494,27 @@ async fn restore(data: &Path, args: &[&str]) {
     assert_eq!(offline(&[&command, args].concat()).await["restored"], true);
 }
 
+/// What a restore does to a switch that has steps left.
+fn cancel_steps(switch: &mut Value) {
+    if switch["status"] != "authorised" {
+        return;
+    }
+    switch["status"] = json!("superseded");
+    for step in switch["steps"].as_array_mut().unwrap() {
+        if step["ended_at"].is_null() {
+            step["status"] = json!("cancelled");
+        }
+    }
+}
+
 /// The node is alone, and has the release's services, switches and audit entries.
 async fn assert_restored(data: &Path, release: &str) {
     let (restored, mut then) = (open(data).await, expected(release, ""));
     // A restore ends the switch that was open.
     then["switches"]["mail"]["switches"][0]["status"] = json!("superseded");
+    for list in then["switches"].as_object_mut().unwrap().values_mut() {
+        cancel_steps(&mut list["switches"][0]);
+    }
     assert_eq!(
         restored
             .members()

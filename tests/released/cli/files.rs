@@ -8,11 +8,12 @@ use quorate::config::{self, Config};
 use quorate::service_file;
 
 use super::read_fixture;
+use crate::cli::fake::Pki;
 use crate::cli::{World, run};
-use crate::released::RELEASES;
+use crate::released::{RELEASES, fixture};
 
 /// The secrets that the examples name.
-const SECRETS: [&str; 13] = [
+const SECRETS: [&str; 24] = [
     "tsig",
     "key-secret",
     "ovh-application-key",
@@ -26,8 +27,19 @@ const SECRETS: [&str; 13] = [
     "cloudflare-pools-token",
     "powerdns-api-key",
     "webhook-secret",
+    "azure-client-secret",
+    "hetzner-token",
+    "google-key.json",
+    "health-token",
+    "chat-url",
+    "pagerduty-key",
+    "workers.token",
+    "ops.authorization",
+    "patroni.authorization",
+    "kubernetes-west.authorization",
+    "kubernetes-east.authorization",
 ];
-/// A text that is valid for each of them.
+/// A text that is valid for most of them.
 const SECRET: &str = "b25seS1mb3ItdGVzdHMtb2YtcXVvcmF0ZS0wMTIzNDU2Nzg5";
 
 /// A node file and its warnings, or its mistakes.
@@ -38,7 +50,15 @@ fn parse_node(text: &str) -> Parsed {
     let secrets = tempfile::tempdir().unwrap();
     for name in SECRETS {
         let file = secrets.path().join(name);
-        fs::write(&file, SECRET).unwrap();
+        let secret = match name {
+            "google-key.json" => {
+                r#"{"type": "authorized_user", "client_id": "1", "client_secret": "a", "refresh_token": "b"}"#
+            }
+            "chat-url" => "https://chat.example.test/hook",
+            "pagerduty-key" => &SECRET[..32],
+            _ => SECRET,
+        };
+        fs::write(&file, secret).unwrap();
         // systemd lets the node's user read it through an ACL, which shows as the group's right.
         fs::set_permissions(&file, fs::Permissions::from_mode(0o440)).unwrap();
     }
@@ -96,6 +116,8 @@ fn the_node_files_of_each_release_open() {
         ),
         ("7eae42b", "quickstart.node.toml", vec![]),
         ("7eae42b", "example.node.toml", vec![]),
+        ("1fcfdca", "quickstart.node.toml", vec![]),
+        ("1fcfdca", "example.node.toml", vec![]),
     ] {
         let (config, warnings) = parse_node(&read_fixture(release, file)).expect(file);
         assert_eq!(config.node.cluster.to_string(), "prod");
@@ -135,6 +157,74 @@ fn the_service_files_of_each_release_open() {
                 parsed.unwrap_or_else(|problems| panic!("{release}: {file}: {problems}"));
             assert_eq!(service.regions.len(), 2, "{release}: {file}");
         }
+    }
+}
+
+/// The lines of a comment from `start` on, without their `mark`.
+fn uncomment(text: &str, start: &str, mark: &str) -> String {
+    let lines = text
+        .lines()
+        .skip_while(|line| !line.starts_with(&format!("{mark}{start}")));
+    let lines = lines
+        .filter(|line| *line != "#")
+        .map_while(|line| line.strip_prefix(mark));
+    let uncommented = lines.collect::<Vec<_>>().join("\n");
+    assert!(!uncommented.is_empty(), "no comment begins with {start}");
+    uncommented
+}
+
+/// Adds sections to the example of 1fcfdca. The certificates and programs that they name are replaced by ones that exist.
+fn assert_node_takes(sections: &str, pki: &Pki) {
+    let mut sections = sections.to_owned();
+    for (named, existing) in [
+        ("internal-ca.pem", "ca.crt"),
+        ("kubernetes-west.crt", "ca.crt"),
+        ("kubernetes-east.crt", "ca.crt"),
+        ("prober.crt", "node-1.crt"),
+        ("prober.key", "node-1.key"),
+    ] {
+        sections = sections.replace(
+            &format!("/etc/quorate/{named}"),
+            pki.file(existing).to_str().unwrap(),
+        );
+    }
+    for program in ["workers", "rds", "auto-scaling"] {
+        sections = sections.replace(&format!("/usr/local/lib/quorate/{program}"), "/bin/true");
+    }
+    let text = read_fixture("1fcfdca", "example.node.toml") + &sections;
+    assert_eq!(parse_node(&text).err(), None, "{sections}");
+}
+
+#[test]
+fn the_other_sections_that_the_example_of_1fcfdca_has_as_comments_open() {
+    let example = read_fixture("1fcfdca", "example.node.toml");
+    let pki = Pki::new("prod");
+    for start in ["[probes.", "[notify.", "[action."] {
+        assert_node_takes(&uncomment(&example, start, "# "), &pki);
+    }
+}
+
+#[test]
+fn the_example_actions_of_1fcfdca_open_with_their_steps() {
+    let pki = Pki::new("prod");
+    for (name, steps) in [
+        ("patroni.toml", 4),
+        ("kubernetes.toml", 1),
+        ("rds", 2),
+        ("auto-scaling", 1),
+    ] {
+        let example = fs::read_to_string(fixture("1fcfdca", "shipped").join(name)).unwrap();
+        if example.starts_with("#!") {
+            assert_node_takes(&uncomment(&example, "[action.", "#   "), &pki);
+        } else {
+            assert_node_takes(&example, &pki);
+        }
+
+        let text =
+            read_fixture("1fcfdca", "init.service.toml") + &uncomment(&example, "[[", "#   ");
+        let (service, _) =
+            service_file::parse(&text).unwrap_or_else(|problems| panic!("{name}: {problems}"));
+        assert_eq!(service.steps.len(), steps, "{name}");
     }
 }
 

@@ -33,17 +33,20 @@ fn observe(mode: &str, release: &str) -> Option<Facts> {
 
 /// Fails unless exactly the `excused` facts of a release's fixture do not hold any more.
 fn assert_kept(mode: &str, release: &str, excused: &Facts) {
+    if let Some(today) = observe(mode, release) {
+        assert_kept_in(&today, mode, release, excused);
+    }
+}
+
+fn assert_kept_in(today: &Facts, mode: &str, release: &str, excused: &Facts) {
     let released = Facts::parse(&read_fixture(release, &format!("{mode}.txt")));
     assert!(
         released.commands().len() > 40,
         "the fixture has only {:?}",
         released.commands()
     );
-    let Some(today) = observe(mode, release) else {
-        return;
-    };
 
-    let missing = released.missing_in(&today);
+    let missing = released.missing_in(today);
     let broken = missing.without(excused);
     assert!(
         broken.is_empty(),
@@ -69,6 +72,11 @@ fn commands_and_flags_of_7eae42b_are_accepted() {
 }
 
 #[test]
+fn commands_and_flags_of_1fcfdca_are_accepted() {
+    assert_kept("commands", "1fcfdca", &Facts::default());
+}
+
+#[test]
 fn exit_codes_and_json_of_3003dda_are_kept() {
     assert_kept(
         "session",
@@ -78,8 +86,14 @@ fn exit_codes_and_json_of_3003dda_are_kept() {
 }
 
 #[test]
-fn exit_codes_and_json_of_7eae42b_are_kept() {
-    assert_kept("session", "7eae42b", &Facts::default());
+fn exit_codes_and_json_of_7eae42b_and_1fcfdca_are_kept() {
+    // The later session has every line of the earlier one, so one cluster serves both.
+    let Some(today) = observe("session", "1fcfdca") else {
+        return;
+    };
+    for release in ["7eae42b", "1fcfdca"] {
+        assert_kept_in(&today, "session", release, &Facts::default());
+    }
 }
 
 #[test]
