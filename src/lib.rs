@@ -47,7 +47,7 @@
 //! | Where is a late write refused? | by the DNS service itself (grades A and B): read `update` in `providers/rfc2136/mod.rs` first. Grade C cannot refuse: `leader/reconcile.rs` corrects the record |
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |
-//! | How do nodes of two releases get the same state? | `core/state/version.rs`: changed rules; `core/decision/sentence.rs`: changed words |
+//! | How do nodes of two releases get the same state? | `core/model/version.rs`: how to change a rule; `core/state/version.rs`: when the new one begins; `core/decision/sentence.rs`: changed words |
 //! | How does what an earlier release stored or named keep working? | [`upgrade`]; when a running cluster converts its state: `raft/upgrade.rs` |
 //! | What proves that a leader still leads? | `raft/proof.rs` |
 //! | Who leads when the leader is lost, and how soon? | `raft/election.rs` |
@@ -64,11 +64,14 @@
 //! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `leader/term_clocks.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
 //! | What does a reload replace? | `node/reload.rs` |
 //! | What keeps reads from using up a provider's calls? | `providers/budget`; `leader/turns.rs` and `inspect/allowance.rs` use it |
-//! | How are files that people write read? | `text_file.rs`: encodings; `settings/syntax.rs`: the cause of a mistake in TOML; `settings`: keys and values |
+//! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings/syntax.rs`: the cause of a mistake in TOML; `base/settings`: keys and values |
 //! | What makes `cluster create` safe to repeat? | `cli/cluster/mod.rs`; what runs on the machines: `cli/cluster/host.sh` |
 //! | Where does a new provider go? | [`providers`] explains it |
 //!
-//! # Modules
+//! # Crates
+//!
+//! Each folder of `src` with a `Cargo.toml` is a crate. This one has the programs, `node`, `trial` and `demo`, and shows the others as
+//! its modules. The crate `base` has `runtime`, `settings`, `tls`, `secret` and `dns`; `stored` has `upgrade` and `recording`.
 //!
 //! | module | contents |
 //! |---|---|
@@ -87,15 +90,16 @@
 //! | [`api`] | what clients see: gRPC, JSON, metrics, the status page |
 //! | [`cli`] | `quoratectl` |
 //! | [`node`] | starts all parts of a node and connects them |
+//! | [`trial`] | `quorated try`: one node that writes nothing |
 //! | [`demo`] | a whole cluster on one machine, and a judge |
-//! | [`config`], [`settings`] | node and service files; the reader of TOML, which reports every mistake at once |
-//! | [`upgrade`] | the formats, frozen rules and names of earlier releases. `raft`, `recording`, `history`, `settings`, `config`, `cli` and `api` ask it |
+//! | [`config`], [`service_file`], [`settings`] | node and service files; the reader of TOML, which reports every mistake at once |
+//! | [`upgrade`] | the formats, frozen rules and names of earlier releases. Their keys in files: `base/settings/earlier.rs` |
 //! | [`tls`], [`secret`] | certificates and identities; credentials that never get printed |
 //! | [`runtime`] | clock, network and logs: the system's, or a simulation's |
 //!
 //! Dependencies run in one direction: programs (`node`, `cli`, `demo`) use services (`api`, `leader`, `inspect`, `history`), these use
 //! adapters (`probe`, `providers`, `dns`, `aws`), and everything uses `core`, which sees nothing else. Only the programs use `raft`: services
-//! get the log through traits, and `raft` knows no provider and no configuration. `tests/tidy.rs` checks this.
+//! get the log through traits, and `raft` knows no provider and no configuration. The crates' manifests say who may use whom.
 //!
 //! # Words
 //!

@@ -439,7 +439,7 @@ impl Cluster for Fake {
             } else {
                 String::new()
             },
-            release: "0.1.0".into(),
+            release: "0.3.0".into(),
             write_errors: if *id == 3 && self.has_write_error.load(Ordering::Relaxed) {
                 vec!["app.example.com A at main: BADSIG".into()]
             } else {

@@ -336,11 +336,12 @@ async fn members() {
         "cluster test: node 1 leads, term 2, applied 7 of 8, as node 1 sees it\n\
          \n\
          ID  SITE   ADDRESS         ROLE    HEALTH  APPLIED  RELEASE\n\
-         1   oslo   192.0.2.1:7700  leader  ok      7        0.1.0\n\
-         2   paris  192.0.2.2:7700  voter   ok      7        0.1.0\n\
-         3   rome   192.0.2.3:7700  voter   ok      7        0.1.0\n\
+         1   oslo   192.0.2.1:7700  leader  ok      7        0.3.0\n\
+         2   paris  192.0.2.2:7700  voter   ok      7        0.3.0\n\
+         3   rome   192.0.2.3:7700  voter   ok      7        0.3.0\n\
          the certificate of node 2 expires at 2026-11-30T00:53:20Z: renew it with `quoratectl pki renew`\n\
-         node 3 cannot write app.example.com A at main: BADSIG\n"
+         node 3 cannot write app.example.com A at main: BADSIG\n\
+         cluster version 1 is taken: every node needs Quorate 0.3.0 or later\n"
     );
     let json = world
         .run(&["member", "add", "4=berlin@192.0.2.4:7700", "-o", "json"])
@@ -351,7 +352,7 @@ async fn members() {
         json["members"][3],
         json!({ "id": 4, "site": "berlin", "address": "192.0.2.4:7700", "role": "learner", "leader": false,
                 "applied_index": 7, "matched_index": 8, "silent_ms": 40, "write_errors": [],
-                "certificate_expires": null, "health": "ok", "problem": "", "release": "0.1.0" })
+                "certificate_expires": null, "health": "ok", "problem": "", "release": "0.3.0" })
     );
     world.run(&["member", "promote", "4"]).await.ends(0);
     world.run(&["member", "promote", "9"]).await.ends(4);

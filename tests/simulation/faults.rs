@@ -118,6 +118,9 @@ pub const KINDS: &[&str] = &[
     "member added",
     "member promoted",
     "member removed",
+    "version held off",
+    "version taken",
+    "notice: version",
     "snapshot installed",
 ];
 

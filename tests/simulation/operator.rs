@@ -59,6 +59,8 @@ pub enum Order {
     Add(NodeId),
     Promote(NodeId),
     Remove(NodeId),
+    HoldVersion,
+    TakeVersion,
     /// A linearizable read of a service. Some node had already applied `at_least` before the read began.
     Read {
         service: String,
@@ -98,6 +100,8 @@ impl fmt::Display for Order {
             Self::Add(node) => write!(f, "add node {node}"),
             Self::Promote(node) => write!(f, "promote node {node}"),
             Self::Remove(node) => write!(f, "remove node {node}"),
+            Self::HoldVersion => f.write_str("hold the version off"),
+            Self::TakeVersion => f.write_str("take the version"),
             Self::Read { service, .. } => write!(f, "read {service}"),
             Self::RetryStep(service, _) => write!(f, "retry the step of {service}"),
             Self::SkipStep(service, _, step) => write!(f, "skip {step} of {service}"),
@@ -122,6 +126,8 @@ impl OrderResult {
             Order::Add(_) => Some("member added"),
             Order::Promote(_) => Some("member promoted"),
             Order::Remove(_) => Some("member removed"),
+            Order::HoldVersion => Some("version held off"),
+            Order::TakeVersion => Some("version taken"),
             Order::Abort(_) => Some("switch aborted"),
             Order::PauseRollout(_) => Some("rollout paused"),
             Order::ResumeRollout(_) => Some("rollout resumed"),
@@ -206,6 +212,14 @@ async fn call(channel: Channel, order: Order) -> Result<Option<u64>, tonic::Stat
             client
                 .init_cluster(pb::InitClusterRequest { members })
                 .await?;
+        }
+        Order::HoldVersion => {
+            client
+                .hold_version(pb::HoldVersionRequest::default())
+                .await?;
+        }
+        Order::TakeVersion => {
+            client.take_version(pb::TakeVersionRequest {}).await?;
         }
         Order::Apply(service, file) => {
             let toml = SimulatedService::named(service).file(file);

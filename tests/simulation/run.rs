@@ -7,7 +7,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate::core::{
-    Action, NodeId, NoticeChange, RegionName, Response, RolloutStatus, ServiceState, Verdict,
+    Action, NodeId, NoticeChange, RegionName, Response, RolloutStatus, Sabotage, ServiceState,
+    Verdict,
 };
 use quorate::raft::simulated::{AppliedEntry, Disk, Replica};
 use serde::{Deserialize, Serialize};
@@ -145,10 +146,19 @@ pub fn run(seed: u64, only: Option<u64>) -> Result<Outcome, Violation> {
         writes: 0,
         events: BTreeMap::new(),
     };
+    // Every second cluster is formed by the last release. A process cannot play that and break a rule too.
+    let is_upgraded = seed % 2 == 1 && !Sabotage::ALL.iter().any(|rule| rule.active());
+    if is_upgraded {
+        Sabotage::set(Some(Sabotage::LastRelease));
+    }
     run.form_cluster()?;
     let mut schedule = Schedule::new(&mut random, &run.services);
     if has_sets {
         schedule.add_drains(&mut random, &run.services);
+    }
+    if is_upgraded {
+        Sabotage::set(None);
+        schedule.add_version_change(&mut Random::new(seed));
     }
     run.play(schedule, &mut random)?;
     run.recover()?;

@@ -91,6 +91,14 @@ impl Schedule {
         self.add(random.between(0, 35_000), Event::Story(service, story));
     }
 
+    /// The end of an upgrade. A fault may make the cluster refuse an attempt.
+    pub fn add_version_change(&mut self, random: &mut Random) {
+        for order in [Order::HoldVersion, Order::TakeVersion, Order::TakeVersion] {
+            let at = random.between(0, self.span);
+            self.add_command(random, at, order);
+        }
+    }
+
     /// A drain that ends by itself, or by a command.
     pub fn add_drain(&mut self, random: &mut Random, region: usize, from: u64, until: u64) {
         if random.one_in(2) {
