@@ -7,13 +7,17 @@ usage() {
 Builds and runs the tests of Quorate: every kind of them within minutes, or with --long at full length.
 
 usage: tests/run.sh [options] [PART…]
+       tests/run.sh [options] changed [COMMIT]
        tests/run.sh bench [NAME…]
 
-A PART is `unit`, `doc`, or a folder of tests, such as `dns`. Without any, all parts run side by side. `bench` runs the
-benchmarks instead, and compares Quorate with programs of Debian that do a part of the same.
+A PART is `unit`, `doc`, a folder of tests such as `dns`, or some tests in one, such as `providers::powerdns`. `unit:WORD` and
+`suite:WORD` are the unit tests, and the tests with servers, that have this word in their name. Without any, all parts run.
+`changed` runs only the parts that the changes since COMMIT (default: HEAD) can affect. `bench` runs the benchmarks instead,
+and compares Quorate with programs of Debian that do a part of the same.
 
 Options:
-  --slow        also the slow tests with servers and clusters, as the CI does: about 30 minutes
+  --slow        also the slow tests with servers and clusters, as the CI does
+  --deferred    only the tests that CI leaves to a release: tests/deferred.txt
   --long        everything at full length: 400 simulated clusters, 10 minutes of torture, 10 minutes of fuzzing
   --no-skip     a test that lacks a program fails instead of being skipped
   --no-install  installs nothing
@@ -33,12 +37,14 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
   CONTROLS_SEARCH=1                 searches the seeds of tests/controls/seeds.txt again
+  QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage, 130 interrupted.
 
 Examples:
   tests/run.sh
+  tests/run.sh changed
   tests/run.sh unit dns
   tests/run.sh --long torture
   BENCH_ROUNDS=20 tests/run.sh bench leaders
@@ -88,6 +94,7 @@ while (($#)); do
         --list) printf '%s\n' "${all_parts[@]}"; printf 'bench %s\n' "${all_benches[@]}"; exit 0 ;;
         --slow) slow=yes ;;
         --long) long=yes ;;
+        --deferred) mode=deferred ;;
         --no-skip) export QUORATE_NO_SKIP=1 ;;
         --no-install) install=no ;;
         --verbose | -v) verbose=yes ;;
@@ -97,9 +104,21 @@ while (($#)); do
     esac
     shift
 done
-if [[ $mode == bench ]]; then known=("${all_benches[@]}"); else known=("${all_parts[@]}"); fi
+mapfile -t deferred < <(grep '^[^#]' tests/deferred.txt)
+if [[ ${chosen[0]:-} == changed ]]; then
+    ((${#chosen[@]} <= 2)) || wrong_usage 'changed takes one commit, and no parts'
+    since=${chosen[1]:-HEAD}
+    git rev-parse --quiet --verify "$since^{commit}" > /dev/null || wrong_usage "$since is no commit"
+    affected=$({ git diff --name-only --no-renames "$since" --; git ls-files --others --exclude-standard; } | tests/affected)
+    [[ -n $affected ]] || { echo "nothing has changed since $since"; exit 0; }
+    mapfile -t chosen <<< "$affected"
+    ! contains everything "${chosen[@]}" || chosen=()
+    echo "the changes since $since affect: ${chosen[*]:-everything}"
+fi
+[[ $mode != deferred ]] || ((${#chosen[@]} == 0)) || wrong_usage '--deferred takes no parts'
+if [[ $mode == bench ]]; then known=("${all_benches[@]}"); else known=("${all_parts[@]}" "${binaries[@]}"); fi
 for part in ${chosen[@]+"${chosen[@]}"}; do
-    contains "$part" "${known[@]}" || wrong_usage "no $mode is called $part; there are: ${known[*]}"
+    contains "${part%%:*}" "${known[@]}" || wrong_usage "no $mode is called $part; there are: ${known[*]}"
 done
 
 if [[ $long == yes ]]; then
@@ -232,7 +251,7 @@ prepare() {
 target=${CARGO_TARGET_DIR:-$PWD/target}
 logs=$target/test-logs
 mkdir -p "$logs"
-rm -f "$logs"/*.row
+rm -f "$logs"/*.row "$logs"/*.times
 # Whatever a test leaves behind lies here or carries this mark.
 scratch=$(mktemp -d /tmp/quorate-tests.XXXXXX)
 export TMPDIR=$scratch QUORATE_TEST_RUN=$scratch
@@ -315,7 +334,7 @@ logged() {
 }
 
 # Writes one line of the summary: part, passed, failed, skipped, seconds.
-row() { printf '%-10s %7d %7d %8d %8d\n' "$@" > "$logs/$1.row"; }
+row() { printf '%-22s %7d %7d %8d %8d\n' "$@" > "$logs/$1.row"; }
 
 # The sum of one figure over the `test result:` lines of a log.
 sum() { sed -n "s/^test result: .* \([0-9]*\) $2.*/\1/p" "$1" | awk '{ n += $1 } END { print n + 0 }'; }
@@ -323,52 +342,74 @@ sum() { sed -n "s/^test result: .* \([0-9]*\) $2.*/\1/p" "$1" | awk '{ n += $1 }
 # Shows cargo's list of failures with their output, or else the end of the log.
 show_failure() {
     echo "--- $1 ---"
-    if grep -qx 'failures:' "$1"; then sed -n '/^failures:$/,$p' "$1" | tail -n 200; else tail -n 40 "$1"; fi
+    if grep -qx 'failures:' "$1"; then sed -n '/^failures:$/,/^test result/p' "$1" | tail -n 200; else tail -n 40 "$1"; fi
     echo '---'
 }
 
-# The arguments of cargo that select a part: a whole binary, or a folder in one.
+# Every build has the whole workspace. With fewer packages, cargo would compile the dependencies again with fewer features.
+cargo_test=(cargo test --workspace --features testing)
+# A test program prints the time of each test only with this variable. The compiler does not see it.
+timed=(--config 'target."cfg(unix)".runner = ["env", "RUSTC_BOOTSTRAP=1"]')
+
+# The arguments of cargo that select a part: a whole binary, or tests in one.
 select_part() {
-    local part=$1 binary
-    case $part in
-        unit) echo --lib --bins -- ;;
+    local part=$1 whole=${1%%:*} binary
+    case $whole in
+        unit) echo --lib --test pinned_log -- ;;
         doc) echo --doc -- ;;
+        deferred) echo --test suite --test protocol -- "${deferred[@]}" ;;
         *)
             for binary in "${binaries[@]}"; do
-                [[ $part != "$binary" ]] || break
-                ! contains "$part" $(folders_of "$binary") || break
+                [[ $whole != "$binary" ]] || break
+                ! contains "$whole" $(folders_of "$binary") || break
             done
             # At full length it spends minutes in code, so that optimised dependencies pay.
             [[ $binary$long != protocolyes ]] || echo --profile bench
             echo --test "$binary" --
-            [[ $part == "$binary" ]] || echo "$part::" ;;
+            [[ $part == "$binary" || $part == *:* ]] || echo "$part::" ;;
+    esac
+    case $part in
+        "$whole"::*) echo "$part" ;;
+        *:*) echo "${part#*:}" ;;
     esac
 }
 
+# The seconds and the name of each test in a log, without its wait for a cluster's seat. A test that simulates the clock of its
+# own thread reports nonsense, which exceeds the time of the whole run.
+test_times() {
+    awk -v whole="$SECONDS" '
+        /^test .* <[0-9.]+s>$/ { took[$2] = substr($NF, 2) + 0 }
+        /^---- .* stdout ----$/ { name = $2 }
+        /^QUEUED: / { took[name] -= $2 }
+        END { for (name in took) if (took[name] >= 1 && took[name] <= whole) printf "%5d s  %s\n", took[name], name }
+    ' "$1"
+}
+
 run_part() {
-    local part=$1 log=$logs/$1.log start=$SECONDS status=0 passed failed skipped options=(--show-output)
-    # Most tests wait for servers, clusters and timeouts, so more of them run than there are processors.
-    [[ $part == unit || $part == doc ]] || options+=(--test-threads "$((2 * $(nproc) + 4))")
-    if [[ $long == yes && $part != doc ]]; then
+    local part=$1 whole=${1%%:*} log=$logs/$1.log start=$SECONDS status=0 passed failed skipped options=(--show-output)
+    [[ $whole == doc ]] || options+=(-Zunstable-options --report-time)
+    case $whole in
+        unit | doc) ;;
+        # Some of them measure the machine.
+        deferred) options+=(--test-threads 1) ;;
+        # Most tests wait for servers, clusters and timeouts, so more of them run than there are processors.
+        *) options+=(--test-threads "$((2 * $(nproc) + 4))") ;;
+    esac
+    if [[ $long == yes && $whole != doc || $whole == deferred ]]; then
         options+=(--include-ignored)
-    elif [[ $slow == yes ]] && { [[ $part == suite ]] || contains "$part" $(folders_of suite); }; then
-        # The others measure how fast the machine is, boot one, or compile the first release with all its dependencies.
-        options+=(--include-ignored --skip mass_failover --skip ten_thousand --skip long_lists)
-        options+=(--skip systemd_runs --skip a_cluster_of_the_first_release)
-        # These vary cases that do run, start Patroni, moto and Kubernetes, or need a quick election.
-        options+=(--skip databases::variants --skip actions::real_servers --skip cluster::lease_run)
-        # Six machines install the package, which would starve the clusters beside them.
-        options+=(--skip readme::laravel_postgresql)
-        # It starts Python several hundred times. The other tests of lexicon do run.
-        options+=(--skip lexicon::it_passes_every_case)
+    elif [[ $whole != unit && $whole != doc ]]; then
+        options+=("${deferred[@]/#/--skip=}")
+        [[ $slow == no ]] || ! contains "$whole" suite $(folders_of suite) || options+=(--include-ignored)
     fi
-    logged "$log" cargo test --features testing $(select_part "$part") "${options[@]}" || status=$?
+    logged "$log" "${cargo_test[@]}" "${timed[@]}" --no-fail-fast $(select_part "$part") "${options[@]}" || status=$?
+    test_times "$log" > "$logs/$part.times"
     passed=$(sum "$log" passed) failed=$(sum "$log" failed)
     # For cargo, a test that skips has passed.
     skipped=$(grep -c 'SKIP: ' "$log" || true)
     passed=$((passed > skipped ? passed - skipped : 0))
-    if ((status == 0 && passed + failed + skipped == 0)) && [[ $part != doc ]]; then
-        echo 'no test ran' >> "$log"
+    # `changed` may choose a part that has only slow tests.
+    if ((status == 0 && passed + failed + skipped == 0)) && [[ $part != doc && -z ${affected:-} ]]; then
+        echo 'no test ran: check the name, or try --slow or --long' >> "$log"
         status=1
     fi
     # A test that skips on its own must not get past --no-skip.
@@ -416,10 +457,11 @@ run_everything() {
     local installation status=0
     prepare "${test_needs[@]}" &
     installation=$!
-    build cargo test --features testing --no-run || status=1
+    build "${cargo_test[@]}" --no-run || status=1
     wait "$installation"
     ((status == 0)) || return 0
-    [[ $long == no ]] || build cargo test --features testing --profile bench --test protocol --no-run || return 0
+    [[ $long == no ]] || build "${cargo_test[@]}" --profile bench --test protocol --no-run || return 0
+    [[ $slow$long == nono ]] || build tests/released/build-programs 1fcfdca || return 0
     [[ $slow$long == nono ]] || build tests/released/build-programs 7eae42b || return 0
     [[ $long == no ]] || build tests/released/build-programs 3003dda || return 0
     # Clusters must not wait for a processor, so what has no deadline has the lowest priority. The torture runs beside no other
@@ -449,6 +491,7 @@ if [[ $mode == bench ]]; then
     fi
 else
     prepare "${build_needs[@]}"
+    [[ $mode != deferred ]] || chosen=(deferred)
     if ((${#chosen[@]})); then
         prepare "${test_needs[@]}"
         for part in "${chosen[@]}"; do run_part "$part"; done
@@ -456,9 +499,10 @@ else
         run_everything
     fi
     left=$(leftovers) || { echo "$left"; row leftovers 0 1 0 0; }
+    find "$logs" -name '*.times' -exec cat {} + | sort -rn | awk 'NR == 1 { print "\nthe slowest tests:" } NR <= 15'
 fi
 
-printf '\n%-10s %7s %7s %8s %8s\n' part passed failed skipped seconds
+printf '\n%-22s %7s %7s %8s %8s\n' part passed failed skipped seconds
 cat "$logs"/*.row
 awk '{ passed += $2; failed += $3; skipped += $4 }
     END { printf "\n%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit (failed > 0) }' "$logs"/*.row

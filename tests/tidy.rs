@@ -632,3 +632,22 @@ fn expand_import(tree: &str, prefix: &str, paths: &mut Vec<String>) {
         }
     }
 }
+
+#[test]
+fn a_change_selects_the_tests_that_it_can_affect() {
+    let affected = |path: &str| {
+        let script = r#"echo "$0" | tests/affected | xargs"#;
+        let output = std::process::Command::new("sh")
+            .args(["-c", script, path])
+            .output()
+            .unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    assert_eq!(
+        affected("src/providers/hetzner/mod.rs"),
+        "config suite:hetzner tidy unit:hetzner\n"
+    );
+    assert_eq!(affected("tests/dns/wildcards.rs"), "dns providers tidy\n");
+    assert_eq!(affected("src/core/lib.rs"), "everything tidy\n");
+    assert_eq!(affected("a-new-file"), "everything tidy\n");
+}

@@ -25,6 +25,7 @@ use tonic::metadata::BinaryMetadataValue;
 use crate::common::dns_server::{self, DnsServer, KEY_NAME, SECRET};
 use crate::common::fake_ovh::{self, FakeOvh};
 use crate::common::link::Link;
+use crate::common::polls;
 use crate::common::powerdns_server::{self, PowerDnsServer};
 use crate::common::seat::Seat;
 
@@ -216,7 +217,7 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
             began.elapsed() < within,
             "waited {within:?} in vain for this: {what}"
         );
-        // Most looks start a process, which takes its time from the nodes.
+        // Each look takes processor time from the nodes.
         std::thread::sleep(
             (began.elapsed() / 10).clamp(Duration::from_millis(40), Duration::from_millis(250)),
         );
@@ -231,15 +232,19 @@ pub fn quoratectl(args: &[&str]) -> Answer {
 /// The same with the program of any release.
 pub fn run_quoratectl(program: &Path, args: &[&str]) -> Answer {
     let began = Instant::now();
-    let output = Command::new(program)
-        .args(["--output", "json"])
-        .args(args)
-        // Nobody's own context may have a say in a test.
-        .env_clear()
-        .env("XDG_CONFIG_HOME", "/nonexistent")
-        .stdin(Stdio::null())
-        .output()
-        .expect("quoratectl to run");
+    let output = if program == env!("CARGO_BIN_EXE_quoratectl") && polls::is_poll(args) {
+        polls::run(args)
+    } else {
+        Command::new(program)
+            .args(["--output", "json"])
+            .args(args)
+            // Nobody's own context may have a say in a test.
+            .env_clear()
+            .env("XDG_CONFIG_HOME", "/nonexistent")
+            .stdin(Stdio::null())
+            .output()
+            .expect("quoratectl to run")
+    };
     let (out, err) = (
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr),

@@ -22,6 +22,7 @@ pub mod netns;
 pub mod nginx;
 pub mod npm;
 pub mod pki;
+pub mod polls;
 pub mod powerdns_server;
 pub mod prometheus;
 pub mod python;

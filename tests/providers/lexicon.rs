@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::FutureExt;
 use quorate::core::{Record, RecordType};
 use quorate::providers::custom::exec::{Exec, ExecConfig};
 use quorate::providers::{FenceReading, Grade, ProviderError};
@@ -204,7 +203,7 @@ impl Subject for Stage {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn it_passes_every_case() {
-    super::run_contract(vec![subject().boxed()]).await;
+    super::run_contract(subject().await).await;
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The contract for all providers. They run against a real server, or against a fake that an independent client passes,
-//! too. The result is a table.
+//! too. The result is a table in the log of the test.
 //!
-//! A new provider adds a file with a [`contract::Subject`], and a line to [`the_remaining_providers_pass_every_case`]. Tests of its own
+//! A new provider adds a file with a [`contract::Subject`], and a line to `contracts!`. Tests of its own
 //! features are in the same file. `tests/run.sh --slow providers` runs all of them.
 
 mod book;
@@ -30,54 +30,49 @@ mod route53_checks;
 mod webhook;
 
 use cases::CASES;
-use contract::{Column, Outcome, Subject};
-use futures::FutureExt;
-use futures::future::{BoxFuture, ready};
+use contract::{Outcome, Subject};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_provider_of_each_grade_passes_every_case() {
-    run_contract(vec![
-        rfc2136::bind().boxed(),
-        cloudflare::subject().boxed(),
-        ovh::subject().boxed(),
-    ])
-    .await;
+/// Each provider has a test of its own, so that its name selects it.
+macro_rules! contracts {
+    ($($(#[$attribute:meta])* $test:ident: $subject:expr,)*) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$attribute])*
+        async fn $test() {
+            run_contract($subject).await;
+        }
+    )*};
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn the_remaining_providers_pass_every_case() {
-    let subjects = vec![
-        cloudflare_pools::subject().boxed(),
-        ready(exec::subject()).boxed(),
-        iplb::subject().boxed(),
-        powerdns::subject().boxed(),
-        rfc2136::knot().boxed(),
-        rfc2136::powerdns().boxed(),
-        route53::subject().boxed(),
-        accelerator::subject().boxed(),
-        webhook::subject().boxed(),
-    ];
-    run_contract(subjects).await;
+// One provider of each grade always runs.
+contracts! {
+    rfc2136_at_bind_passes_every_case: rfc2136::bind().await,
+    cloudflare_passes_every_case: cloudflare::subject().await,
+    ovh_passes_every_case: ovh::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    accelerator_passes_every_case: accelerator::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    cloudflare_pools_passes_every_case: cloudflare_pools::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    iplb_passes_every_case: iplb::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    powerdns_passes_every_case: powerdns::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    route53_passes_every_case: route53::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    webhook_passes_every_case: webhook::subject().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    exec_passes_every_case: exec::subject(),
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    rfc2136_at_knot_passes_every_case: rfc2136::knot().await,
+    #[ignore = "slow: tests/run.sh --slow runs it"]
+    rfc2136_at_pdns_passes_every_case: rfc2136::powerdns().await,
 }
 
-/// Tests each provider whose server is installed. They run at the same time, because they mostly wait for answers that never come.
-async fn run_contract(subjects: Vec<BoxFuture<'static, Option<Box<dyn Subject>>>>) {
-    let mut running = vec![];
-    // Start them in this thread: some servers end with the thread that started them.
-    for subject in subjects {
-        let Some(subject) = subject.await else {
-            continue;
-        };
-        running.push(tokio::spawn(async move {
-            contract::run(subject.as_ref(), CASES).await
-        }));
+/// Tests a provider, if its server is installed.
+async fn run_contract(subject: Option<Box<dyn Subject>>) {
+    if let Some(subject) = subject {
+        table::conclude(&[contract::run(subject.as_ref(), CASES).await]);
     }
-    let columns: Result<Vec<Column>, _> = futures::future::join_all(running)
-        .await
-        .into_iter()
-        .collect();
-    table::conclude(&columns.expect("a panic of a case is caught"));
 }
 
 /// A provider that ignores the expected reading must fail. It passes only the stale writes whose epoch

@@ -37,10 +37,10 @@ pub fn conclude(columns: &[Column]) {
         .map(|column| format!("{:.0} s", column.took.as_secs_f64()));
     table.add_row(std::iter::once("all of it took".to_owned()).chain(seconds));
     for line in table.lines() {
-        println!("TABLE: {}", line.trim_end());
+        println!("{}", line.trim_end());
     }
     for (i, reason) in reasons.iter().enumerate() {
-        println!("TABLE: n/a {}: {reason}", i + 1);
+        println!("n/a {}: {reason}", i + 1);
         if reason.len() < REASON_MIN {
             failures.push(format!(
                 "`{reason}` is no reason why something cannot happen"

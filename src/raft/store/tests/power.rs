@@ -80,7 +80,7 @@ impl Appender {
         let mut process = Process::new(env::current_exe().unwrap());
         process.args([
             "--exact",
-            "raft::store::tests::power::child_that_appends",
+            "store::tests::power::child_that_appends",
             "--nocapture",
             "--test-threads=1",
         ]);
