@@ -107,5 +107,5 @@ fn a_switch_names_the_rules_that_authorised_it() {
         .iter()
         .map(|switch| switch.bundle["rules_version"].clone())
         .collect();
-    assert_eq!(rules, [2, 2, 3]);
+    assert_eq!(rules, [3, 2, 2], "the newest first");
 }
