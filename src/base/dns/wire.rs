@@ -51,7 +51,7 @@ impl ServerAddress {
         }
     }
 
-    /// As [`Self::resolve`], until `deadline`.
+    /// As `resolve`, until `deadline`.
     pub async fn addresses(&self, deadline: Instant) -> Result<Vec<SocketAddr>, String> {
         timeout_at(deadline, self.resolve())
             .await
