@@ -46,10 +46,10 @@ fn output_of(command: &mut Command) -> String {
     printed
 }
 
-fn check(subject: &str, releases: &[&str], printed: &str) {
+fn check(subject: &str, commits: &[&str], printed: &str) {
     let today = facts(printed);
     let mut problems = vec![];
-    for release in releases {
+    for release in commits {
         let released =
             facts(&fs::read_to_string(fixture(release, &format!("{subject}.txt"))).unwrap());
         assert!(
