@@ -354,7 +354,7 @@ impl Creation {
             }
             let needs_programs = self.needs_programs(node, host);
             if needs_programs {
-                self.programs.check_fit(host, None)?;
+                self.programs.check_fit(host)?;
             }
             let settings = match (&found.node, found.is_unedited) {
                 (None, _) => "write settings and certificates",

@@ -12,9 +12,7 @@ use crate::failure::{Failure, usage};
 use crate::files::cannot;
 use crate::output::Screen;
 use quorate_core::excerpt;
-use quorate_proto::v1::ClusterVersion;
 
-const WAY_BACK: &str = "use the newer programs; upgrades.md describes the way back";
 const NAMES: [&str; 2] = ["quorated", "quoratectl"];
 /// What the package has beside the programs, and a node needs.
 const UNITS: [(&str, &str); 4] = [
@@ -146,8 +144,8 @@ impl Programs {
             .is_some_and(|(_, sum)| *sum == self.sum)
     }
 
-    /// Refuses a machine that must not get them. The version of its cluster may allow an earlier release than it has.
-    pub fn check_fit(&self, host: &Host, cluster: Option<&ClusterVersion>) -> Result<(), Failure> {
+    /// Refuses a machine that must not get them.
+    pub fn check_fit(&self, host: &Host) -> Result<(), Failure> {
         let (found, own) = (&host.found, env::consts::ARCH);
         if matches!(self.source, Source::Own(_)) && found.machine != own {
             let why = format!(
@@ -163,20 +161,12 @@ impl Programs {
                 .refuse("its programs belong to the Debian package")
                 .hint("give the new package with --package"));
         }
-        if let (Some(cluster), Some(ours)) = (cluster, &self.version) {
-            if compare(ours, &cluster.oldest_release).is_ge() {
-                return Ok(());
-            }
-            let why = format!(
-                "{ours} may not read its store: cluster version {} needs {} or later",
-                cluster.current, cluster.oldest_release
-            );
-            return Err(host.refuse(&why).hint(WAY_BACK));
-        }
         match (&found.programs, &self.version) {
             (Some((theirs, _)), Some(ours)) if found.has_store && compare(theirs, ours).is_gt() => {
                 let why = format!("it runs {theirs}, and {ours} may not read its store");
-                Err(host.refuse(&why).hint(WAY_BACK))
+                Err(host
+                    .refuse(&why)
+                    .hint("use the newer programs; upgrades.md describes the way back"))
             }
             _ => Ok(()),
         }

@@ -143,7 +143,7 @@ pub(super) async fn run(
     }
     let programs = arguments.programs.find().await?;
     if !programs.are_on(&host) {
-        programs.check_fit(&host, None)?;
+        programs.check_fit(&host)?;
     }
     let others = connect(&survivors, screen).await?;
     let (model, model_host) = others

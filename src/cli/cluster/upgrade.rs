@@ -59,12 +59,11 @@ pub(super) async fn run(
     let inventory = Inventory::of(&members.0)?;
     let programs = arguments.programs.find().await?;
     let cluster = members.list().await?;
-    let version = members.version().await?;
 
     let mut turns = vec![];
     for (member, host) in connect(&cluster, &arguments.hosts, inventory.as_ref(), screen).await? {
         if !programs.are_on(&host) {
-            programs.check_fit(&host, version.as_ref())?;
+            programs.check_fit(&host)?;
             let (is_working, is_leader) = (
                 members.check(&member).await.is_ok(),
                 cluster.leader == Some(member.id),
@@ -82,9 +81,10 @@ pub(super) async fn run(
     let mut upgraded = Upgraded {
         upgraded: vec![],
         backup: None,
-        version,
+        version: None,
     };
     if turns.is_empty() {
+        upgraded.version = members.version().await?;
         return screen.answer(&upgraded, |_| {
             format!(
                 "every node has {} already\n{}",
