@@ -56,6 +56,9 @@ pub(super) async fn run(
 
     let session = members.session()?;
     let answer = if arguments.take {
+        if let Some(by) = &version.held_by {
+            screen.warn(format!("taking the version ends the hold of {by}: `quoratectl history audit` has its reason"));
+        }
         if !version.taken {
             let plan = format!(
                 "Cluster {} will take version {}. After that, no node can go back to Quorate {}.\n",

@@ -99,6 +99,12 @@ async fn an_upgrade_can_go_back_with_its_notice_and_its_hold() {
     assert!((86_000_000..=86_400_000).contains(&due_in), "{due_in}");
 
     stage.cluster.ctl(HOLD).ok();
+    let unconfirmed = stage.cluster.ctl(&["cluster", "version", "--take"]);
+    assert_ne!(unconfirmed.exit, 0);
+    assert!(
+        unconfirmed.stderr.contains("ends the hold of e2e"),
+        "{unconfirmed:?}"
+    );
     stage.fail_over();
     channels.wait_for(CHAT, "held off by e2e");
     channels.wait_for(PAGER, "west");
