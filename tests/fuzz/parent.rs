@@ -119,7 +119,7 @@ fn keep(name: &str, current: &Path) -> String {
     let _ = write!(text, "\n  the input is in {file}");
     let _ = write!(
         text,
-        "\n  run it again: {TARGET}={name} {INPUT}={file} cargo test --features testing --test stress -- fuzz::child_process --ignored --nocapture"
+        "\n  run it again: {TARGET}={name} {INPUT}={file} cargo test --workspace --features testing --test stress -- fuzz::child_process --ignored --nocapture"
     );
     let _ = write!(
         text,

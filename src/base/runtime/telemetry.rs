@@ -101,7 +101,7 @@ fn public_name(target: &str) -> Cow<'_, str> {
 }
 
 /// Applies directives to the names that users know.
-pub fn by_public_name(targets: Targets) -> FilterFn<impl Fn(&Metadata<'_>) -> bool> {
+fn by_public_name(targets: Targets) -> FilterFn<impl Fn(&Metadata<'_>) -> bool> {
     let levels = targets.iter().map(|(_, level)| level);
     let most_verbose = levels.chain(targets.default_level()).max();
     filter_fn(move |event| targets.would_enable(&public_name(event.target()), event.level()))

@@ -10,6 +10,7 @@
 //! * Another result of `apply` is one named branch, such as `State::counts_flapping`. If `history verify` judges that result, it asks
 //!   [`RulesVersion::cluster_version`] of the switch.
 //! * Nobody proposes a new command or field before the cluster has its version. A new field is not encoded while it is empty.
+//! * A change that is too deep for this needs a new format (module `upgrade`).
 //!
 //! `tests/pinned_log` fails if an entry of a released version gets another result.
 

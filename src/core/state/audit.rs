@@ -35,7 +35,7 @@ pub struct Actor {
 }
 
 impl Actor {
-    /// The cluster itself, when a leader that cannot write hands over, or takes a version. No certificate has this role.
+    /// The cluster itself, when a leader hands over or takes a version unasked. No certificate has this role.
     pub fn cluster() -> Self {
         Self {
             name: "quorate".to_owned(),

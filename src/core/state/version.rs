@@ -1,7 +1,7 @@
 //! When an upgraded cluster takes the [version](crate::model::version) of its release.
 //!
 //! Until then the earlier release can take over again, so log and state must have nothing that it cannot read. That includes a
-//! person's hold and the notice: they are [`Holder::next_version`] and [`Topic::VERSION`](crate::status::topic::Topic::VERSION).
+//! person's hold and the notice: they are `Holder::next_version` and [`Topic::VERSION`](crate::status::topic::Topic::VERSION).
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use crate::model::text::{human_duration, join};
 use crate::model::version::{ClusterVersion, Version};
 use crate::sabotage::Sabotage;
 use crate::state::State;
-use crate::state::revocation::Holder;
 
 /// For how long a release must have run on all members before the cluster takes its version by itself.
 fn trial_time() -> Duration {
@@ -145,9 +144,8 @@ impl State {
         let is_newer = version.number > self.version.number;
         if is_newer {
             self.version = version.clone();
-            let hold = Holder::next_version();
             self.revocations
-                .retain(|revocation| revocation.holder != hold);
+                .retain(|revocation| !revocation.holder.is_next_version());
         }
         is_newer
     }
