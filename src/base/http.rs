@@ -137,11 +137,10 @@ impl Answer {
 /// Trusts the certificate authorities of this machine. All clients share them, because loading them takes longer than a
 /// call.
 static TLS: LazyLock<Result<ClientConfig, String>> = LazyLock::new(|| {
-    let config =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .and_then(BuilderVerifierExt::with_platform_verifier)
-            .map_err(|error| format!("no TLS: {error}"))?;
+    let config = ClientConfig::builder_with_provider(Arc::new(crate::tls::cryptography()))
+        .with_safe_default_protocol_versions()
+        .and_then(BuilderVerifierExt::with_platform_verifier)
+        .map_err(|error| format!("no TLS: {error}"))?;
     let mut config = config.with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
@@ -159,10 +158,9 @@ pub fn direct_client(timeout: Duration) -> Result<reqwest::Client, String> {
 
 /// As [`client`], and it trusts only these authorities.
 pub fn private_client(roots: RootCertStore, timeout: Duration) -> Result<reqwest::Client, String> {
-    let tls =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| format!("no TLS: {error}"))?;
+    let tls = ClientConfig::builder_with_provider(Arc::new(crate::tls::cryptography()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| format!("no TLS: {error}"))?;
     client_with(
         reqwest::Client::builder(),
         tls.with_root_certificates(roots).with_no_client_auth(),

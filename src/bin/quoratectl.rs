@@ -8,8 +8,7 @@ async fn main() -> ExitCode {
         return ExitCode::from(code);
     }
 
-    // Fails only when a provider is installed already, which is as good.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    quorate_base::tls::install_cryptography();
     let exit = quorate_cli::run(
         std::env::args_os().collect(),
         &mut io::stdout(),

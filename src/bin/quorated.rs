@@ -94,7 +94,7 @@ struct ConfigArgs {
 }
 
 fn main() -> ExitCode {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    quorate_base::tls::install_cryptography();
     let cli = Cli::parse();
     let done = match cli.command {
         Command::Try(args) => runtime()

@@ -23,7 +23,7 @@ use tonic_types::StatusExt;
 use super::context::{self, Consistency, Context};
 use super::failure::{Attempt, Exit, Failure, UNKNOWN_OUTCOME_HINT, usage};
 use super::files::cannot;
-use quorate_base::tls::{ANY_NODE, pem};
+use quorate_base::tls::{ANY_NODE, cryptography, pem};
 use quorate_core::{human_duration, innermost, is_host_and_port};
 use quorate_proto::Reply;
 use quorate_proto::errors::{LEADER_ADDRESS, NOT_INITIALISED};
@@ -133,7 +133,10 @@ fn tls_config(ca: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, Fa
             .add(root)
             .map_err(|error| wrong(ca, &error.to_string()))?;
     }
-    let config = ClientConfig::builder().with_root_certificates(roots);
+    let config = ClientConfig::builder_with_provider(Arc::new(cryptography()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default protocol versions")
+        .with_root_certificates(roots);
     let mut config = match own {
         None => config.with_no_client_auth(),
         Some((cert, key)) => {

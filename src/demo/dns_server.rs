@@ -59,7 +59,7 @@ impl Zone {
             .map(|value| (record, RData::A(A(value.parse().unwrap()))));
         for (name, data) in records.chain([(
             fence_name.as_str(),
-            RData::TXT(TXT::new(vec![fence.to_owned()])),
+            RData::TXT(TXT::try_from(fence.to_owned()).unwrap()),
         )]) {
             let record = Record::from_rdata(Name::from_ascii(name).unwrap(), 5, data);
             assert_eq!(zone.update(&[], &[record]), ResponseCode::NoError);

@@ -24,6 +24,7 @@ use std::{io::Write as _, path::PathBuf, process::ExitCode, time::Instant};
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use futures::future::LocalBoxFuture;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -74,7 +75,11 @@ enum Crash {
 }
 
 /// Runs the demo. The exit code is 0 if every step succeeded and nothing was violated, 1 if not, and 130 if interrupted.
-pub async fn run(args: DemoArgs) -> Result<ExitCode> {
+pub fn run(args: DemoArgs) -> LocalBoxFuture<'static, Result<ExitCode>> {
+    Box::pin(run_demo_or_node(args))
+}
+
+async fn run_demo_or_node(args: DemoArgs) -> Result<ExitCode> {
     if let Some(config) = &args.run_node {
         return Box::pin(nodes::run_node(config)).await;
     }

@@ -11,7 +11,6 @@ use std::time::SystemTime;
 use data_encoding::BASE64;
 use http::{HeaderName, HeaderValue};
 use rustls::RootCertStore;
-use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::CertificateDer;
 
@@ -271,7 +270,7 @@ fn certified_key(table: &Table<'_, '_>) -> Option<(Arc<CertifiedKey>, SystemTime
         let key = pem::private_key(&text).map_err(|why| format!("{}: {why}", path.display()))?;
         let Some(chain) = chain else { return Ok(None) };
         let expires = quorate_base::tls::expiry(&chain[0]).map_err(|error| error.to_string())?;
-        let certified = CertifiedKey::from_der(chain, key, &ring::default_provider())
+        let certified = CertifiedKey::from_der(chain, key, &quorate_base::tls::cryptography())
             .map_err(|error| format!("the key does not fit the certificate: {error}"))?;
         Ok(Some((Arc::new(certified), expires)))
     })?

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::server::ParsedCertificate;
 use rustls::sign::SingleCertAndKey;
 use rustls::{
@@ -46,7 +46,7 @@ pub(super) struct TlsClients {
 impl TlsClients {
     pub fn new(public: Arc<RootCertStore>) -> Self {
         Self {
-            provider: Arc::new(ring::default_provider()),
+            provider: Arc::new(quorate_base::tls::cryptography()),
             public,
             built: Mutex::default(),
         }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -57,7 +58,11 @@ pub struct TryArguments {
 }
 
 /// Runs until Ctrl-C, and leaves nothing behind.
-pub async fn run(arguments: TryArguments) -> Result<()> {
+pub fn run(arguments: TryArguments) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(run_until_signal(arguments))
+}
+
+async fn run_until_signal(arguments: TryArguments) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;

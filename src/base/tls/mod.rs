@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use std::{fmt, io};
 
-use rustls::crypto::ring;
+use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -270,7 +270,7 @@ impl PeerTls {
         for root in certificates("the CA", &ca)? {
             roots.add(root).map_err(|error| invalid("the CA", error))?;
         }
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(cryptography());
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let verifier = verifier.build().map_err(|error| invalid("the CA", error))?;
@@ -351,7 +351,7 @@ impl PeerTls {
 /// The settings of an HTTPS listener, which asks its clients for no certificate. Any CA may have issued its own.
 pub fn https_server(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
     let chain = certificates("the certificate", &read(certificate)?)?;
-    let server = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let server = ServerConfig::builder_with_provider(Arc::new(cryptography()));
     let mut server = server
         .with_safe_default_protocol_versions()
         .map_err(|error| invalid("TLS", error))?
@@ -382,6 +382,21 @@ pub fn expiry(der: &[u8]) -> Result<SystemTime, IdentityError> {
     let (_, certificate) = X509Certificate::from_der(der)
         .map_err(|error| IdentityError::Certificate(error.to_string()))?;
     Ok(certificate.validity().not_after.to_datetime().into())
+}
+
+/// The algorithms of every TLS connection.
+#[allow(
+    deprecated,
+    reason = "rustls 0.23.48 deprecates ring for its lack of post-quantum key exchange; its successor adds a large C library to every build"
+)]
+pub fn cryptography() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+/// Makes [`cryptography`] the default of this process, for libraries that configure TLS themselves.
+pub fn install_cryptography() {
+    // It fails only when it is installed already.
+    let _ = cryptography().install_default();
 }
 
 #[cfg(test)]

@@ -99,7 +99,7 @@ fn can_sign(pem: &str) -> bool {
 impl TokenSource for Credentials {
     fn open(&self) -> Result<Arc<dyn Session>> {
         // Google's crate panics without one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        quorate_base::tls::install_cryptography();
         let built = match &self.file {
             Some((text, build)) => build(serde_json::from_str(text.expose()).unwrap_or_default()),
             None => auth::Builder::default().build(),

@@ -43,7 +43,7 @@ use quorate_base::dns::tsig::{Algorithm, Key, KeyError, Reply};
 use quorate_base::dns::wildcard;
 use quorate_base::dns::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
 use quorate_base::secret::Secret;
-use quorate_core::{Fence, Record, RecordType, RrSet, clock_difference};
+use quorate_core::{Record, RecordType, RrSet, clock_difference};
 
 /// How many connections wait for their first answer at once. BIND's queue has room for ten new ones. The kernel drops any more
 /// and tries again after a second, which is long when many services leave a region.
@@ -515,7 +515,7 @@ fn update(change: &ConditionalWrite) -> Result<Message, String> {
         &wire::wire_name(&record.fence_name())?,
         WireType::TXT,
         rrset.ttl,
-        vec![wire_fence(fence)],
+        vec![short_text(fence.to_string())],
     ));
     Ok(message)
 }
@@ -540,7 +540,7 @@ fn conditional_update(record: &Record, condition: Option<&Reading>) -> Result<Me
     });
     let fence_name = wire::wire_name(&record.fence_name())?;
     message.add_answers(match &condition.fence {
-        FenceReading::Present(old) => equal_to(&fence_name, vec![wire_fence(old)]),
+        FenceReading::Present(old) => equal_to(&fence_name, vec![short_text(old.to_string())]),
         FenceReading::Absent => vacant(&fence_name, WireType::TXT, false),
         FenceReading::Unreadable(_) => return Err("the fence is unreadable".to_owned()),
     });
@@ -551,8 +551,9 @@ fn wire_values(rrset: &RrSet) -> Result<Vec<RData>, String> {
     rrset.values.iter().map(wire::wire_value).collect()
 }
 
-fn wire_fence(fence: &Fence) -> RData {
-    RData::TXT(rdata::TXT::new(vec![fence.to_string()]))
+/// A fence or a nonce.
+fn short_text(text: String) -> RData {
+    RData::TXT(rdata::TXT::try_from(text).expect("it has fewer than 256 bytes"))
 }
 
 /// "RRset exists (value dependent)", §2.4.2: exactly these values, whatever their TTL.

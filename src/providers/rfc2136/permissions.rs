@@ -245,7 +245,7 @@ fn impossible(record: &Record, name: &DomainName, rtype: WireType) -> Result<Mes
     let absent: DomainName = format!("quorate-{}.{}", nonce(), record.zone)
         .parse()
         .map_err(|error| format!("{error}"))?;
-    let text = || RData::TXT(rdata::TXT::new(vec![nonce()]));
+    let text = || super::short_text(nonce());
     // "RRset exists (value dependent)", §2.4.2.
     message.add_answers([WireRecord::from_rdata(wire::wire_name(&absent)?, 0, text())]);
     let value = match rtype {

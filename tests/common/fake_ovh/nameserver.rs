@@ -134,7 +134,7 @@ fn data(record: &FakeRecord, zone: &str) -> Option<RData> {
         "CNAME" => RData::CNAME(rdata::CNAME(
             Name::from_ascii(format!("{target}.{zone}.")).ok()?,
         )),
-        "TXT" => RData::TXT(rdata::TXT::new(vec![target.trim_matches('"').to_owned()])),
+        "TXT" => RData::TXT(rdata::TXT::try_from(target.trim_matches('"').to_owned()).unwrap()),
         _ => return None,
     })
 }

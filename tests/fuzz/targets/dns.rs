@@ -123,7 +123,7 @@ fn replies() -> Vec<(u8, Message)> {
         ),
         of(2, vec![alias.clone()]),
         of(0, vec![alias]),
-        of(3, vec![RData::TXT(rdata::TXT::new(vec![fence]))]),
+        of(3, vec![RData::TXT(rdata::TXT::try_from(fence).unwrap())]),
         of(4, vec![RData::NS(rdata::NS(name("ns1.example.test.")))]),
         of(0, vec![]),
         (0, reply(WireType::A, vec![], ResponseCode::NXDomain)),
