@@ -7,6 +7,7 @@
 //! the second. Peers verify the first, so that no node can pretend to be another. Every listener but the HTTP port
 //! requires a client certificate.
 
+mod caller;
 pub mod pem;
 pub mod pki;
 
@@ -24,10 +25,10 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use serde::de::{IntoDeserializer, value};
 use serde::{Deserialize, Serialize};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity as TlsIdentity};
-use tonic::{Request, Status};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+pub use self::caller::{caller_identity, is_expired};
 use quorate_core::{ClusterId, NameError, NodeId, clip};
 
 /// The DNS name in every node's certificate.
@@ -193,24 +194,6 @@ impl FromStr for Identity {
 pub fn is_person(name: &str) -> bool {
     let allowed = |c: u8| c.is_ascii_alphanumeric() || b".-_@".contains(&c);
     (1..=64).contains(&name.len()) && name.bytes().all(allowed)
-}
-
-/// The identity of a caller. Fails with `UNAUTHENTICATED` if its certificate is missing or has no valid identity.
-pub fn caller_identity<T>(request: &Request<T>) -> Result<Identity, Status> {
-    let certificates = request.peer_certs().unwrap_or_default();
-    let leaf = certificates
-        .first()
-        .ok_or_else(|| Status::unauthenticated("a client certificate is needed"))?;
-    Identity::from_certificate(leaf).map_err(|e| Status::unauthenticated(e.to_string()))
-}
-
-/// Whether the caller's certificate has expired since the connection was made.
-pub fn is_expired<T>(request: &Request<T>) -> bool {
-    let certificates = request.peer_certs().unwrap_or_default();
-    certificates
-        .first()
-        .and_then(|leaf| expiry(leaf).ok())
-        .is_some_and(|expires| expires < SystemTime::now())
 }
 
 /// A certificate, its private key and the trusted CAs. Clones share them.
