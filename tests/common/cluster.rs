@@ -143,7 +143,7 @@ const CREDENTIALS: [(&str, &str); 7] = [
 pub struct Cluster {
     // The processes go before their files, and the seat is the last to be given up.
     pub nodes: Vec<Node>,
-    admin: Person,
+    pub admin: Person,
     dir: TempDir,
     _seat: Seat,
 }

@@ -72,7 +72,22 @@ impl Members {
         Ok(newest.map(|(version, _)| version))
     }
 
-    /// The same after a restart. The nodes need a moment to hear of each other's programs.
+    /// Asks only the nodes that have the calls about the version. A node of 0.2.0 forbids them, and names no leader.
+    pub async fn upgraded_session(&self) -> Result<Session, Failure> {
+        let session = self.session()?;
+        let answers = session
+            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
+            .await;
+        let mut context = self.0.clone();
+        for (node, answer) in answers {
+            if answer.version.is_none() && context.nodes.len() > 1 {
+                context.nodes.retain(|other| other != node);
+            }
+        }
+        Session::new(context)
+    }
+
+    /// The version after a restart. The nodes need a moment to hear of each other's programs.
     pub async fn settled_version(&self) -> Result<Option<v1::ClusterVersion>, Failure> {
         let give_up_at = Instant::now() + ANSWER;
         loop {

@@ -54,7 +54,7 @@ pub(super) async fn run(
         )));
     }
 
-    let session = members.session()?;
+    let session = members.upgraded_session().await?;
     let answer = if arguments.take {
         if let Some(by) = &version.held_by {
             screen.warn(format!("taking the version ends the hold of {by}: `quoratectl history audit` has its reason"));
@@ -88,5 +88,5 @@ pub(super) async fn run(
 fn not_upgraded(why: &str) -> Failure {
     Failure::new(Exit::Refused, why)
         .reason("VERSION_UNKNOWN")
-        .hint("upgrade every node first: the cluster keeps its version for a day after that")
+        .hint("the cluster keeps its version until every node has run the new release for a day")
 }

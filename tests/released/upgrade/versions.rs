@@ -76,6 +76,13 @@ async fn a_mixed_cluster_keeps_equal_hashes_whichever_release_leads() {
         );
     }
     assert_eq!(version(&stage)["waits_for"], json!([old]));
+
+    // The node that is asked first does not know the call.
+    let nodes = [old, first].map(|id| stage.cluster.node(id).grpc.to_string());
+    assert_eq!(
+        stage.cluster.admin.ctl(&nodes.join(","), TAKE).refused(3)["reason"],
+        "VERSION_UNKNOWN"
+    );
     fail_over_during(&mut stage, go_back, first);
 }
 
