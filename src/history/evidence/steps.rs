@@ -4,8 +4,8 @@
 
 use super::Fault;
 use quorate_core::{
-    Author, Cause, InOutage, Procedure, Promotion, RegionName, Rule, Sentence, Service, Stamp,
-    StepName, StepPhase, StepRun, StepStatus, Switch,
+    ActionName, Author, Cause, InOutage, Procedure, Promotion, RegionName, Rule, Sentence, Service,
+    Stamp, StepName, StepPhase, StepRun, StepStatus, Switch,
 };
 
 struct StepJudge<'a> {
@@ -52,6 +52,15 @@ pub(super) fn judge(service: &Service, earlier: &[Switch], switch: &Switch) -> V
     judge.faults
 }
 
+/// The action that the result of a gate is about. `max_gate_hold` wraps the gate's own words.
+fn action_of(detail: &Sentence) -> Option<&ActionName> {
+    match detail {
+        Sentence::OfAction(action, _) => Some(action),
+        Sentence::HoldLimit { gate, .. } | Sentence::HeldLongEnough { gate, .. } => action_of(gate),
+        _ => None,
+    }
+}
+
 impl<'a> StepJudge<'a> {
     fn expect(&mut self, holds: bool, at: impl Into<String>, fault: impl Into<String>) {
         if !holds {
@@ -91,7 +100,7 @@ impl<'a> StepJudge<'a> {
         }
         for gate in &self.service.gates {
             let was_checked = evidence.rules.iter().any(|result| {
-                result.rule == Rule::GateAction && matches!(&result.detail, Sentence::OfAction(action, _) if *action == gate.action)
+                result.rule == Rule::GateAction && action_of(&result.detail) == Some(&gate.action)
             });
             self.expect(
                 was_checked,
