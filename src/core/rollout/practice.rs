@@ -28,6 +28,8 @@ impl State {
 
     fn leave_for_practice(&self, service: &ServiceState) -> Option<Intent> {
         let practice = service.config.policy.practice.as_ref()?;
+        // Until the records are adopted, as after a restore, nobody knows where traffic is.
+        service.target()?;
         let closes = practice.window.open_at(self.wall)?;
         let mut regions = service.config.regions.iter();
         let is_healthy = regions.all(|region| service.verdict(&region.name) == Verdict::Up)
