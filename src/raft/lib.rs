@@ -124,6 +124,8 @@ struct Node {
     peers: Peers,
     leadership: watch::Receiver<Leadership>,
     released: CancellationToken,
+    /// Locked while this node changes the members.
+    member_change: tokio::sync::Mutex<()>,
 }
 
 /// A store that was read and checked as a whole.
@@ -259,6 +261,7 @@ impl Raft {
             peers,
             leadership,
             released,
+            member_change: tokio::sync::Mutex::default(),
         }));
         tokio::spawn(raft.clone().keep_a_leader());
         Ok(raft)

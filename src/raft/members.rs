@@ -240,6 +240,11 @@ impl Raft {
         &self,
         change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
     ) -> Result<(), MemberError> {
+        // A leader that has removed itself leads a moment longer, and openraft would let it append another membership.
+        let _alone = self.0.member_change.lock().await;
+        if self.is_removed(self.id()) || self.member(self.id()).is_none() {
+            return Err(NotLeader { leader: None }.into());
+        }
         match tokio::time::timeout(OUTCOME_TIMEOUT * 2, change).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => Err(NotLeader {
