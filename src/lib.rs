@@ -187,6 +187,12 @@
 //!     fail, or was skipped. The fence phase begins only with the consent that the policy asks for.
 //! 22. Once the fence phase has begun, nothing is withdrawn automatically. Once promotion has begun, the only way back is a new switch
 //!     with all gates and steps.
+//! 23. Order does not matter. Once nothing is undecided, all waits are over, and a placement without dead addresses is allowed, the
+//!     addresses depend only on the file, the health, the holds and the primary.
+//! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
+//!     dead region.
+//!
+//! `tests/simulation/scripts/known_faults.txt` has the cases in which the product still breaks one, most of them about single servers.
 //!
 //! # Absent on purpose
 //!

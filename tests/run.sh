@@ -9,16 +9,20 @@ Builds and runs the tests of Quorate: every kind of them within minutes, or with
 usage: tests/run.sh [options] [PART…]
        tests/run.sh [options] changed [COMMIT]
        tests/run.sh bench [NAME…]
+       tests/run.sh explore [MINUTES] | replay WORLD | shrink WORLD [FAULT]
 
 A PART is `unit`, `doc`, a folder of tests such as `dns`, or some tests in one, such as `providers::powerdns`. `unit:WORD` and
 `suite:WORD` are the unit tests, and the tests with servers, that have this word in their name. Without any, all parts run.
 `changed` runs only the parts that the changes since COMMIT (default: HEAD) can affect. `bench` runs the benchmarks instead,
 and compares Quorate with programs of Debian that do a part of the same.
 
+`explore` plays simulated worlds with fresh seeds, by default for ten minutes. `replay` prints what happens in one, and `shrink`
+makes a short script of one that fails. A WORLD is a seed, the name of a script, or a file: see tests/simulation/README.md.
+
 Options:
   --slow        also the slow tests with servers and clusters, as the CI does
   --deferred    only the tests that CI leaves to a release: tests/deferred.txt
-  --long        everything at full length: 400 simulated clusters, 10 minutes of torture, 10 minutes of fuzzing
+  --long        everything at full length: 2,000 simulated worlds, 10 minutes of torture, 10 minutes of fuzzing
   --no-skip     a test that lacks a program fails instead of being skipped
   --no-install  installs nothing
   --verbose     prints the output of all tests, not only of those that fail
@@ -30,15 +34,12 @@ first. Their services are not started. Python packages come from PyPI, axe-core 
 grpcurl from conda-forge (if micromamba is there), into the build directory.
 
 Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
-  SIM_SEEDS, SIM_FROM, SIM_SEED     how many simulated clusters, the first seed, or one seed alone (with SIM_TRACE=1 and --verbose: its events)
-  SIM_SET_SEEDS                     how many simulated clusters have several active regions and drains
-  PROMISE_ROUNDS, PROMISE_FROM      how many simulated clusters test that "protected" is true, and the first seed
+  SIM_WORLDS, SIM_FROM              how many simulated worlds, and the first seed
   TORTURE_SECONDS, TORTURE_SEED     how long the torture lasts, and which faults it brings
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
-  CONTROLS_SEARCH=1                 searches the seeds of tests/controls/seeds.txt again
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
-  QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h for a benchmark)
+  QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage, 130 interrupted.
 
@@ -48,9 +49,13 @@ Examples:
   tests/run.sh unit dns
   tests/run.sh --long torture
   BENCH_ROUNDS=20 tests/run.sh bench leaders
-  SIM_SEED=7 SIM_TRACE=1 tests/run.sh --verbose simulation
+  tests/run.sh replay 7
 HELP
 }
+
+case ${1:-} in
+    explore | replay | shrink) exec "$(dirname "${BASH_SOURCE[0]}")/simulation/run" "$@" ;;
+esac
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The servers of Debian live where an unprivileged PATH may not look.
@@ -122,12 +127,11 @@ for part in ${chosen[@]+"${chosen[@]}"}; do
 done
 
 if [[ $long == yes ]]; then
-    # With fewer seeds, a few outages decide the 99th percentile of the time on a dead region.
-    export PROMISE_ROUNDS="${PROMISE_ROUNDS:-480}"
-    export SIM_SEEDS="${SIM_SEEDS:-400}" TORTURE_SECONDS="${TORTURE_SECONDS:-600}" FUZZ_SECONDS="${FUZZ_SECONDS:-600}"
+    QUORATE_PART_TIMEOUT=${QUORATE_PART_TIMEOUT:-3h}
+    export SIM_WORLDS="${SIM_WORLDS:-2000}" TORTURE_SECONDS="${TORTURE_SECONDS:-600}" FUZZ_SECONDS="${FUZZ_SECONDS:-600}"
 else
-    [[ $slow == no ]] || export SIM_SEEDS="${SIM_SEEDS:-5}"
-    export SIM_SEEDS="${SIM_SEEDS:-1}" TORTURE_SECONDS="${TORTURE_SECONDS:-40}" FUZZ_SECONDS="${FUZZ_SECONDS:-20}"
+    [[ $slow == no ]] || export SIM_WORLDS="${SIM_WORLDS:-15}"
+    export SIM_WORLDS="${SIM_WORLDS:-1}" TORTURE_SECONDS="${TORTURE_SECONDS:-40}" FUZZ_SECONDS="${FUZZ_SECONDS:-20}"
     # The checkers of short histories run for a second: compiling them well takes longer.
     export JAVA_OPTS="${JAVA_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}"
 fi

@@ -196,6 +196,10 @@ pub async fn send_within(
     request: RequestBuilder,
     body_limit: usize,
 ) -> Result<Answer, CallError> {
+    #[cfg(feature = "testing")]
+    if let Some(internet) = crate::runtime::simulated::INTERNET.get() {
+        return crate::runtime::simulated::send(&**internet, request);
+    }
     let response = request.send().await.map_err(|error| {
         // Without a connection nothing was sent. After that, anything may have arrived.
         let why = format!("{call}: {}", describe(&error));

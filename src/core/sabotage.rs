@@ -80,6 +80,26 @@ sabotages! {
     IgnoreFailedSteps = "ignore-failed-steps",
     /// A switch is withdrawn although its fence phase has begun.
     WithdrawPromotion = "withdraw-promotion",
+    /// Each switch leaves an epoch out.
+    SkipEpochs = "skip-epochs",
+    /// The old region of a rollout has half of the traffic, whatever the new one has.
+    WrongShares = "wrong-shares",
+    /// A state that is read from a snapshot lacks a voter.
+    DamagedSnapshots = "damaged-snapshots",
+    /// A leader delivers only the switches that it has authorised itself.
+    AbandonSwitches = "abandon-switches",
+    /// Readiness ignores the standbys and the sites.
+    BlindPromise = "blind-promise",
+    /// An address that has left the records never returns.
+    NoReturn = "no-return",
+    /// A dead address stays in the records of its region.
+    KeepDeadAddresses = "keep-dead-addresses",
+    /// An incident does not count the time for which resolvers keep an answer.
+    IgnoreCaches = "ignore-caches",
+    /// No notice ends.
+    EndlessNotices = "endless-notices",
+    /// The plan of a drain ignores the rules that hold a switch.
+    HopefulPlans = "hopeful-plans",
     /// This process is the release before, which does not know the newest cluster version. No rule is broken.
     LastRelease = "last-release",
     /// This process is the next release, with a version of its own that it takes after seconds. No rule is broken.

@@ -111,6 +111,12 @@ impl<L: Log> Leader<L> {
 
         let mut jobs = if cue.is_adopting {
             vec![Job::Adopt]
+        } else if Sabotage::AbandonSwitches.active()
+            && service
+                .open()
+                .is_some_and(|open| !self.tenure.has_authorised(open))
+        {
+            vec![]
         } else {
             // An earlier release could make a removed region active. Then there is nothing to write until a person switches.
             let wanted = service.wanted_answers();

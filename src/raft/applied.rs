@@ -12,6 +12,7 @@ use super::types::{
     Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position,
 };
 use super::wire;
+use quorate_core::Sabotage;
 use quorate_core::{Action, Command, NodeId, Position, Response, Site, State, StoreMark};
 use quorate_proto::raft as pb;
 use quorate_stored::recording::{Record, Recorder};
@@ -260,9 +261,13 @@ impl AppliedState {
                 },
             )
         } else {
-            let state: State =
+            let mut state: State =
                 wire::from_cbor("state", &message.state).map_err(Unreadable::unknown)?;
             state.check().map_err(Unreadable::Damaged)?;
+            if Sabotage::DamagedSnapshots.active() {
+                let voters = state.voters().clone().into_iter().skip(1).collect();
+                state.set_voters(state.position(), voters);
+            }
             (state, Era::Current)
         };
         let membership =

@@ -122,6 +122,57 @@ impl Backup {
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.applied.removed.contains(&id)
     }
+
+    /// The vote and the state with which a node continues alone. `voted` is the last term in which it has voted.
+    pub(super) fn continue_on(
+        self,
+        id: NodeId,
+        voted: u64,
+        restoration: Restoration,
+    ) -> io::Result<(Vote, AppliedState)> {
+        let last = self.position();
+        let mut applied = self.applied;
+        let Restoration {
+            member,
+            by,
+            source,
+            reason,
+            now,
+        } = restoration;
+        let incarnation = applied.state.next_incarnation(now);
+        let term = incarnation.start().max(voted).max(last.term) + 1;
+        let at = log_id(term, last.index + 1);
+        let stamp = Stamp {
+            at: applied.state.log_time(),
+            wall: now,
+            term,
+            index: at.index(),
+        };
+        applied.state.restore(
+            incarnation,
+            stamp,
+            &by,
+            AuditAction::RestoreCluster {
+                node: id,
+                source,
+                reason,
+            },
+        );
+        let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)]))
+            .expect("the voter is a member");
+        applied
+            .apply(
+                Entry {
+                    log_id: at,
+                    payload: EntryPayload::Membership(alone),
+                },
+                None,
+            )
+            .map_err(io::Error::other)?;
+        // The node may have a new store now. The old marks would make the new members refuse it.
+        applied.stores.clear();
+        Ok((Vote::new(term, id), applied))
+    }
 }
 
 /// The store of a node that does not run.
@@ -186,56 +237,17 @@ impl StoppedNode {
 
     /// Makes this node the only member of a cluster that continues from this state.
     pub async fn restore(mut self, backup: Backup, restoration: Restoration) -> io::Result<()> {
-        let (id, last, mut applied) = (self.id, backup.position(), backup.applied);
-        let Restoration {
-            member,
-            by,
-            source,
-            reason,
-            now,
-        } = restoration;
-        let incarnation = applied.state.next_incarnation(now);
         let voted = self
             .log
             .read_vote()
             .await?
             .map_or(0, |vote| vote.leader_id.term);
-        let term = incarnation.start().max(voted).max(last.term) + 1;
-        let at = log_id(term, last.index + 1);
-        let stamp = Stamp {
-            at: applied.state.log_time(),
-            wall: now,
-            term,
-            index: at.index(),
-        };
-        applied.state.restore(
-            incarnation,
-            stamp,
-            &by,
-            AuditAction::RestoreCluster {
-                node: id,
-                source,
-                reason,
-            },
-        );
-        let alone = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)]))
-            .expect("the voter is a member");
-        applied
-            .apply(
-                Entry {
-                    log_id: at,
-                    payload: EntryPayload::Membership(alone),
-                },
-                None,
-            )
-            .map_err(io::Error::other)?;
-        // The node may have a new store now. The old marks would make the new members refuse it.
-        applied.stores.clear();
+        let (vote, applied) = backup.continue_on(self.id, voted, restoration)?;
         if let Some(upgrade) = self.upgrade {
             upgrade.finish().map_err(io::Error::other)?;
         }
         // The vote alone changes no state. So the restore takes effect atomically, when the snapshot is renamed into place.
-        self.log.save_vote(&Vote::new(term, id)).await?;
+        self.log.save_vote(&vote).await?;
         files::replace(&self.dir.join(state_machine::FILE), &applied.encode())
     }
 }

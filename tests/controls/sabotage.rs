@@ -3,6 +3,7 @@
 //! Included in `quorate::core::sabotage` with the feature `testing`: no release can break a rule.
 
 use std::str::FromStr;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use super::Sabotage;
@@ -24,11 +25,18 @@ impl FromStr for Sabotage {
 }
 
 static BROKEN: AtomicU8 = AtomicU8::new(u8::MAX);
+static IS_LAST_RELEASE: OnceLock<fn() -> bool> = OnceLock::new();
 
 impl Sabotage {
     /// Whether this rule is broken in this process.
     pub fn active(self) -> bool {
         BROKEN.load(Ordering::Relaxed) == self as u8
+            || self == Self::LastRelease && IS_LAST_RELEASE.get().is_some_and(|is_last| is_last())
+    }
+
+    /// For a process with several nodes: the function says whether the one that runs now plays the last release.
+    pub fn play_last_release(when: fn() -> bool) {
+        IS_LAST_RELEASE.get_or_init(|| when);
     }
 
     /// Breaks one rule in this process, or none.

@@ -11,8 +11,9 @@ use nix::libc::{
     CLOCK_MONOTONIC, SYS_clock_gettime, c_int, c_long, clockid_t, syscall, time_t, timespec,
 };
 
-/// The step of the simulation in ms. Messages arrive, and invariants are checked, at its end.
-pub const TICK: u64 = 10;
+/// The wall time at which the nodes start, in ms since 1970.
+pub const START: u64 = 1_790_000_000_000;
+pub const HOUR: u64 = 3_600_000;
 /// The time at which a simulation begins. Not 0, because tokio and turmoil subtract from the current time.
 const BEGIN: Duration = Duration::from_secs(1_000_000);
 
@@ -23,6 +24,34 @@ thread_local! {
 /// Sets this thread's monotonic clock to a time since the simulation began. From then on only this function moves it.
 pub fn set(since_begin: Duration) {
     SIMULATED.set(Some(BEGIN + since_begin));
+}
+
+/// In ms since the nodes started.
+pub fn now() -> u64 {
+    let now = SIMULATED.get().unwrap_or(BEGIN);
+    now.saturating_sub(BEGIN)
+        .as_millis()
+        .try_into()
+        .expect("a run is short")
+}
+
+/// The true time of a node's recent stamp. Clocks are wrong by whole hours only.
+pub fn time_of(stamp: Option<prost_types::Timestamp>) -> u64 {
+    let stamp = stamp.expect("a time");
+    let wall = (stamp.seconds * 1_000 + i64::from(stamp.nanos / 1_000_000)).unsigned_abs();
+    let latest = now() + 1_000;
+    latest.saturating_sub((START + latest + 24 * HOUR - wall) % HOUR)
+}
+
+/// What this process has used, in ms.
+pub fn processor_time() -> u64 {
+    let used = nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID
+        .now()
+        .expect("Linux has this clock");
+    Duration::from(used)
+        .as_millis()
+        .try_into()
+        .expect("a run is short")
 }
 
 /// # Safety

@@ -1,315 +1,309 @@
-//! The simulated cluster: real nodes with simulated disks, clocks and network, four regions, two controls and an operator.
+//! The machines of the nodes: their power, disks, clocks and links.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs::OpenOptions;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use quorate::config::Config;
-use quorate::core::{Check, NodeId, Probe, Target, TcpCheck};
-use quorate::node::{self, NodeDeps};
-use quorate::notify::{self, Channel, ChannelConfig};
-use quorate::probe::networks::Networks;
+use quorate::core::{Actor, Sabotage};
 use quorate::raft::simulated::Disk;
-use quorate::runtime::WallClock;
-use quorate::runtime::simulated::ClockShift;
-use quorate::tls::{Identity, PeerTls, Role};
+use quorate::raft::{Backup, Member, Restoration};
+use quorate::runtime::simulated::{ClockShift, INTERNET};
+use quorate::tls::{Identity, PeerTls, Role, pki};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::runtime::Handle;
-use tokio::sync::{mpsc, watch};
+use tokio::runtime::{Handle, Id};
 
-use crate::simulation::actions::CallQueue;
-use crate::simulation::clock::{self, TICK};
-use crate::simulation::nameservers::SimulatedNameservers;
-use crate::simulation::operator::{Order, OrderResult, operate};
-use crate::simulation::services::REGIONS;
-use crate::simulation::tables::GlobalTable;
-use crate::simulation::world::{PROVIDERS, World};
+use super::clock::{self, HOUR, START};
+use super::node::{self, cluster_id, ip};
+use super::script::{Fault, Seat};
+use super::world::faults::Faults;
+use super::world::{Machine, SharedWorld};
 
-pub const CLUSTER: &str = "sim";
-/// The number of nodes. The first three form the cluster, the last may be added.
-pub const NODES: u64 = 4;
-pub const SITES: [&str; 4] = ["paris", "oslo", "rome", "bern"];
-/// How long a sync takes on a disk without a fault.
-pub const SYNC: Duration = Duration::from_millis(3);
+const SITES: [&str; Seat::COUNT] = ["paris", "oslo", "rome", "bern", "riga", "porto"];
+const USUAL_SYNC: u64 = 3;
+const CERTIFICATE_DAYS: u32 = 365;
 
-pub fn node_ip(id: NodeId) -> IpAddr {
-    Ipv4Addr::new(10, 0, 0, u8::try_from(id).unwrap()).into()
+thread_local! {
+    /// turmoil gives each start of a host a runtime of its own.
+    static MACHINES: RefCell<HashMap<Id, Machine>> = RefCell::default();
 }
 
-pub fn region_ip(region: usize) -> IpAddr {
-    Ipv4Addr::new(10, 0, 1, u8::try_from(region).unwrap() + 1).into()
+/// The machine whose code runs at this moment.
+pub fn current_machine() -> Option<Machine> {
+    let runtime = Handle::try_current().ok()?.id();
+    MACHINES.with_borrow(|machines| machines.get(&runtime).copied())
 }
 
-pub fn control_ip(control: usize) -> IpAddr {
-    Ipv4Addr::new(10, 0, 2, u8::try_from(control).unwrap() + 1).into()
+struct Host {
+    disk: Disk,
+    shift: ClockShift,
+    is_on: bool,
 }
 
-pub fn operator_ip() -> IpAddr {
-    Ipv4Addr::new(10, 0, 3, 1).into()
+#[derive(Default, Clone, Copy, PartialEq)]
+struct Link {
+    /// From the lower id to the higher, and back.
+    drops: [bool; 2],
+    is_paused: bool,
+    is_lossy: bool,
+    is_slow: bool,
 }
 
-/// Creates the certificates of the nodes in a directory, and that of the operator.
-fn certificates() -> (TempDir, PeerTls) {
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let dir = tempfile::tempdir().unwrap();
-    let cluster = CLUSTER.parse().unwrap();
-    quorate::tls::pki::init(dir.path(), &cluster, 60).unwrap();
-    let issue =
-        |identity: Identity| quorate::tls::pki::issue(dir.path(), &identity, &[], 60).unwrap();
-    for id in 1..=NODES {
-        issue(Identity::Node {
-            cluster: cluster.clone(),
-            id,
+pub struct Cluster {
+    sim: turmoil::Sim<'static>,
+    /// The step of the simulation. Messages arrive at its end.
+    pub tick: u64,
+    world: SharedWorld,
+    hosts: BTreeMap<u64, Host>,
+    links: BTreeMap<(u64, u64), Link>,
+    certificates: TempDir,
+}
+
+impl Cluster {
+    pub fn new(seed: u64, world: &SharedWorld) -> Self {
+        clock::set(Duration::ZERO);
+        quorate::tls::install_cryptography();
+        quorate::raft::simulated::begin(seed);
+        assert!(
+            INTERNET.set(Box::new(world.clone())).is_ok(),
+            "a process plays one script"
+        );
+        Sabotage::play_last_release(|| {
+            current_machine().is_some_and(|machine| machine.has_last_release)
         });
-    }
-    let person = issue(Identity::Person {
-        cluster: cluster.clone(),
-        role: Role::Admin,
-        name: "op".into(),
-    });
-    let operator =
-        PeerTls::load(&dir.path().join("ca.crt"), &person.certificate, &person.key).unwrap();
-    (dir, operator)
-}
 
-/// A channel that reaches nobody, because its program is gone. A leader logs notices only if it has a channel.
-fn unread_channel(dir: &Path) -> Channel {
-    let dir = tempfile::Builder::new()
-        .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
-        .tempdir_in(dir)
-        .unwrap();
-    let program = dir.path().join("pager");
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o700)
-        .open(&program)
-        .unwrap();
-    let config = ChannelConfig {
-        target: notify::Target::Exec {
-            program,
-            arguments: vec![],
-        },
-        topics: Some(BTreeSet::new()),
-    };
-    Channel::new("pager", config).unwrap()
-}
-
-fn config(id: NodeId, dir: &Path, channel: Channel) -> Config {
-    let address = node_ip(id);
-    let control = |control| Probe {
-        interval: Duration::from_millis(700),
-        timeout: Duration::from_millis(400),
-        check: Check::Tcp(TcpCheck {
-            target: target(control_ip(control), 53),
-            send: None,
-            expect: None,
-        })
-        .into(),
-        max_latency: None,
-        family: None,
-        address: None,
-    };
-    Config {
-        node: quorate::config::NodeSection {
-            cluster: CLUSTER.parse().unwrap(),
-            id,
-            site: SITES[usize::try_from(id).unwrap() - 1].parse().unwrap(),
-            data: data(id),
-            listen: ([0, 0, 0, 0], 7700).into(),
-            advertise: target(address, 7700),
-            http: None,
-            has_https: false,
-            public_http: None,
-            has_probe_metrics: true,
-        },
-        tls: quorate::config::TlsSection {
-            ca: dir.join("ca.crt"),
-            certificate: dir.join(format!("node-{id}.crt")),
-            key: dir.join(format!("node-{id}.key")),
-        },
-        timing: quorate::config::Timing::default(),
-        controls: vec![control(0), control(1)],
-        probe_access: quorate::probe::access::ProbeAccess::default(),
-        probes: Networks::public_and(&["10.0.0.0/8".parse().unwrap()]),
-        providers: BTreeMap::new(),
-        log: quorate::runtime::telemetry::LogSection::default(),
-        dynamodb: quorate::config::DynamodbSection::default(),
-        history: None,
-        http_access: quorate::config::HttpAccess::default(),
-        channels: vec![channel],
-        actions: quorate::actions::Definitions::default(),
-    }
-}
-
-fn data(id: NodeId) -> PathBuf {
-    Path::new("/simulated").join(id.to_string())
-}
-
-fn target(ip: IpAddr, port: u16) -> Target {
-    Target {
-        host: ip.to_string(),
-        port,
-    }
-}
-
-/// The running simulation.
-pub struct Cluster<'a> {
-    pub sim: turmoil::Sim<'a>,
-    pub world: World,
-    pub table: GlobalTable,
-    pub actions: CallQueue,
-    pub disks: BTreeMap<NodeId, Disk>,
-    pub shifts: BTreeMap<NodeId, ClockShift>,
-    orders: mpsc::UnboundedSender<(NodeId, Order)>,
-    results: Arc<Mutex<Vec<OrderResult>>>,
-    /// Contains the certificates.
-    _dir: TempDir,
-}
-
-impl Cluster<'_> {
-    pub fn start(seed: u64, snapshot_every: u64) -> Self {
-        let mut sim = turmoil::Builder::new()
+        let tick = if world.lock().round_trip() < 250 {
+            25
+        } else {
+            50
+        };
+        let sim = turmoil::Builder::new()
             .rng_seed(seed)
-            .epoch(SystemTime::UNIX_EPOCH + Duration::from_secs(1_790_000_020))
-            .tick_duration(Duration::from_millis(TICK))
+            .epoch(SystemTime::UNIX_EPOCH + Duration::from_millis(START))
+            .tick_duration(Duration::from_millis(tick))
             .min_message_latency(Duration::from_millis(1))
             .max_message_latency(Duration::from_millis(40))
-            .simulation_duration(Duration::from_hours(2))
+            .tcp_capacity(4_096)
+            .simulation_duration(Duration::from_hours(24))
             .build();
-        quorate::raft::simulated::begin(seed);
-        let (dir, operator) = certificates();
-        let channel = unread_channel(dir.path());
-        let world = World::new(seed ^ 0x5eed);
-        let table = GlobalTable::default();
-        let actions = CallQueue::default();
-        let (mut disks, mut shifts) = (BTreeMap::new(), BTreeMap::new());
-        for region in 0..REGIONS.len() {
-            let world = world.clone();
-            sim.host(region_ip(region), move || serve(region, world.clone()));
-        }
-        for control in 0..2 {
-            sim.host(control_ip(control), accept);
-        }
-        for id in 1..=NODES {
-            let disk = Disk::create(&data(id), CLUSTER.parse().unwrap(), id, SYNC);
-            disks.insert(id, disk);
-            let shift = ClockShift::default();
-            shifts.insert(id, shift.clone());
-            let (world, table, dir) = (world.clone(), table.clone(), dir.path().to_owned());
-            let channel = channel.clone();
-            let actions = actions.clone();
-            sim.host(node_ip(id), move || {
-                run(
-                    config(id, &dir, channel.clone()),
-                    world.clone(),
-                    table.clone(),
-                    actions.clone(),
-                    shift.clone(),
-                    snapshot_every,
-                )
-            });
-        }
-        let (orders, inbox) = mpsc::unbounded_channel();
-        let results = Arc::new(Mutex::new(vec![]));
-        sim.client(operator_ip(), operate(operator, inbox, results.clone()));
+        let certificates = tempfile::tempdir().unwrap();
+        pki::init(certificates.path(), &cluster_id(), CERTIFICATE_DAYS).unwrap();
         Self {
             sim,
-            world,
-            table,
-            actions,
-            disks,
-            shifts,
-            orders,
-            results,
-            _dir: dir,
+            tick,
+            world: world.clone(),
+            hosts: BTreeMap::new(),
+            links: BTreeMap::new(),
+            certificates,
         }
     }
 
-    /// Simulates the [`TICK`] that ends at `now`.
-    pub fn step(&mut self, now: u64) {
-        clock::set(Duration::from_millis(now));
-        self.world.advance(now);
-        self.sim.step().expect("no node stops");
+    pub fn admin_certificate(&self) -> PeerTls {
+        let dir = self.certificates.path();
+        let admin = Identity::Person {
+            cluster: cluster_id(),
+            role: Role::Admin,
+            name: "op".into(),
+        };
+        let issued = pki::issue(dir, &admin, &[], CERTIFICATE_DAYS).unwrap();
+        PeerTls::load(&dir.join("ca.crt"), &issued.certificate, &issued.key).unwrap()
     }
 
-    /// Sends an order to a node. The answer appears in [`Cluster::take_results`] later.
-    pub fn order(&self, node: NodeId, order: Order) {
-        let _ = self.orders.send((node, order));
+    /// No fault cuts their links to the nodes.
+    pub fn start_clients(&mut self, clients: impl Future<Output = turmoil::Result> + 'static) {
+        self.sim
+            .client(IpAddr::from(Ipv4Addr::new(10, 0, 3, 1)), clients);
     }
 
-    pub fn take_results(&self) -> Vec<OrderResult> {
-        std::mem::take(&mut *self.results.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
+    /// Starts a node with a new id and an empty store.
+    pub fn start_node(&mut self, seat: Seat, has_last_release: bool) -> u64 {
+        let id = self.hosts.len() as u64 + 1;
+        let dir = self.certificates.path().to_owned();
+        pki::issue(
+            &dir,
+            &Identity::Node {
+                cluster: cluster_id(),
+                id,
+            },
+            &[],
+            CERTIFICATE_DAYS,
+        )
+        .unwrap();
+        let is_guest = seat.0 == 1 && self.world.lock().cluster.has("shared_site");
+        let site = SITES[if is_guest { 0 } else { seat.0 }];
+        self.world.lock().nodes.insert(
+            id,
+            Machine {
+                seat,
+                site,
+                is_lost: false,
+                has_last_release,
+            },
+        );
 
-async fn run(
-    config: Config,
-    world: World,
-    table: GlobalTable,
-    actions: CallQueue,
-    shift: ClockShift,
-    snapshot_every: u64,
-) -> turmoil::Result {
-    let providers =
-        PROVIDERS.map(|name| (name.parse().unwrap(), world.provider(config.node.id, name)));
-    let deps = NodeDeps {
-        providers: quorate::providers::Providers::new(providers),
-        nameservers: Arc::new(SimulatedNameservers(world.clone())),
-        guard_programs: PathBuf::new(),
-        wall: WallClock::shifted(shift),
-        snapshot_every,
-        reload: Arc::default(),
-        reloads: watch::channel(None).1,
-        tables: Some(Arc::new(table)),
-        actions: Some(Arc::new(actions)),
-        probes: Handle::current(),
-    };
-    node::run_with(config, deps, Box::pin(std::future::pending()))
-        .await
-        .map_err(Into::into)
-}
-
-/// The health endpoints of a region, one for each service: `/health/shop`.
-async fn serve(region: usize, world: World) -> turmoil::Result {
-    let listener = turmoil::net::TcpListener::bind(("0.0.0.0", 80)).await?;
-    loop {
-        let (mut stream, client) = listener.accept().await?;
-        let world = world.clone();
-        tokio::spawn(async move {
-            let mut request = [0; 2048];
-            let length = stream.read(&mut request).await.unwrap_or(0);
-            let request = String::from_utf8_lossy(&request[..length]);
-            let path = request.split(' ').nth(1).unwrap_or_default();
-            let service = path.trim_start_matches("/health/");
-            let is_up =
-                !world.is_down(service, region) && !world.is_unlisted(client.ip(), service, region);
-            let (code, status) = if is_up {
-                ("200 OK", "UP")
-            } else {
-                ("503 Service Unavailable", "DOWN")
-            };
-            let body = format!(r#"{{"status":"{status}","region":"{}"}}"#, REGIONS[region]);
-            let head = "content-type: application/json\r\nconnection: close";
-            let answer = format!(
-                "HTTP/1.1 {code}\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            );
-            let _ = stream.write_all(answer.as_bytes()).await;
-            let _ = stream.shutdown().await;
+        let disk = Disk::create(
+            &node::data(id),
+            cluster_id(),
+            id,
+            Duration::from_millis(USUAL_SYNC),
+        );
+        let shift = ClockShift::default();
+        self.hosts.insert(
+            id,
+            Host {
+                disk,
+                shift: shift.clone(),
+                is_on: true,
+            },
+        );
+        let world = self.world.clone();
+        self.sim.host(ip(id), move || {
+            let machine = world.lock().nodes[&id];
+            let running = node::run(id, world.clone(), dir.clone(), shift.clone());
+            async move {
+                MACHINES
+                    .with_borrow_mut(|machines| machines.insert(Handle::current().id(), machine));
+                running.await
+            }
         });
+        self.follow_faults();
+        id
+    }
+
+    /// Stops a node, changes its machine, and starts it again if it still can run.
+    pub fn change_machine(&mut self, id: u64, change: impl FnOnce(&mut Machine)) {
+        self.set_power(id, false);
+        {
+            let mut world = self.world.lock();
+            change(world.nodes.get_mut(&id).expect("it was started"));
+            world.nodes_changed_at = world.now;
+        }
+        self.follow_faults();
+    }
+
+    /// Returns the id of the new cluster's only node.
+    pub fn restore(&mut self, backup: &[u8]) -> u64 {
+        for id in 1..=self.hosts.len() as u64 {
+            self.change_machine(id, |machine| machine.is_lost = true);
+        }
+        let id = self.start_node(Seat(0), false);
+        let restoration = Restoration {
+            member: Member {
+                site: SITES[0].parse().unwrap(),
+                address: node::address(id),
+            },
+            by: Actor {
+                name: "op".to_owned(),
+                role: "admin".to_owned(),
+            },
+            source: "a backup".to_owned(),
+            reason: "all nodes are lost".to_owned(),
+            now: START + clock::now(),
+        };
+        let backup = Backup::decode(backup).expect("the cluster's own backup");
+        self.hosts[&id].disk.restore(backup, restoration).unwrap();
+        self.world.lock().restored_at = Some(clock::now());
+        id
+    }
+
+    /// The node that was elected last. Faults aim at it, and no judge asks this.
+    pub fn leader(&self) -> Option<u64> {
+        self.hosts
+            .values()
+            .filter_map(|host| host.disk.leader())
+            .max()
+            .map(|(_, id)| id)
+    }
+
+    /// Simulates one tick. Fails if a node has stopped by itself.
+    pub fn step(&mut self) -> turmoil::Result {
+        let now = clock::now() + self.tick;
+        clock::set(Duration::from_millis(now));
+        let have_faults_changed = self.world.lock().advance(now);
+        if have_faults_changed {
+            self.follow_faults();
+        }
+        self.sim.step().map(drop)
+    }
+
+    fn follow_faults(&mut self) {
+        let shared = self.world.clone();
+        let world = shared.lock();
+        for (id, machine) in &world.nodes {
+            self.hosts[id].follow_faults(machine.seat, &world.faults);
+            for (peer, other) in world.nodes.range(id + 1..) {
+                let faults = &world.faults;
+                let link = Link {
+                    drops: [(machine, other), (other, machine)]
+                        .map(|(from, to)| faults.any(|fault| fault.drops(from.seat, to.seat))),
+                    is_paused: faults.pauses(machine.seat, other.seat),
+                    is_lossy: faults.has(&Fault::PacketLoss),
+                    is_slow: faults.has(&Fault::Latency),
+                };
+                if self.links.insert((*id, *peer), link).unwrap_or_default() != link {
+                    self.set_link(ip(*id), ip(*peer), link);
+                }
+            }
+        }
+
+        // A node that starts looks at the world.
+        let running = world.running_nodes();
+        drop(world);
+        for id in 1..=self.hosts.len() as u64 {
+            self.set_power(id, running.contains(&id));
+        }
+    }
+
+    fn set_link(&mut self, one: IpAddr, other: IpAddr, link: Link) {
+        self.sim
+            .set_link_fail_rate(one, other, if link.is_lossy { 0.01 } else { 0.0 });
+        self.sim.set_link_max_message_latency(
+            one,
+            other,
+            Duration::from_millis(if link.is_slow { 400 } else { 40 }),
+        );
+        // Both calls end a partition too.
+        if link.is_paused {
+            self.sim.hold(one, other)
+        } else {
+            self.sim.release(one, other)
+        }
+        for ((from, to), drops) in [(one, other), (other, one)].into_iter().zip(link.drops) {
+            if drops {
+                // A link that fails at random also heals at random.
+                self.sim.set_link_fail_rate(one, other, 0.0);
+                self.sim.partition_oneway(from, to);
+            }
+        }
+    }
+
+    fn set_power(&mut self, id: u64, is_on: bool) {
+        let host = self.hosts.get_mut(&id).expect("it was started");
+        match (std::mem::replace(&mut host.is_on, is_on), is_on) {
+            (true, false) => {
+                self.sim.crash(ip(id));
+                host.disk.lose_power();
+            }
+            (false, true) => self.sim.bounce(ip(id)),
+            _ => {}
+        }
     }
 }
 
-/// A control, which accepts connections.
-async fn accept() -> turmoil::Result {
-    let listener = turmoil::net::TcpListener::bind(("0.0.0.0", 53)).await?;
-    loop {
-        drop(listener.accept().await?);
+impl Host {
+    fn follow_faults(&self, seat: Seat, faults: &Faults) {
+        self.disk.set_sync(Duration::from_millis(USUAL_SYNC));
+        self.shift.set(0);
+        for fault in faults.active() {
+            match *fault {
+                Fault::SlowDisk(own, sync) if own == seat => {
+                    self.disk.set_sync(Duration::from_millis(sync.0))
+                }
+                Fault::WrongClock(own, hours) if own == seat => {
+                    self.shift.set(hours * HOUR.cast_signed())
+                }
+                _ => {}
+            }
+        }
     }
 }

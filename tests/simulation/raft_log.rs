@@ -18,17 +18,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{AsyncRuntime, EntryPayload, LogState, OptionalSend, RaftLogReader};
+use openraft::{AsyncRuntime, LogState, OptionalSend, RaftLogReader};
 use openraft_rng::{SeedableRng, rngs::StdRng};
 use openraft_rt_tokio::TokioRuntime;
 
-use super::applied::AppliedState;
 use super::state_machine::StateMachine;
 use super::store::writer::DurableWrites;
 use super::store::{self, StoreKey};
-use super::types::{Entry, LogId, LoggedCommand, TypeConfig, Vote, position};
-use super::wire;
-use quorate_core::{Action, ClusterId, NodeId, Position, Response, Site, State};
+use super::types::{Entry, LogId, TypeConfig, Vote, position};
+use super::{Backup, Restoration};
+use quorate_core::{ClusterId, NodeId, Position};
 
 thread_local! {
     static DISKS: RefCell<BTreeMap<PathBuf, Disk>> = const { RefCell::new(BTreeMap::new()) };
@@ -102,7 +101,6 @@ struct DiskState {
     /// Each is synced when it is written.
     snapshot: Option<Bytes>,
     sync_duration: Duration,
-    state_machine: Option<StateMachine>,
     installed: u64,
 }
 
@@ -131,7 +129,6 @@ impl Disk {
             writes: DurableWrites::new(StoreKey(u128::from(node).to_be_bytes()), 0),
             snapshot: None,
             sync_duration,
-            state_machine: None,
             installed: 0,
         };
         let disk = Self(Arc::new(Mutex::new(state)));
@@ -161,9 +158,7 @@ impl Disk {
     }
 
     pub(super) fn state_machine(&self) -> StateMachine {
-        let state_machine = StateMachine::simulated(SimulatedSnapshot(self.clone()));
-        self.lock().state_machine = Some(state_machine.clone());
-        state_machine
+        StateMachine::simulated(SimulatedSnapshot(self.clone()))
     }
 
     /// Loses everything that was not synced. The node must not run.
@@ -172,7 +167,6 @@ impl Disk {
         disk.now = disk.synced.clone();
         disk.changes -= disk.unsynced.len();
         disk.unsynced.clear();
-        disk.state_machine = None;
     }
 
     /// Sets how long a sync takes.
@@ -186,27 +180,11 @@ impl Disk {
         self.lock().installed
     }
 
-    /// The position and hash of the running node's state. Nodes at the same position have the same hash (invariant 8).
-    #[must_use]
-    pub fn state_hash(&self) -> Option<(Position, String)> {
-        let state_machine = self.lock().state_machine.clone()?;
-        let (at, hash) = state_machine.hash();
-        Some((position(at?), hash))
-    }
-
     /// The last term in which this node knew an elected leader, and that leader.
     #[must_use]
     pub fn leader(&self) -> Option<(u64, NodeId)> {
         let vote = self.lock().now.vote.filter(|vote| vote.committed)?;
         Some((vote.leader_id.term, vote.leader_id.voted_for))
-    }
-
-    /// The position of the running node's state.
-    #[must_use]
-    pub fn applied(&self) -> Option<Position> {
-        let state_machine = self.lock().state_machine.clone()?;
-        let at = *state_machine.position().borrow();
-        (at.term > 0).then_some(at)
     }
 
     /// The positions of the log's entries from this index on, synced or not.
@@ -220,123 +198,14 @@ impl Disk {
             .collect()
     }
 
-    fn entry(&self, index: u64) -> Option<Entry> {
-        self.lock().now.entries.get(&index).cloned()
-    }
-
-    fn log_id(&self, index: u64) -> Option<LogId> {
-        self.lock()
-            .now
-            .entries
-            .get(&index)
-            .map(|entry| entry.log_id)
-    }
-
-    /// Whether the log begins after this index.
-    fn is_purged(&self, index: u64) -> bool {
-        self.lock()
-            .now
-            .purged
-            .is_some_and(|purged| purged.index() >= index)
-    }
-}
-
-/// A copy of the replicated state, which applies every entry that any node has applied. The invariants check it.
-#[derive(Default)]
-pub struct Replica {
-    applied: AppliedState,
-    next: u64,
-    /// Every entry that any node has applied. None of them may be lost (invariant 7).
-    seen: BTreeMap<u64, LogId>,
-}
-
-/// An entry that the replica applied.
-#[derive(Debug)]
-pub struct AppliedEntry {
-    /// Its position in the log.
-    pub position: Position,
-    /// Its action, if it is a command.
-    pub action: Option<Action>,
-    /// The response of the state.
-    pub response: Response,
-}
-
-impl Replica {
-    /// The state after the last applied entry.
-    #[must_use]
-    pub fn state(&self) -> &State {
-        &self.applied.state
-    }
-
-    /// The index of the next entry.
-    #[must_use]
-    pub fn next(&self) -> u64 {
-        self.next
-    }
-
-    /// SHA-256 of the state, computed as on nodes.
-    #[must_use]
-    pub fn hash(&self) -> String {
-        use sha2::{Digest, Sha256};
-        hex::encode(Sha256::digest(wire::to_cbor(&self.applied.state)))
-    }
-
-    /// Applies the next entry, if the node with this disk has applied it and still has it in its log. If it is only in the
-    /// node's snapshot, another disk has it.
-    pub fn apply_next(&mut self, disk: &Disk) -> Option<AppliedEntry> {
-        if disk.applied()?.index < self.next {
-            return None;
-        }
-        let entry = disk.entry(self.next)?;
-        self.next += 1;
-        self.seen.insert(entry.log_id.index(), entry.log_id);
-        let action = match &entry.payload {
-            EntryPayload::Normal(LoggedCommand::Current(command)) => Some(command.action.clone()),
-            _ => None,
-        };
-        let position = position(entry.log_id);
-        let response = self
-            .applied
-            .apply(entry, None)
-            .expect("simulated clusters have one release");
-        Some(AppliedEntry {
-            position,
-            action,
-            response,
-        })
-    }
-
-    /// Compares the last 64 applied entries in the log on this disk with those that the replica applied.
-    ///
-    /// # Errors
-    /// An entry is missing or another one.
-    pub fn check_log(&self, disk: &Disk) -> Result<(), String> {
-        let Some(applied) = disk.applied() else {
-            return Ok(());
-        };
-        for (index, id) in self.seen.range(..=applied.index).rev().take(64) {
-            match disk.log_id(*index) {
-                Some(stored) if stored == *id => {}
-                Some(stored) => {
-                    return Err(format!(
-                        "entry {index} is {stored} on one node and {id} on another"
-                    ));
-                }
-                None if disk.is_purged(*index) => break,
-                None => {
-                    return Err(format!(
-                        "entry {index} was applied, but is missing in the log"
-                    ));
-                }
-            }
-        }
+    /// What `quoratectl restore FILE` does to a new store.
+    pub fn restore(&self, backup: Backup, restoration: Restoration) -> io::Result<()> {
+        let mut disk = self.lock();
+        let (vote, applied) = backup.continue_on(disk.node, 0, restoration)?;
+        disk.now.vote = Some(vote);
+        disk.synced.vote = Some(vote);
+        disk.snapshot = Some(applied.encode());
         Ok(())
-    }
-
-    /// The voters and their sites.
-    #[must_use]
-    pub fn voters(&self) -> &BTreeMap<NodeId, Site> {
-        self.applied.state.voters()
     }
 }
 

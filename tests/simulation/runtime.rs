@@ -3,14 +3,42 @@
 //! Included as `quorate::runtime::simulated` with the feature `testing`, because it replaces what a release has.
 
 use std::io;
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use tonic::transport::Uri;
 
-use super::WallClock;
+use super::{Connection, WallClock};
+use crate::http::{Answer, CallError};
+
+/// Everything that nodes reach besides each other. A host of turmoil for each server would take most of a simulation's time.
+pub trait Internet: Send + Sync {
+    fn connect(&self, address: SocketAddr) -> io::Result<Connection>;
+
+    /// Takes a call of an HTTP API, and returns the status of the answer.
+    fn call(&self, path: &str, body: &[u8]) -> u16;
+}
+
+/// A process runs one simulation, which sets this before its nodes start.
+pub static INTERNET: OnceLock<Box<dyn Internet>> = OnceLock::new();
+
+pub(crate) fn send(
+    internet: &dyn Internet,
+    request: reqwest::RequestBuilder,
+) -> Result<Answer, CallError> {
+    let request = request
+        .build()
+        .map_err(|error| CallError::NotSent(error.to_string()))?;
+    let body = request.body().and_then(reqwest::Body::as_bytes);
+    Ok(Answer {
+        status: internet.call(request.url().path(), body.unwrap_or_default()),
+        headers: reqwest::header::HeaderMap::new(),
+        body: vec![],
+    })
+}
 
 /// The error of a simulated node's wall clock, in ms.
 #[derive(Debug, Clone, Default)]

@@ -72,8 +72,8 @@ pub fn free_bytes(dir: &Path) -> io::Result<u64> {
 /// Connects to one address.
 pub async fn connect(address: SocketAddr) -> io::Result<Connection> {
     #[cfg(feature = "testing")]
-    if turmoil::in_simulation() {
-        return Ok(Box::new(turmoil::net::TcpStream::connect(address).await?));
+    if let Some(internet) = simulated::INTERNET.get() {
+        return internet.connect(address);
     }
     let stream = tokio::net::TcpStream::connect(address).await?;
     // Messages are small and single: waiting to fill a segment would only delay them.

@@ -10,6 +10,7 @@ use crate::health::opinion::LoggedRun;
 use crate::health::verdict::Verdict;
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
+use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 
 impl ServiceState {
@@ -44,7 +45,7 @@ impl ServiceState {
     pub(crate) fn addresses_to_drop(&self, region: &Region, now: LogTime) -> BTreeSet<IpAddr> {
         let name = &region.name;
         let mut dropped = self.dropped_in(name).clone();
-        if !self.drops_addresses(region) {
+        if !self.drops_addresses(region) || Sabotage::KeepDeadAddresses.active() {
             return dropped;
         }
 
@@ -63,7 +64,10 @@ impl ServiceState {
             let is_steady = current
                 .up_since()
                 .is_some_and(|since| now >= since.after(self.config.policy.steady));
-            if up.contains(&address) && (is_steady || is_needed(address)) {
+            if up.contains(&address)
+                && (is_steady || is_needed(address))
+                && !Sabotage::NoReturn.active()
+            {
                 dropped.remove(&address);
             }
         }

@@ -10,6 +10,7 @@ use crate::delivery::record::{Progress, RecordDelivery, RecordReport};
 use crate::model::names::{Epoch, LogTime};
 use crate::model::record::Record;
 use crate::model::stamp::Stamp;
+use crate::sabotage::Sabotage;
 use crate::state::ServiceState;
 use crate::state::command::Response;
 use crate::state::refusal::Refusal;
@@ -42,6 +43,9 @@ impl ServiceState {
     pub fn next_epoch(&self, cause: &Cause) -> Epoch {
         match self.fence_ahead() {
             Some(fence) if cause.overrides(Rule::Drift) => fence.max(self.newest_epoch()).next(),
+            _ if Sabotage::SkipEpochs.active() && self.placement.is_some() => {
+                self.newest_epoch().next().next()
+            }
             _ => self.newest_epoch().next(),
         }
     }

@@ -7,6 +7,7 @@ use crate::incident::clock::Clock;
 use crate::incident::impact::Impact;
 use crate::incident::periods::ENDLESS;
 use crate::model::names::{LogTime, RegionName};
+use crate::sabotage::Sabotage;
 use crate::state::ServiceState;
 
 impl ServiceState {
@@ -50,6 +51,7 @@ impl ServiceState {
 }
 
 fn expiry(clock: &Clock, answered: LogTime, ttl: Option<u32>) -> u64 {
+    let ttl = ttl.filter(|_| !Sabotage::IgnoreCaches.active());
     let ttl = u64::from(ttl.unwrap_or_default()) * 1_000;
     clock.moment(answered).elapsed.saturating_add(ttl)
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::names::{ClusterId, Epoch, ProviderName, stored_as_text};
 use crate::model::text::clip;
+use crate::sabotage::Sabotage;
 
 /// The first label of a fence's name: `_quorate.<record name>`.
 pub const FENCE_LABEL: &str = "_quorate";
@@ -464,8 +465,13 @@ impl RrSet {
             return self;
         }
         let part = |percent, values| RecordValue::Part(Part { percent, values });
+        let rest = if Sabotage::WrongShares.active() {
+            50
+        } else {
+            100 - percent
+        };
         Self {
-            values: [part(100 - percent, self.values), part(percent, others)].into(),
+            values: [part(rest, self.values), part(percent, others)].into(),
             ..self
         }
     }

@@ -12,6 +12,7 @@ use crate::delivery::record::RecordDelivery;
 use crate::health::verdict::Verdict;
 use crate::model::names::RegionName;
 use crate::rollout::steps::RolloutWait;
+use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 use crate::status::service::Stalled;
 use crate::steps::next::StepHold;
@@ -138,7 +139,7 @@ impl State {
         let blocking = self
             .check_rules(intent)
             .into_iter()
-            .filter(|it| !it.permits());
+            .filter(|result| !result.permits() && !Sabotage::HopefulPlans.active());
         if let Some(result) = blocking.max_by_key(|it| (it.clears_at.is_none(), it.clears_at)) {
             return Err(Box::new(result));
         }

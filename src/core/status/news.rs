@@ -221,6 +221,9 @@ impl State {
     /// Whether the condition of a topic that is not in the [news](Self::news) is known to be over. An election makes verdicts
     /// and the reports of nodes unknown, and that ends no notice (invariant 17).
     pub fn is_over(&self, topic: &Topic) -> bool {
+        if Sabotage::EndlessNotices.active() {
+            return false;
+        }
         if Sabotage::ElectionsResolve.active() {
             return true;
         }
@@ -260,6 +263,10 @@ impl State {
             (Topic::Degraded { region, .. }, Some(service)) => self.has_recovered(service, region),
             (Topic::Warning { region, .. }, Some(service)) => {
                 service.config.region(region).is_none() || self.knows_warnings(service, region)
+            }
+            // A pending switch takes its place in the news, and it is still being delivered.
+            (Topic::Switch { epoch, .. }, Some(service)) => {
+                service.open().is_none_or(|open| open.epoch != *epoch)
             }
             // It rests on what the sites report.
             (Topic::Rollout(_), Some(_)) => {
@@ -328,7 +335,7 @@ impl State {
             }
             Topic::Switch { epoch, .. } => {
                 let Some(switch) = service.switches().find(|switch| switch.epoch == *epoch) else {
-                    return String::new();
+                    return format!("{name}: the switch of epoch {epoch} is over");
                 };
                 match (switch.status(), switch.answered()) {
                     (SwitchStatus::Observed, Some(observed)) => {
@@ -357,8 +364,12 @@ impl State {
                             switch.placement()
                         )
                     }
-                    // The first notice says it all.
-                    _ => return String::new(),
+                    // Without an end, a pager would keep the alert open for good.
+                    (SwitchStatus::Simulated, _) => format!(
+                        "nothing follows from the switch to {}, because Quorate only observes",
+                        switch.placement()
+                    ),
+                    _ => format!("the switch of epoch {epoch} is over"),
                 }
             }
             Topic::Stuck(_) | Topic::Drift(_) if !service.config.has_records() => {

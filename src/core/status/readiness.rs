@@ -10,6 +10,7 @@ use crate::decision::rules::{Rule, RuleResult};
 use crate::health::replication::{Lag, SlowHeartbeat};
 use crate::health::verdict::Verdict;
 use crate::model::names::{NodeId, RegionName, ServiceName};
+use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 use crate::status::survivors::Gap;
 use crate::steps::checks::StepDefect;
@@ -96,7 +97,10 @@ impl State {
             risks: vec![],
         };
         readiness.defects.extend(self.unproven_probes(service));
-        let Some(active) = service.target() else {
+        let Some(active) = service
+            .target()
+            .filter(|_| !Sabotage::BlindPromise.active())
+        else {
             return readiness;
         };
 

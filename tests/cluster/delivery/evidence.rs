@@ -2,15 +2,15 @@
 
 use super::stage::{Dns, PATIENCE, Stage};
 use crate::cluster::stage::Health;
-use crate::common::cluster::{Cluster, quoratectl, until};
+use crate::common::cluster::{quoratectl, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_override_to_a_region_that_begins_to_fail_has_evidence_that_verifies() {
     const WARNING: &str = "us begins to fail";
-    let Some(dns) = Dns::start("main").await else {
+    let Some(dns) = Dns::start() else {
         return;
     };
-    let stage = Stage::without_service(&[&dns], Cluster::single).await;
+    let stage = Stage::without_service(&dns).await;
     // A region that fails still counts as up for more than a minute.
     let file = stage.file().replace("fall = 3", "fall = 100");
     stage.cluster.apply(&file);

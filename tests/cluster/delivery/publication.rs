@@ -1,34 +1,13 @@
 //! A switch is observed when every nameserver answers it, and never because time has passed (invariant 17).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use super::stage::{Dns, PATIENCE, Provider, Secondary, Stage, TTL, address_of};
-use crate::common::cluster::{PROVIDER, ZONE, ovh};
-use crate::common::fake_ovh::FakeOvh;
+use super::stage::{Dns, PATIENCE, Secondary, Stage, TTL};
 
 /// The default of `max_publication`, and the time for which a problem lasts before it is a notice.
 const UNTIL_ALARM: Duration = Duration::from_secs(70);
-
-/// OVH's API, whose changes reach its nameserver late.
-struct SlowOvh {
-    api: FakeOvh,
-    nameserver: Secondary,
-}
-
-impl Provider for SlowOvh {
-    fn name(&self) -> &str {
-        PROVIDER
-    }
-
-    fn settings(&self) -> String {
-        ovh(&self.api).replace(
-            &format!("['{}']", self.api.dns),
-            &format!("['{}']", self.nameserver.address()),
-        )
-    }
-}
 
 /// Checks that neither the cluster nor its notices call the switch to us complete.
 #[track_caller]
@@ -64,10 +43,10 @@ fn check_alarm_until_published(stage: &Stage, late: &Secondary) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
-    let Some((dns, secondary)) = Dns::start_with_secondary().await else {
+    let Some((dns, secondary)) = Dns::start_with_secondary() else {
         return;
     };
-    let stage = Stage::start(&[&dns]).await;
+    let stage = Stage::start(&dns).await;
     // The freeze leaves the switch to the operator, who waits for it.
     stage.run("freeze app --reason migration").ok();
     stage.kill("eu");
@@ -78,39 +57,11 @@ async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_failover_is_not_complete_while_ovh_needs_110_seconds_to_publish() {
-    const PUBLICATION: Duration = Duration::from_secs(110);
-    let Some(nameserver) = Secondary::start() else {
-        return;
-    };
-    let provider = SlowOvh {
-        api: FakeOvh::start(ZONE).await,
-        nameserver,
-    };
-    let stage = Stage::start(&[&provider]).await;
-    stage.kill("eu");
-    stage.wait_for_phase("written");
-    let records = provider.api.published(ZONE);
-    assert!(
-        records.iter().any(|it| it.target == address_of("us")),
-        "{records:?}"
-    );
-
-    let written = Instant::now();
-    while written.elapsed() < PUBLICATION {
-        check_only_written(&stage);
-        std::thread::sleep(Duration::from_secs(2));
-    }
-    check_alarm_until_published(&stage, &provider.nameserver);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_asking_nameservers_a_switch_ends_when_the_provider_holds_it() {
-    let Some((dns, secondary)) = Dns::start_with_secondary().await else {
+    let Some((dns, secondary)) = Dns::start_with_secondary() else {
         return;
     };
-    let stage = Stage::start(&[&dns]).await;
+    let stage = Stage::start(&dns).await;
     stage.apply(&format!("{}\nask_nameservers = false\n", stage.file()));
 
     stage.run("switch start app --to us --wait=20s").ok();

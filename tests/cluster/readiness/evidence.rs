@@ -1,50 +1,9 @@
 //! What the nodes have seen suffices for a failover, so it must come.
 
 use super::is_protected;
-use crate::cluster::stage::{Health, POLICY, Region, Regions};
-use crate::common::cluster::{Cluster, Place, ZONE, rfc2136};
+use crate::cluster::stage::{Health, Region, Regions};
+use crate::common::cluster::{Cluster, ZONE};
 use crate::common::dns_server::DnsServer;
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_probe_that_was_edited_while_a_node_was_off_counts_there() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
-        return;
-    };
-    let (mut cluster, regions) = (Cluster::on(&server), Regions::start().await);
-    cluster.apply(&regions.service(POLICY));
-    cluster.node(3).kill();
-    cluster.apply(&regions.service(POLICY).replace("300ms", "400ms"));
-    is_protected(&cluster, "app");
-
-    cluster.node(1).kill();
-    regions.west.set(Health::Closed);
-    cluster.node(3).start();
-    cluster.serves("east", 2);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_live_node_of_a_site_speaks_for_it() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
-        return;
-    };
-    let mut cluster = Cluster::prepare(vec![
-        Place::local(rfc2136(
-            server.address(),
-            server.address()
-        ));
-        3
-    ]);
-    cluster.nodes[1].site = cluster.nodes[0].site;
-    cluster.nodes[1].configure();
-    cluster.form();
-    let regions = Regions::start().await;
-    cluster.apply(&regions.service(POLICY));
-
-    cluster.node(2).kill();
-    super::says(&cluster, "app", "at_risk", "node 1 or 3");
-    regions.west.set(Health::Closed);
-    cluster.serves("east", 2);
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_probe_does_not_hold_a_failover_after_a_restart() {

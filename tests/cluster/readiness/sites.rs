@@ -3,7 +3,6 @@
 use super::{has_gauge, is_protected, says};
 use crate::cluster::isolation::World;
 use crate::cluster::stage::Health;
-use crate::common::cluster::{SOON, until};
 use crate::common::netns::Cut;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,41 +49,4 @@ async fn a_standby_must_be_up_for_the_sites_that_are_left() {
         "not_protected",
         "the sites disagree about west",
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn sites_without_controls_count_again_once_they_have_reached_the_regions() {
-    let Some(world) = World::start().await else {
-        return;
-    };
-    for site in 1..=3 {
-        for control in &world.controls {
-            world.net.cut_to(site, control.address());
-        }
-    }
-    until("every node is blind", SOON, || {
-        let mut nodes = world.cluster.nodes.iter();
-        nodes
-            .all(|node| node.log().contains("2 of 3 controls fail"))
-            .then_some(())
-    });
-    until("every site sees both regions again", SOON, || {
-        let app = world.cluster.app()?;
-        (app["not_protected"].is_null() && app["at_risk"].is_null()).then_some(())
-    });
-
-    world.regions.west.set(Health::Closed);
-    world.cluster.serves("east", 2);
-    let file = world.cluster.dir().join("evidence.json");
-    world
-        .cluster
-        .ctl(&[
-            "history",
-            "evidence",
-            "app",
-            "--out",
-            file.to_str().unwrap(),
-        ])
-        .ok();
 }

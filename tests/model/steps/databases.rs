@@ -110,7 +110,7 @@ impl Databases {
         self.replicate();
     }
 
-    fn follows(&self, replica: &RegionName, primary: &RegionName) -> bool {
+    pub fn follows(&self, replica: &RegionName, primary: &RegionName) -> bool {
         self.servers[replica].source.as_ref() == Some(primary)
     }
 

@@ -1,98 +1,39 @@
-//! Real DNS servers: a provider that can fail, and a secondary that gets changes only when the test says so.
+//! Real DNS servers: a provider, and a secondary that gets changes only when the test says so.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use super::{PATIENCE, Provider, TTL, address_of, region_at};
+use super::{TTL, address_of, region_at};
 use crate::cluster::failover::nsupdate;
-use crate::common::cluster::{PROVIDER, RECORD, ZONE, rfc2136, until};
-use crate::common::dns_fault_proxy::{DnsFaultProxy, Fault};
+use crate::common::cluster::{RECORD, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
 
-/// The response code of a server that does not permit an update (RFC 1035 §4.1.1).
-const REFUSED: u8 = 5;
-
-/// A BIND. Nodes read and write its record through a proxy, so it answers users also while the provider is down.
+/// A BIND.
 pub struct Dns {
-    name: &'static str,
     server: DnsServer,
-    proxy: DnsFaultProxy,
     secondary: Option<SocketAddr>,
 }
 
 impl Dns {
     /// `None` if BIND is missing.
-    pub async fn start(name: &'static str) -> Option<Self> {
+    pub fn start() -> Option<Self> {
         let server = DnsServer::bind(ZONE, &["app"])?;
         Some(Self {
-            name,
-            proxy: DnsFaultProxy::start(server.address()).await,
             server,
             secondary: None,
         })
     }
 
-    /// The providers `main` and `second`.
-    pub async fn start_two() -> Option<(Self, Self)> {
-        Some((Self::start("main").await?, Self::start("second").await?))
-    }
-
     /// The provider `main`, and its second nameserver.
-    pub async fn start_with_secondary() -> Option<(Self, Secondary)> {
-        let mut dns = Self::start("main").await?;
+    pub fn start_with_secondary() -> Option<(Self, Secondary)> {
+        let mut dns = Self::start()?;
         let secondary = Secondary::start()?;
         dns.secondary = Some(secondary.address());
         Some((dns, secondary))
     }
 
-    /// Nothing can be read or written. A write begins with a read, so none is sent.
-    pub fn go_down(&self) {
-        let fault = Some(Fault::Drop { applied: false });
-        self.proxy.fail_all(fault, fault);
-    }
-
-    pub fn refuse_writes(&self) {
-        self.proxy.fail_all(None, Some(Fault::Rcode(REFUSED)));
-    }
-
-    pub fn recover(&self) {
-        self.proxy.fail_all(None, None);
-    }
-
-    /// Changes the record as a person or Terraform would.
-    pub fn set(&self, region: &str) {
-        set_record(&self.server, region, TTL);
-    }
-
-    /// Adds an address to those of the record.
-    pub fn add(&self, address: &str) {
-        nsupdate(
-            &self.server,
-            &format!("update add {RECORD} {TTL} A {address}"),
-        );
-    }
-
     /// The regions that `dig` finds.
     pub fn answers(&self) -> Vec<String> {
         answers(&self.server)
-    }
-
-    #[track_caller]
-    pub fn wait_for(&self, region: &str) {
-        self.wait_longer_for(region, PATIENCE);
-    }
-
-    #[track_caller]
-    pub fn wait_longer_for(&self, region: &str, within: Duration) {
-        let what = format!("{} answers {region}", self.name);
-        until(&what, within, || {
-            if self.answers() == [region] {
-                return Some(());
-            }
-            // Each look starts a process.
-            std::thread::sleep(Duration::from_millis(200));
-            None
-        });
     }
 
     /// Every region that the record has had, in order. BIND's log misses none, however soon the next one came.
@@ -104,19 +45,11 @@ impl Dns {
         regions.dedup();
         regions
     }
-}
 
-impl Provider for Dns {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn settings(&self) -> String {
+    /// `[provider.main]` of a node's configuration.
+    pub fn settings(&self) -> String {
         let primary = self.server.address();
-        let settings = rfc2136(self.proxy.address, primary).replace(
-            &format!("[provider.{PROVIDER}]"),
-            &format!("[provider.{}]", self.name),
-        );
+        let settings = rfc2136(primary, primary);
         match self.secondary {
             Some(secondary) => settings.replace(
                 &format!("['{primary}']"),
@@ -145,10 +78,6 @@ impl Secondary {
     /// The provider's change arrives.
     pub fn publish(&self, region: &str, ttl: u32) {
         set_record(&self.0, region, ttl);
-    }
-
-    pub fn fall_silent(&self) {
-        self.0.stand_still();
     }
 
     /// The regions that `dig` finds.

@@ -1,8 +1,6 @@
 //! A service with the regions eu, us and ap on a cluster, and what an operator does with it.
 
-mod balancer;
 mod dns;
-mod jobs;
 mod pager;
 
 use std::net::Ipv4Addr;
@@ -10,9 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-pub use self::balancer::Balancer;
 pub use self::dns::{Dns, Secondary};
-pub use self::jobs::{Jobs, NOBODY};
 pub use self::pager::Pager;
 use crate::cluster::stage::{Health, Region};
 use crate::common::cluster::{Answer, Cluster, Place, ZONE, until};
@@ -43,85 +39,44 @@ fn region_at(address: &str) -> String {
     found.map_or(address, |(name, _)| name).to_owned()
 }
 
-/// Where the service has a record.
-pub trait Provider {
-    fn name(&self) -> &str;
-
-    /// `[provider.…]` of a node's configuration.
-    fn settings(&self) -> String;
-
-    /// Whether the record is a pool of a load balancer, whose values are the names of the regions.
-    fn is_pool(&self) -> bool {
-        false
-    }
-}
-
 /// The cluster, the regions, and the people whom the cluster alerts.
 pub struct Stage {
     pub cluster: Cluster,
     pub pager: Pager,
     regions: Vec<Region>,
-    /// The providers' names.
-    providers: Vec<String>,
-    has_pools: bool,
 }
 
 impl Stage {
     /// One node, on which the service serves eu under epoch 1.
-    pub async fn start(providers: &[&dyn Provider]) -> Self {
-        let stage = Self::without_service(providers, Cluster::single).await;
+    pub async fn start(dns: &Dns) -> Self {
+        let stage = Self::without_service(dns).await;
         stage.cluster.apply(&stage.file());
         stage
     }
 
-    /// A cluster that `start_cluster` makes from the settings of a node.
-    pub async fn without_service(
-        providers: &[&dyn Provider],
-        start_cluster: fn(Place) -> Cluster,
-    ) -> Self {
+    pub async fn without_service(dns: &Dns) -> Self {
         let pager = Pager::start().await;
-        let mut settings = pager.settings();
-        settings.extend(providers.iter().map(|provider| provider.settings()));
+        let settings = pager.settings() + &dns.settings();
         let mut regions = vec![];
         for (name, _) in REGIONS {
             let region = Region::start(name, Ipv4Addr::LOCALHOST).await;
             regions.push(region.expect("a region"));
         }
         Self {
-            cluster: start_cluster(Place::local(settings)),
+            cluster: Cluster::single(Place::local(settings)),
             pager,
             regions,
-            providers: providers.iter().map(|it| it.name().to_owned()).collect(),
-            has_pools: providers.iter().any(|provider| provider.is_pool()),
         }
     }
 
     /// The service file. It ends with the policy, so that a test can add to that.
     pub fn file(&self) -> String {
-        self.file_with(&["eu", "us", "ap"])
-    }
-
-    /// The service file with only these regions.
-    pub fn file_with(&self, regions: &[&str]) -> String {
-        let (record_type, ttl) = if self.has_pools {
-            ("POOL", String::new())
-        } else {
-            ("A", format!("ttl = {TTL}\n"))
-        };
-        let mut parts = vec!["name = 'app'\n".to_owned()];
-        for provider in &self.providers {
+        let mut parts = vec![format!(
+            "name = 'app'\n[[record]]\nprovider = 'main'\nzone = '{ZONE}'\nname = 'app'\ntype = 'A'\nttl = {TTL}\n"
+        )];
+        for (name, value) in REGIONS {
             parts.push(format!(
-                "[[record]]\nprovider = '{provider}'\nzone = '{ZONE}'\nname = 'app'\ntype = '{record_type}'\n{ttl}"
-            ));
-        }
-        for &name in regions {
-            let value = if self.has_pools {
-                name
-            } else {
-                address_of(name)
-            };
-            parts.push(format!(
-                "[[region]]\nname = '{name}'\nvalues = {{ {record_type} = ['{value}'] }}\n\
+                "[[region]]\nname = '{name}'\nvalues = {{ A = ['{value}'] }}\n\
                  probe = {{ http = 'http://{}/health', interval = '800ms', timeout = '750ms' }}\n",
                 self.region(name).address()
             ));
@@ -153,13 +108,6 @@ impl Stage {
     pub fn kill(&self, region: &str) {
         self.region(region).set(Health::Closed);
         self.wait_for_verdict(region, "down");
-    }
-
-    /// Revives a region, and waits until the cluster knows.
-    #[track_caller]
-    pub fn revive(&self, region: &str) {
-        self.region(region).set(Health::Up);
-        self.wait_for_verdict(region, "up");
     }
 
     #[track_caller]

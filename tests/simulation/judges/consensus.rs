@@ -1,0 +1,110 @@
+//! Invariants 7 and 8: nothing acknowledged is lost, and equal logs give equal states. A majority answers, and its evidence verifies.
+
+use std::collections::BTreeMap;
+
+use quorate::history::evidence;
+use quorate::proto::v1 as pb;
+
+use super::court::Court;
+use super::scene::Scene;
+use crate::simulation::clients::seen::News;
+use crate::simulation::script::Command;
+
+/// The observer tries one node after the other.
+const TIME_TO_FIND_A_NODE: u64 = 12_000;
+
+#[derive(Default)]
+pub struct Consensus {
+    /// When an answer first had each index.
+    indexes: Vec<(u64, u64)>,
+    hashes: BTreeMap<u64, String>,
+    restored_at: Option<u64>,
+}
+
+impl Consensus {
+    pub fn look(&mut self, scene: &Scene<'_>, court: &mut Court) {
+        if self.restored_at != scene.world.restored_at {
+            *self = Self {
+                restored_at: scene.world.restored_at,
+                ..Self::default()
+            };
+        }
+        for news in &scene.seen.news {
+            match news {
+                News::Read {
+                    asked,
+                    answered,
+                    index,
+                } if Some(*asked) > self.restored_at => {
+                    let known = self
+                        .indexes
+                        .iter()
+                        .rfind(|(at, _)| at < asked)
+                        .map_or(0, |(_, index)| *index);
+                    court.require("7/reads", *index >= known, || {
+                        format!("a read has entry {index}, and an earlier one had {known}")
+                    });
+                    if self.indexes.last().is_none_or(|(_, last)| index > last) {
+                        self.indexes.push((*answered, *index));
+                    }
+                }
+                News::Members(answer) if !scene.world.nodes[&answer.answered_by].is_lost => {
+                    self.judge_members(scene, answer, court)
+                }
+                // This is what a user does with `quoratectl history verify`.
+                News::Export(file) => {
+                    let faults = evidence::verify(file).err().unwrap_or_default();
+                    court.require("17/evidence", faults.is_empty(), || faults[0].to_string());
+                }
+                _ => {}
+            }
+        }
+        if scene.seen.read_at < scene.ago(2_000) {
+            let limit = scene.time_to_log().map(|time| time + TIME_TO_FIND_A_NODE);
+            court.owe("9/cluster-answers", (), limit, || {
+                "no node answers a read".to_owned()
+            });
+        }
+    }
+
+    fn judge_members(
+        &mut self,
+        scene: &Scene<'_>,
+        answer: &pb::ListMembersResponse,
+        court: &mut Court,
+    ) {
+        let index = answer.applied_index;
+        if let Some(other) = self
+            .hashes
+            .insert(index, answer.state_hash.clone())
+            .filter(|_| index > 0)
+        {
+            court.require("8/equal-states", other == answer.state_hash, || {
+                format!(
+                    "node {} has another state after entry {index}",
+                    answer.answered_by
+                )
+            });
+        }
+        for member in &answer.members {
+            let is_refused = member.health() == pb::MemberHealth::Refused
+                && scene.seen.members.contains(&member.id);
+            court.require("8/no-refusal", !is_refused, || member.problem.clone());
+        }
+
+        // No run lasts for the day after which a cluster takes its version by itself.
+        if let Some(version) = &answer.version
+            && scene.world.cluster.has("release")
+            && version.current > 0
+        {
+            let was_asked = scene
+                .seen
+                .commands_since(0)
+                .any(|command| *command == Command::TakeVersion);
+            let is_known = scene.voters().all(|machine| !machine.has_last_release);
+            court.require("8/version", was_asked && is_known, || {
+                "the cluster has taken its version too early".to_owned()
+            });
+        }
+    }
+}

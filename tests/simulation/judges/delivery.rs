@@ -1,0 +1,160 @@
+//! Invariants 10, 16 and 17: each record follows the decision, a switch comes to its end, and its status is true.
+
+use std::collections::BTreeSet;
+
+use quorate::proto::v1::{Phase, SwitchStatus};
+
+use super::case::{Case, Route};
+use super::court::{Court, Excuse, unless};
+use crate::simulation::clock::time_of;
+use crate::simulation::world::records::Version;
+
+pub fn look(case: &Case<'_>, court: &mut Court) {
+    if case.file.is_observed() {
+        return;
+    }
+    let routes = case.routes();
+    let subject = (case.poll.epoch, case.service.verdict.phase);
+    for route in &routes {
+        match case.decided() {
+            Some(decided) if decided != route.traffic => {
+                let what = || {
+                    format!(
+                        "{} holds {}, and not {}",
+                        route.name(),
+                        route.traffic.describe(case.file),
+                        decided.describe(case.file)
+                    )
+                };
+                court.owe(
+                    "16/converges",
+                    (route.name(), subject),
+                    time_to_deliver(case, *route),
+                    what,
+                );
+            }
+            Some(_) => {}
+            None => {
+                let limit = unless(
+                    routes
+                        .iter()
+                        .any(|other| other.traffic != route.traffic || other.is_edited()),
+                    "the records differ",
+                );
+                let is_known = unless(
+                    !case.file.servers.contains(route.traffic.servers),
+                    "the file lacks a value of the record",
+                );
+                let limit = limit
+                    .and(is_known)
+                    .and(time_to_deliver(case, *route))
+                    .map(|time| time + case.time_to_read(*route));
+                court.owe("16/adopted", route.name(), limit, || {
+                    format!(
+                        "{} holds {} by Quorate, which does not adopt it",
+                        route.name(),
+                        route.traffic.describe(case.file)
+                    )
+                });
+            }
+        }
+    }
+
+    if matches!(
+        case.service.verdict.phase(),
+        Phase::Authorised | Phase::Written
+    ) {
+        let limit = || {
+            let times: Result<Vec<_>, _> = routes
+                .iter()
+                .map(|route| time_to_deliver(case, *route))
+                .collect();
+            let is_late = case.world.faults.any(|fault| {
+                fault
+                    .late_nameservers()
+                    .is_some_and(|provider| case.file.providers.contains(&provider))
+            });
+            unless(is_late, "a nameserver is late")?;
+            let steps = if case.file.has("steps") {
+                case.time_to_decide()?
+            } else {
+                0
+            };
+            Ok(times?.into_iter().max().ok_or("no record exists")? + steps + 5_000)
+        };
+        let changes = case
+            .records()
+            .map(|(_, record)| record.versions.len())
+            .sum::<usize>()
+            + case.service.switches.len();
+        court.owe("10/finished", (subject, changes), limit(), || {
+            "a switch is open, and nothing hinders it".to_owned()
+        });
+    }
+}
+
+fn time_to_deliver(case: &Case<'_>, route: Route<'_>) -> Result<u64, Excuse> {
+    let time = case.time_to_log()? + case.time_to_write(route, false)?;
+    case.has_same_file(case.seen.read_at)?;
+    unless(route.is_edited(), "somebody else wrote the record")?;
+    unless(
+        case.world.restored_at.is_some() && case.poll.is_frozen,
+        "the restore may not be confirmed",
+    )?;
+    let is_limited = route
+        .record
+        .is_some_and(|(provider, _)| case.world.call_limit(provider).is_some());
+    Ok(time + case.time_for_late_write(route) + if is_limited { 10_000 } else { 0 })
+}
+
+/// The switches and statuses that are judged.
+#[derive(Default)]
+pub struct Success(BTreeSet<(u64, i32)>);
+
+impl Success {
+    pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        let Some(switch) = case.service.in_effect(u64::MAX) else {
+            return;
+        };
+        let is_claim = matches!(
+            switch.status(),
+            SwitchStatus::Written | SwitchStatus::Observed
+        );
+        if !is_claim || case.file.is_observed() || !self.0.insert((switch.epoch, switch.status)) {
+            return;
+        }
+        let decided_at = time_of(switch.authorised_at);
+        let decided = case.service.traffic_of(switch);
+        let is_known = case.has_same_file(decided_at);
+
+        for (provider, record) in case.records() {
+            // Whether a version with the decision was there at any time after it, if each version is there from this time on.
+            let was_there = |from: &dyn Fn(&Version) -> Option<u64>| {
+                let first = record
+                    .versions
+                    .iter()
+                    .rposition(|version| from(version).is_some_and(|at| at <= decided_at))
+                    .unwrap_or(0);
+                record.versions[first..]
+                    .iter()
+                    .any(|version| from(version).is_some() && version.traffic == decided)
+            };
+            court.judge(
+                "17/written",
+                is_known.map(|()| was_there(&|version| Some(version.at))),
+                || format!("{provider} has not held: {}", switch.summary),
+            );
+            if switch.status() == SwitchStatus::Observed && case.file.asks_nameservers() {
+                let was_answered = [0, 1]
+                    .iter()
+                    .all(|nameserver| was_there(&|version| version.published[*nameserver]));
+                court.judge("17/observed", is_known.map(|()| was_answered), || {
+                    format!(
+                        "a nameserver of {provider} has not answered: {}",
+                        switch.summary
+                    )
+                });
+            }
+        }
+    }
+}

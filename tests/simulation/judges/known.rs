@@ -1,0 +1,243 @@
+//! The known faults of the product. Random worlds count them, and go on.
+//!
+//! Each has a script with its reason in `scripts/known_faults.txt`. When that script passes, remove the fault here, and move the
+//! script to the file of its subject.
+
+use super::case::Case;
+use super::court::Violation;
+use super::incidents::outages;
+use super::scene::Scene;
+use crate::simulation::script::{Command, Fault, Servers};
+
+/// What must be true at the moment of the violation.
+enum Signature {
+    /// The check is about nothing else.
+    Check,
+    Cluster(fn(&Scene<'_>) -> bool),
+    Service(fn(&Case<'_>) -> bool),
+}
+
+pub struct KnownFault {
+    pub name: &'static str,
+    checks: &'static [&'static str],
+    signature: Signature,
+}
+
+const fn fault(
+    name: &'static str,
+    checks: &'static [&'static str],
+    signature: Signature,
+) -> KnownFault {
+    KnownFault {
+        name,
+        checks,
+        signature,
+    }
+}
+
+pub const KNOWN_FAULTS: &[KnownFault] = {
+    use Signature::{Check, Cluster, Service};
+    &[
+        fault(
+            "servers-chosen-before-the-steps",
+            &["24/dead-server"],
+            Service(has_arrived_with_dead_server),
+        ),
+        fault(
+            "dead-server-in-the-last-region",
+            &["24/dead-server"],
+            Service(is_in_last_region),
+        ),
+        fault("grey-server-stays", &["24/grey-server"], Check),
+        fault(
+            "flapping-server-never-waits-longer",
+            &["11/server-waits-longer"],
+            Check,
+        ),
+        fault(
+            "grey-region-keeps-its-share",
+            &["12/grey-region"],
+            Service(|case| {
+                case.poll
+                    .rollout
+                    .is_some_and(|(_, new)| case.health.grey.meets(new.servers()))
+            }),
+        ),
+        fault(
+            "failback-to-too-few-servers",
+            &["24/failback-capacity"],
+            Check,
+        ),
+        fault(
+            "protected-by-a-degraded-spare",
+            &["19/promise"],
+            Service(|case| {
+                case.file.min_active() > 1 && !(case.poll.degraded - held(case)).is_empty()
+            }),
+        ),
+        fault(
+            "own-subset-is-not-adopted",
+            &["16/adopted"],
+            Service(holds_part_of_region),
+        ),
+        fault(
+            "adoption-waits-for-all-providers",
+            &["16/adopted"],
+            Service(has_failing_provider),
+        ),
+        fault(
+            "apply-adds-a-server-unasked",
+            &["previews/file"],
+            Service(|case| case.file.has("existing") && case.file.has("min_up")),
+        ),
+        fault("load-swings-without-an-alarm", &["11/swing"], Check),
+        fault(
+            "freeze-is-replaced-in-silence",
+            &["previews/ended-hold"],
+            Check,
+        ),
+        fault(
+            "window-holds-the-drain-of-a-dead-region",
+            &["15/drain"],
+            Service(|case| case.is_in_window() && case.poll.down.meets(case.poll.drained)),
+        ),
+        fault(
+            "no-alarm-for-a-frozen-dead-server",
+            &["24/alarm"],
+            Service(|case| case.poll.up.meets(held(case) & case.health.dead)),
+        ),
+        fault("drained-region-pages", &["notices/drained"], Check),
+        fault(
+            "restore-changes-the-keys",
+            &["notices/same-key", "notices/ends-after-restore"],
+            Cluster(has_keys_of_lost_cluster),
+        ),
+        fault(
+            "lost-node-is-healthy-again",
+            &["notices/true"],
+            Cluster(|scene| {
+                scene.world.restored_at.is_some()
+                    || scene
+                        .seen
+                        .commands_since(scene.ago(30_000))
+                        .any(Command::changes_members)
+            }),
+        ),
+        fault("notice-lacks-the-cause", &["notices/cause"], Check),
+        fault(
+            "incident-needs-a-quorum",
+            &["incidents/affected", "incidents/real"],
+            Service(had_outage_without_verdict),
+        ),
+        fault(
+            "earlier-ttl-is-forgotten",
+            &["previews/ttl", "incidents/affected"],
+            Service(had_other_ttl),
+        ),
+        fault(
+            "incident-ignores-single-servers",
+            &["incidents/single-servers"],
+            Check,
+        ),
+        fault(
+            "explain-judges-an-automatic-switch",
+            &["previews/explain"],
+            Check,
+        ),
+    ]
+};
+
+pub(super) fn recognise(violations: &mut [Violation], scene: &Scene<'_>, case: Option<&Case<'_>>) {
+    for violation in violations {
+        let mut candidates = KNOWN_FAULTS
+            .iter()
+            .filter(|fault| fault.checks.contains(&violation.check.as_str()));
+        let known = candidates.find(|fault| match fault.signature {
+            Signature::Check => true,
+            Signature::Cluster(fits) => fits(scene),
+            Signature::Service(fits) => case.is_some_and(fits),
+        });
+        violation.known = known.map(|fault| fault.name.to_owned());
+    }
+}
+
+fn held(case: &Case<'_>) -> Servers {
+    case.routes()
+        .iter()
+        .map(|route| route.traffic.servers)
+        .collect()
+}
+
+fn is_in_last_region(case: &Case<'_>) -> bool {
+    !case.file.has("min_up") && (case.file.servers - case.health.dead).regions().count() == 1
+}
+
+fn has_arrived_with_dead_server(case: &Case<'_>) -> bool {
+    let mut written = case.records().filter_map(|(_, record)| record.held());
+    case.file.has("steps")
+        && written.any(|version| {
+            case.deployment.were_dead(
+                version.traffic.servers & case.health.dead,
+                version.at..case.now,
+            )
+        })
+}
+
+fn holds_part_of_region(case: &Case<'_>) -> bool {
+    held(case)
+        .regions()
+        .any(|region| !held(case).contains(case.file.of(region)))
+}
+
+fn has_failing_provider(case: &Case<'_>) -> bool {
+    case.file.providers.len() > 1
+        && case.had_fault(20_000, |fault| {
+            fault
+                .broken_api()
+                .is_some_and(|provider| case.file.providers.contains(&provider))
+        })
+}
+
+fn had_other_ttl(case: &Case<'_>) -> bool {
+    case.records()
+        .flat_map(|(_, record)| &record.versions)
+        .any(|version| u64::from(version.rrset.ttl) * 1_000 != case.file.ttl)
+}
+
+/// Whether too few nodes were together for a verdict at some time of an outage.
+fn had_outage_without_verdict(case: &Case<'_>) -> bool {
+    let was_disturbed =
+        case.world.faults.any_since(0, Fault::disturbs_consensus) || case.was_shaken(1);
+    was_disturbed
+        && case.file.servers.regions().any(|region| {
+            let gaps = case.service.polls.windows(2).filter(|pair| {
+                pair[1].answered > pair[0].answered + 2_000
+                    || !(pair[1].up | pair[1].down).meets(region.servers())
+            });
+            let outages = outages(case, region);
+            gaps.into_iter().any(|pair| {
+                outages.iter().any(|(_, time)| {
+                    pair[0].answered < time.end + 15_000 && time.start < pair[1].answered
+                })
+            })
+        })
+}
+
+/// Each end without a beginning has one from before the restore, whose key differs only in the cluster's incarnation.
+fn has_keys_of_lost_cluster(scene: &Scene<'_>) -> bool {
+    let inbox = &scene.world.inbox;
+    let number = |subject: &str| subject.splitn(3, '-').last().map(str::to_owned);
+    let earlier = inbox
+        .all
+        .iter()
+        .filter(|notice| Some(notice.at) <= scene.world.restored_at);
+    let mut orphans = scene
+        .notices
+        .iter()
+        .filter(|notice| notice.is_over && inbox.beginning_of(notice).is_none());
+    orphans.all(|end| {
+        earlier
+            .clone()
+            .any(|notice| number(&notice.subject) == number(&end.subject))
+    })
+}

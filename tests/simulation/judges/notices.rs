@@ -1,0 +1,204 @@
+//! Each notice that begins also ends, under the same key, and not before its condition. It says what is true, and names the cause.
+
+use quorate::proto::v1::Phase;
+
+use super::case::Case;
+use super::court::{Court, unless};
+use super::scene::Scene;
+use crate::simulation::clients::seen::Readiness;
+use crate::simulation::script::{Fault, Region};
+use crate::simulation::world::inbox::Notice;
+
+/// How long the end of a notice may take after its condition.
+const END_DELAY: u64 = 15_000;
+/// The resolution of a region that has failed twice waits until it has been up for this long.
+const SUMMARY_DELAY: u64 = 310_000;
+
+/// The region that a reader finds in the text.
+fn region_in(notice: &Notice) -> Option<Region> {
+    notice
+        .text
+        .split([' ', ',', ':', ';'])
+        .find_map(|word| word.parse().ok())
+}
+
+pub fn look(scene: &Scene<'_>, court: &mut Court) {
+    for end in scene.notices.iter().filter(|notice| notice.is_over) {
+        let has_begun = scene.world.inbox.beginning_of(end).is_some();
+        court.require("notices/same-key", has_begun, || {
+            format!("{} ends, and has not begun: {}", end.subject, end.text)
+        });
+
+        for (id, machine) in &scene.world.nodes {
+            if end.text.contains(&format!("node {id} is healthy again")) {
+                let is_gone = machine.is_lost
+                    && (!scene.seen.members.contains(id)
+                        || scene.world.nodes_changed_at < scene.ago(1_000)
+                            && scene.seen.read_at > scene.ago(2_000))
+                    || scene.world.faults.lasted(scene.last(20_000), |fault| {
+                        *fault == Fault::PowerOff(machine.seat)
+                    }) && scene.time_to_log().is_ok()
+                        && !scene.was_shaken(scene.ago(20_000));
+                court.require("notices/true", !is_gone, || {
+                    format!("the node is gone: {}", end.text)
+                });
+            }
+        }
+    }
+
+    for notice in scene
+        .world
+        .inbox
+        .open()
+        .filter(|notice| is_over(scene, notice))
+    {
+        let is_summary = notice.is_page && notice.app.is_none();
+        let limit = scene
+            .time_to_log()
+            .map(|time| time + if is_summary { SUMMARY_DELAY } else { END_DELAY });
+        let check = if Some(notice.at) <= scene.world.restored_at {
+            "notices/ends-after-restore"
+        } else {
+            "notices/ends"
+        };
+        court.owe(
+            check,
+            (notice.is_page, &notice.subject, scene.seen.term),
+            limit,
+            || {
+                format!(
+                    "{} is over, and stays open: {}",
+                    notice.subject, notice.text
+                )
+            },
+        );
+    }
+}
+
+/// Whether the world and the API leave no doubt that its condition has ended.
+fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
+    let is_calm = || {
+        !scene.had_fault(20_000, |_| true)
+            && scene
+                .seen
+                .members
+                .iter()
+                .all(|id| !scene.world.nodes[id].is_lost)
+    };
+    let mut services = scene
+        .seen
+        .services
+        .iter()
+        .filter(|(app, _)| notice.app.is_none_or(|own| own == **app))
+        .peekable();
+    if notice.app.is_none() && services.peek().is_none() || notice.topic == "version" {
+        return false;
+    }
+    services.all(|(_, service)| {
+        let poll = service.poll();
+        let verdict = &service.verdict;
+        let named =
+            region_in(notice).map_or(service.file().servers, |region| service.file().of(region));
+        let is_at_rest = !matches!(
+            verdict.phase(),
+            Phase::Adopting | Phase::Authorised | Phase::Written
+        );
+        match notice.topic.as_str() {
+            "region-down" => poll.up.contains(named),
+            "blocked" => poll.up.contains(service.file().servers),
+            "switch" => is_at_rest,
+            "stuck" | "drift" => is_at_rest && verdict.stalled.is_none() && verdict.drift.is_none(),
+            "frozen" => !poll.is_frozen,
+            "drain" => !named.is_empty() && !poll.drained.meets(named),
+            "rollout" => poll.rollout.is_none(),
+            "not-protected" | "at-risk" => is_calm() && poll.readiness == Readiness::Protected,
+            "node" => {
+                is_calm()
+                    && !scene.world.cluster.has("call_limit")
+                    && poll.readiness == Readiness::Protected
+            }
+            _ => {
+                !scene.had_fault(105 * service.file().interval, |_| true)
+                    && !service.file().has("load")
+            }
+        }
+    })
+}
+
+pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
+    for notice in case
+        .notices
+        .iter()
+        .filter(|notice| notice.app == Some(case.app))
+    {
+        if notice.is_over {
+            judge_end(case, notice, court);
+        } else if let Some(region) = region_in(notice)
+            .filter(|region| notice.topic == "region-down" && case.is_dead(*region))
+        {
+            if notice.text.contains("503") {
+                court.require("notices/cause", notice.text.contains("database"), || {
+                    format!("the servers name their database: {}", notice.text)
+                });
+            }
+            let has_users = case.world.records.served(case.app).meets(region.servers());
+            if notice.is_page
+                && !has_users
+                && case.was_always(case.ago(case.file.detection() + 2_000), |poll| {
+                    poll.drained.meets(region.servers())
+                })
+            {
+                court.require("notices/drained", notice.text.contains("drain"), || {
+                    format!(
+                        "the region is drained, and the pager rings: {}",
+                        notice.text
+                    )
+                });
+            }
+        }
+    }
+}
+
+/// A condition may end and begin again while the end of its notice is on the way. So it must have held without a break.
+fn judge_end(case: &Case<'_>, end: &Notice, court: &mut Court) {
+    let Some(beginning) = case.world.inbox.beginning_of(end) else {
+        return;
+    };
+    let since = beginning.at.saturating_sub(3_000);
+    let was_dead = |region: Region| {
+        case.deployment
+            .were_dead(case.file.of(region), since..case.now)
+    };
+    let was_frozen = case.was_always(since, |poll| poll.is_frozen)
+        && !case
+            .calls_since(0)
+            .any(|call| call.command.word() == "freeze-for");
+    let has_stayed = case.service.switches_since(since).next().is_none()
+        && case.service.verdict.step_progress.is_none();
+    let has_held = match end.topic.as_str() {
+        "region-down" => region_in(beginning).is_some_and(was_dead),
+        "frozen" => was_frozen,
+        "blocked" => {
+            has_stayed
+                && case.poll.primary.is_some_and(was_dead)
+                && (was_frozen || case.file.servers.regions().all(was_dead))
+        }
+        _ => return,
+    };
+    let is_clear = unless(
+        case.was_commanded(since) || case.was_edited(0) || case.service.born_at > since,
+        "people interfere",
+    );
+    let was_prompt = unless(
+        case.world
+            .faults
+            .times(Fault::disturbs_consensus)
+            .any(|time| time.start < beginning.at && since < time.end.saturating_add(10_000)),
+        "its beginning may have come late",
+    );
+    court.judge(
+        "17/notice-stays",
+        is_clear.and(was_prompt).map(|()| !has_held),
+        || format!("nothing has changed: {}", end.text),
+    );
+}

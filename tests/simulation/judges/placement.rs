@@ -1,0 +1,173 @@
+//! Where traffic comes to rest: invariant 23, and the moves that end no outage.
+
+use super::case::{Case, Route};
+use super::court::{Court, Excuse, unless};
+use crate::simulation::clock::time_of;
+use crate::simulation::script::{Fault, Region, Servers};
+
+/// How long a practice stays away.
+const PRACTICE: u64 = 60_000;
+
+pub fn look(case: &Case<'_>, court: &mut Court) {
+    let Some(primary) = case.poll.primary else {
+        return;
+    };
+    for route in case.routes() {
+        judge_rest(case, route, primary, court);
+        for region in (route.traffic.servers & case.file.servers).regions() {
+            judge_drain(case, route, region, court);
+            judge_grey(case, route, region, court);
+        }
+    }
+    judge_practice(case, court);
+}
+
+fn is_ready(case: &Case<'_>, region: Region) -> bool {
+    case.is_clean(region) && !case.is_drained(region) && case.has_open_gates(region)
+}
+
+/// The time for a move away from a region, if enough others can take its traffic.
+fn time_to_leave(case: &Case<'_>, route: Route<'_>, region: Region) -> Result<u64, Excuse> {
+    let time = case.time_to_improve(route)?;
+    unless(
+        case.others(region)
+            .filter(|other| is_ready(case, *other))
+            .count()
+            < case.file.min_active(),
+        "no other region is ready",
+    )?;
+    Ok(time + case.longest_steady())
+}
+
+/// Whatever has happened before, the records hold the live servers of the primary, or of all active regions.
+fn judge_rest(case: &Case<'_>, route: Route<'_>, primary: Region, court: &mut Court) {
+    let is_wanted =
+        |region: &Region| *region == primary || case.file.has("active") && is_ready(case, *region);
+    let wanted: Servers = case
+        .file
+        .servers
+        .regions()
+        .filter(is_wanted)
+        .map(|region| case.file.of(region))
+        .collect();
+    let missing = (wanted & case.sound()) - route.traffic.servers;
+    if missing.is_empty() {
+        return;
+    }
+    let limit = || {
+        let time = case.time_to_improve(route)?;
+        unless(case.is_in_window(), "a maintenance window")?;
+        unless(
+            !case.poll.up.meets(primary.servers()),
+            "the primary is not up",
+        )?;
+        unless(
+            case.service.verdict.step_progress.is_some(),
+            "steps are under way",
+        )?;
+        Ok(time + case.file.recovery() + case.longest_steady())
+    };
+    court.owe(
+        "23/at-rest",
+        (route.name(), missing.0, case.poll.epoch),
+        limit(),
+        || format!("{} lacks {missing}, which lives", route.name()),
+    );
+}
+
+fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Court) {
+    if case.is_drained(region) {
+        let needs_join = case.is_in_window() && case.file.has("active");
+        let limit =
+            unless(needs_join, "a maintenance window").and(time_to_leave(case, route, region));
+        court.owe(
+            "15/drain",
+            (route.name(), region.0, case.service.switches.len()),
+            limit,
+            || format!("{} holds {region}, which is drained", route.name()),
+        );
+    }
+}
+
+/// With "5 of 20", what fails every third request loses its traffic.
+fn judge_grey(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Court) {
+    let own = case.file.of(region);
+    let grey = (route.traffic.servers & own & case.health.grey & case.proven) - case.health.dead;
+    if grey.is_empty() || !case.file.has_tolerance || case.file.has("need") {
+        return;
+    }
+    let can_stay = case
+        .file
+        .settings
+        .value::<u64>("min_up")
+        .is_some_and(|least| (own - grey - case.health.dead).len() >= least);
+    let limit = || {
+        unless(case.is_in_window(), "a maintenance window")?;
+        unless(
+            case.was_shaken(case.ago(5_000))
+                || case
+                    .world
+                    .faults
+                    .any(|fault| matches!(fault, Fault::Cut(..) | Fault::OneWay(..))),
+            "the leader may hear too few sites",
+        )?;
+        let time = if can_stay {
+            case.time_to_improve(route)
+        } else {
+            time_to_leave(case, route, region)
+        };
+        Ok(time? + 22 * case.file.interval)
+    };
+    let check = if can_stay {
+        "24/grey-server"
+    } else {
+        "12/grey-region"
+    };
+    court.owe(
+        check,
+        (route.name(), grey.0, case.deployment.changed_at()),
+        limit(),
+        || {
+            format!(
+                "{} holds {grey}, which fails every third request",
+                route.name()
+            )
+        },
+    );
+}
+
+fn judge_practice(case: &Case<'_>, court: &mut Court) {
+    let mut switches = case.service.switches.values();
+    let Some(away) = switches
+        .next_back()
+        .filter(|switch| switch.cause == "practice")
+    else {
+        return;
+    };
+    if switches.any(|switch| switch.cause == "practice") {
+        return;
+    }
+    let home = Region::named(away.from());
+    let began = time_of(away.authorised_at);
+    let limit = || {
+        let time = case.time_to_decide()?;
+        unless(
+            case.was_commanded(began) || case.was_edited(0) || case.is_reborn(),
+            "people interfere",
+        )?;
+        unless(
+            !case
+                .deployment
+                .were_sound(case.file.of(home), began..case.now)
+                || !is_ready(case, home),
+            "the first region is not ready",
+        )?;
+        Ok(time + PRACTICE + case.file.max_publication())
+    };
+    court.owe(
+        "15/practice-returns",
+        (away.status, case.poll.term),
+        limit(),
+        || format!("the practice has not returned to {home}"),
+    );
+}

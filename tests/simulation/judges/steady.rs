@@ -1,0 +1,98 @@
+//! Invariant 11: what came back waits before it gets traffic, and longer each time. Traffic does not swing in silence.
+
+use super::case::{Case, Decision};
+use super::court::{Court, unless};
+use crate::simulation::clock::time_of;
+
+/// So many switches within the time are a swing.
+const SWING: (usize, u64) = (6, 100_000);
+
+pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
+    let earlier = || {
+        case.service
+            .switches
+            .range(..decision.switch.epoch)
+            .filter_map(|(epoch, _)| case.decision(*epoch))
+    };
+    let entered = decision.after.servers - decision.before.servers;
+    let departures = earlier().filter(|earlier| {
+        ["failover", "leave", "addresses"].contains(&earlier.cause) && !entered.is_empty()
+    });
+    let departures: Vec<_> = departures
+        .filter(|earlier| {
+            (earlier.before.servers - earlier.after.servers).contains(entered)
+                && case.deployment.were_dead(entered, earlier.at..earlier.at)
+        })
+        .collect();
+
+    let wait = match decision.cause {
+        "failover" => {
+            case.file.steady
+                << earlier()
+                    .filter(|earlier| earlier.cause == "failover")
+                    .count()
+                    .min(2)
+        }
+        "failback" => 40 * case.file.steady,
+        "join" => {
+            case.file.steady
+                << departures
+                    .iter()
+                    .filter(|earlier| earlier.cause != "addresses")
+                    .count()
+                    .saturating_sub(1)
+                    .min(2)
+        }
+        "addresses" => case.file.steady << departures.len().saturating_sub(1).min(2),
+        _ => return,
+    };
+    // A server returns at once if it must replace another.
+    let is_needed = decision.cause == "addresses"
+        && !case.deployment.were_sound(
+            decision.before.servers,
+            decision.at.saturating_sub(15_000)..decision.at,
+        );
+    if let Some(left) = departures
+        .last()
+        .filter(|left| !is_needed && left.at > case.service.born_at && !case.is_reborn())
+    {
+        let away = decision.at.saturating_sub(left.at);
+        let check = if decision.cause == "addresses" && away >= case.file.steady {
+            "11/server-waits-longer"
+        } else {
+            "11/steady"
+        };
+        // One server that no quorum has called down is enough to end an outage.
+        let own = case.file.of(entered.first().0);
+        let were_all_down = case
+            .deployment
+            .were_dead(own, left.at..left.at + case.file.detection() + 1_000)
+            && !case.was_shaken(left.at);
+        let is_clear = unless(
+            decision.cause == "failover" && own.len() > 1 && !were_all_down,
+            "a server may never have counted as down",
+        );
+        court.judge(
+            check,
+            is_clear
+                .and(case.has_same_file(left.at))
+                .map(|()| away + 100 >= wait),
+            || format!("after {away} of {wait} ms: {}", decision.switch.summary),
+        );
+    }
+
+    let is_by_load = |at: u64| {
+        case.deployment
+            .during(at..at)
+            .any(|health| !health.overloaded.is_empty())
+    };
+    let failovers = case
+        .service
+        .switches_since(case.ago(SWING.1))
+        .filter(|switch| switch.cause == "failover" && is_by_load(time_of(switch.authorised_at)));
+    if decision.cause == "failover" && failovers.count() >= SWING.0 {
+        court.require("11/swing", case.world.inbox.has_alarm(case.app), || {
+            "regions die in turn as they get the traffic, and no alarm is on".to_owned()
+        });
+    }
+}

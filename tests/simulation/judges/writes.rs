@@ -1,0 +1,136 @@
+//! Invariants 2, 5 and 6: who may write what, and that no late write lasts.
+
+use super::case::Case;
+use super::court::{Court, unless};
+use crate::simulation::clock::time_of;
+use crate::simulation::script::{Command, Fault, Provider, Servers};
+use crate::simulation::world::providers::SentWrite;
+use crate::simulation::world::records::StoredRecord;
+
+/// The writes whose switch the API may not have shown yet.
+#[derive(Default)]
+pub struct Intents(Vec<SentWrite>);
+
+impl Intents {
+    pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        self.0.extend(case.writes().cloned());
+        for write in self.0.extract_if(.., |write| write.at < case.seen.read_at) {
+            let switch = case.service.switches.get(&write.epoch);
+            let is_decided = switch.is_some_and(|switch| {
+                time_of(switch.authorised_at) <= write.at && !switch.without_effect
+            });
+            court.require("2/intent", is_decided && !case.file.is_observed(), || {
+                format!("no decision allows {write:?}")
+            });
+
+            let known: Servers = case
+                .service
+                .files
+                .iter()
+                .map(|(_, file)| file.servers)
+                .collect();
+            let traffic = write.traffic;
+            let is_all = !traffic.is_divided() || traffic.shares.iter().sum::<u32>() == 100;
+            let is_of_regions = !traffic.servers.is_empty()
+                && known.contains(traffic.servers)
+                && !traffic.has_foreign_value;
+            court.require("5/values", is_all && is_of_regions, || {
+                format!("a write has {}", traffic.describe(case.file))
+            });
+
+            if let Some(switch) = switch {
+                let is_equal = case
+                    .has_same_file(write.at.saturating_sub(2_000))
+                    .map(|()| case.service.traffic_of(switch) == traffic);
+                court.judge("2/as-decided", is_equal, || {
+                    format!(
+                        "a write has {}, but its switch is: {}",
+                        traffic.describe(case.file),
+                        switch.summary
+                    )
+                });
+            }
+        }
+    }
+}
+
+pub fn holds_late_write(record: &StoredRecord) -> bool {
+    let newest = record
+        .versions
+        .iter()
+        .filter_map(|version| Some(version.fence.as_ref()?.epoch))
+        .max();
+    record
+        .held()
+        .and_then(|held| held.fence.as_ref())
+        .is_some_and(|fence| Some(fence.epoch) < newest)
+}
+
+pub fn look(case: &Case<'_>, court: &mut Court) {
+    for write in case.writes() {
+        judge_sender(case, write, court);
+    }
+    for route in case.routes() {
+        let Some((provider, record)) = route.record.filter(|(_, record)| holds_late_write(record))
+        else {
+            continue;
+        };
+        let limit = || {
+            unless(
+                record.fence_edited_at.is_some(),
+                "somebody changed the fence",
+            )?;
+            if provider != Provider::UNCONDITIONAL {
+                return Ok(0);
+            }
+            unless(
+                case.is_reborn() || case.file.is_observed(),
+                "the write is of an earlier life",
+            )?;
+            Ok(case.time_to_log()? + case.time_to_write(route, false)? + case.time_to_read(route))
+        };
+        court.owe(
+            "6/late-write",
+            (provider.0, record.versions.len(), case.poll.term),
+            limit(),
+            || format!("{provider} holds the write of an older epoch"),
+        );
+    }
+}
+
+/// A quorum's confirmation lasts for a few round trips.
+fn judge_sender(case: &Case<'_>, write: &SentWrite, court: &mut Court) {
+    let confirmed_after = write.at.saturating_sub(100 + 6 * case.world.round_trip());
+    let parts = |other, fault: &Fault| {
+        fault.drops(write.sender, other)
+            || fault.drops(other, write.sender)
+            || *fault == Fault::PowerOff(other)
+    };
+    let reached = case.voters().filter(|other| {
+        !case
+            .world
+            .faults
+            .lasted(confirmed_after..write.at, |fault| parts(other.seat, fault))
+    });
+    let has_quorum = reached.count() * 2 > case.seen.voters.len();
+    let are_members_known = unless(
+        case.seen
+            .commands_since(case.seen.read_at.min(confirmed_after))
+            .any(Command::changes_members),
+        "the members change",
+    );
+    court.judge(
+        "2/confirmed-leader",
+        are_members_known.map(|()| has_quorum),
+        || format!("node {} writes without a quorum", write.sender),
+    );
+
+    let known = case.service.polls_since(confirmed_after)[0];
+    let is_newest = known.answered > confirmed_after || known.epoch <= write.epoch;
+    court.require("1/newest-only", is_newest, || {
+        format!(
+            "epoch {} is sent long after epoch {} took effect",
+            write.epoch, known.epoch
+        )
+    });
+}

@@ -1,0 +1,165 @@
+//! One real node: its certificate, its configuration, and its ties to the simulated world.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate::config::{Config, DynamodbSection, HttpAccess, NodeSection, Timing, TlsSection};
+use quorate::core::{Check, ClusterId, Probe, Target, TcpCheck};
+use quorate::node::{self, NodeDeps};
+use quorate::notify::{self, Channel, ChannelConfig};
+use quorate::probe::{access::ProbeAccess, networks::Networks};
+use quorate::providers::{self, Providers};
+use quorate::runtime::{WallClock, simulated::ClockShift, telemetry::LogSection};
+use quorate::secret::Secret;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use super::script::Provider;
+use super::world::providers::Client;
+use super::world::{SharedWorld, World};
+
+const PORT: u16 = 7700;
+
+pub fn cluster_id() -> ClusterId {
+    "sim".parse().unwrap()
+}
+
+pub fn ip(id: u64) -> IpAddr {
+    Ipv4Addr::new(10, 0, 0, id.try_into().unwrap()).into()
+}
+
+pub fn address(id: u64) -> String {
+    format!("{}:{PORT}", ip(id))
+}
+
+pub fn data(id: u64) -> PathBuf {
+    Path::new("/simulated").join(id.to_string())
+}
+
+pub async fn run(
+    id: u64,
+    world: SharedWorld,
+    certificates: PathBuf,
+    shift: ClockShift,
+) -> turmoil::Result {
+    let config = config(id, &world.lock(), &certificates);
+    let seat = world.lock().nodes[&id].seat;
+    let snapshot_every = world
+        .lock()
+        .cluster
+        .value("snapshots")
+        .unwrap_or(node::SNAPSHOT_EVERY);
+    let client = |provider: Provider| {
+        let client: Arc<dyn providers::Provider> = Arc::new(Client::new(&world, seat, provider));
+        (provider.name().parse().unwrap(), client)
+    };
+    let deps = NodeDeps {
+        providers: Providers::new((0..Provider::NAMES.len()).map(Provider).map(client)),
+        nameservers: Arc::new(world.clone()),
+        guard_programs: PathBuf::new(),
+        wall: WallClock::shifted(shift),
+        snapshot_every,
+        reload: Arc::default(),
+        reloads: watch::channel(None).1,
+        tables: Some(Arc::new(world.clone())),
+        actions: Some(Arc::new(world)),
+        probes: Handle::current(),
+    };
+    let ended = node::run_with(config, deps, Box::pin(std::future::pending())).await;
+    ended.map_err(|error| format!("node {id} has stopped: {error}").into())
+}
+
+fn channels() -> Vec<Channel> {
+    let secret = Secret::new(&"0123456789abcdef".repeat(2));
+    let url = || "https://people.example.test".parse().unwrap();
+    let targets = [
+        (
+            "webhook",
+            notify::Target::Webhook {
+                url: url(),
+                secret: secret.clone(),
+            },
+        ),
+        (
+            "pager",
+            notify::Target::PagerDuty {
+                routing_key: secret,
+                base_url: url(),
+            },
+        ),
+    ];
+    targets
+        .map(|(name, target)| {
+            Channel::new(
+                name,
+                ChannelConfig {
+                    target,
+                    topics: None,
+                },
+            )
+            .unwrap()
+        })
+        .into()
+}
+
+fn control(host: &str) -> Probe {
+    let target = Target {
+        host: host.to_owned(),
+        port: 53,
+    };
+    Probe {
+        interval: Duration::from_millis(700),
+        timeout: Duration::from_millis(400),
+        check: Check::Tcp(TcpCheck {
+            target,
+            send: None,
+            expect: None,
+        })
+        .into(),
+        max_latency: None,
+        family: None,
+        address: None,
+    }
+}
+
+fn config(id: u64, world: &World, certificates: &Path) -> Config {
+    Config {
+        node: NodeSection {
+            cluster: cluster_id(),
+            id,
+            site: world.nodes[&id].site.parse().unwrap(),
+            data: data(id),
+            listen: ([0, 0, 0, 0], PORT).into(),
+            advertise: Target {
+                host: ip(id).to_string(),
+                port: PORT,
+            },
+            http: None,
+            has_https: false,
+            public_http: None,
+            has_probe_metrics: false,
+        },
+        tls: TlsSection {
+            ca: certificates.join("ca.crt"),
+            certificate: certificates.join(format!("node-{id}.crt")),
+            key: certificates.join(format!("node-{id}.key")),
+        },
+        timing: Timing {
+            round_trip: Duration::from_millis(world.round_trip()),
+            ..Timing::default()
+        },
+        controls: vec![control("10.0.2.1"), control("10.0.2.2")],
+        probe_access: ProbeAccess::default(),
+        probes: Networks::public_and(&["10.0.0.0/8".parse().unwrap()]),
+        providers: BTreeMap::new(),
+        log: LogSection::default(),
+        dynamodb: DynamodbSection::default(),
+        history: None,
+        http_access: HttpAccess::default(),
+        channels: channels(),
+        actions: quorate::actions::Definitions::default(),
+    }
+}

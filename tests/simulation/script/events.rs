@@ -1,0 +1,282 @@
+//! All that can happen in a script. Each event is a word with its arguments.
+
+use std::fmt;
+
+use anyhow::{Context, Result, ensure};
+
+use super::{Action, App, Provider, Region, Scope, Seat, Seconds, Servers, Settings};
+
+macro_rules! events {
+    ($(#[$doc:meta])* $type:ident { $($(#[$about:meta])* $word:literal => $variant:ident $(($($name:ident: $kind:ty),+))?,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum $type {
+            $($(#[$about])* $variant $(($($kind),+))?,)+
+        }
+
+        impl $type {
+            pub const WORDS: &[&str] = &[$($word),+];
+
+            pub fn word(&self) -> &'static str {
+                match self {
+                    $(Self::$variant { .. } => $word,)+
+                }
+            }
+
+            /// `None` if the first word is not of this kind.
+            pub fn parse(text: &str) -> Result<Option<Self>> {
+                let mut words = text.split_whitespace();
+                let event = match words.next() {
+                    $(Some($word) => Self::$variant $(($(
+                        words.next().context(concat!("`", $word, "` lacks its ", stringify!($name)))?.parse::<$kind>()?
+                    ),+))?,)+
+                    _ => return Ok(None),
+                };
+                ensure!(words.next().is_none(), "`{}` has too many words", event.word());
+                Ok(Some(event))
+            }
+        }
+
+        impl fmt::Display for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.word())?;
+                match self {
+                    $(Self::$variant $(($($name),+))? => { $($(write!(f, " {}", $name)?;)+)? })+
+                }
+                Ok(())
+            }
+        }
+    };
+}
+
+events! {
+    /// It lasts `for` a time, until its `end`, or for good.
+    Fault {
+        /// They answer 503, and name their database as the cause.
+        "down" => Down(service: Scope, servers: Servers),
+        "gone" => Gone(service: Scope, servers: Servers),
+        "hangs" => Hangs(service: Scope, servers: Servers),
+        /// The region that is the service's primary when this begins is down.
+        "primary-down" => PrimaryDown(service: App),
+        /// Every third request of a site fails.
+        "grey" => Grey(service: Scope, servers: Servers),
+        /// One request in so many gets no answer.
+        "lossy" => Lossy(service: Scope, servers: Servers, odds: u64),
+        /// Answers take 300 ms.
+        "slow" => Slow(service: Scope, servers: Servers),
+        /// They fail whenever they get traffic.
+        "fragile" => Fragile(service: Scope, servers: Servers),
+        /// Their allow list lacks this site.
+        "shut-out" => ShutOut(service: Scope, servers: Servers, node: Seat),
+
+        /// It loses what it has not synced.
+        "power-off" => PowerOff(node: Seat),
+        "blackout" => Blackout,
+        "isolate" => Isolate(node: Seat),
+        /// These two reach each other, and no other node.
+        "split" => Split(node: Seat, other: Seat),
+        "cut" => Cut(node: Seat, other: Seat),
+        "one-way" => OneWay(sender: Seat, receiver: Seat),
+        /// Its messages from and to other nodes wait.
+        "pause" => Pause(node: Seat),
+        "packet-loss" => PacketLoss,
+        /// Messages between nodes take up to 400 ms.
+        "latency" => Latency,
+        "slow-disk" => SlowDisk(node: Seat, sync: Seconds),
+        "wrong-clock" => WrongClock(node: Seat, hours: i64),
+        /// It reaches no control and no server.
+        "blind" => Blind(node: Seat),
+        "no-controls" => NoControls(node: Seat),
+
+        "wrong-key" => WrongKey(node: Seat),
+        /// Its key may read the service's records, and not write them.
+        "no-right" => NoRight(node: Seat, service: Scope),
+        "provider-down" => ProviderDown(provider: Provider),
+        "provider-refuses" => ProviderRefuses(provider: Provider),
+        /// It answers 429.
+        "provider-busy" => ProviderBusy(provider: Provider),
+        /// It answers 500, also to some writes that it has carried out.
+        "provider-errors" => ProviderErrors(provider: Provider),
+        /// It carries out requests, and answers none.
+        "provider-mute" => ProviderMute(provider: Provider),
+        /// Requests take seconds, and overtake each other.
+        "provider-slow" => ProviderSlow(provider: Provider),
+        "late-writes" => LateWrites(provider: Provider, delay: Seconds),
+        "secondary-lags" => SecondaryLags(provider: Provider, delay: Seconds),
+        "secondary-silent" => SecondarySilent(provider: Provider),
+        "slow-publication" => SlowPublication(provider: Provider, delay: Seconds),
+
+        "replication-stalls" => ReplicationStalls,
+        "table-down" => TableDown(region: Region),
+        "action-fails" => ActionFails(service: Scope, action: Action),
+        /// Its next run is carried out when this ends, even if its sender is gone by then.
+        "action-hangs" => ActionHangs(service: Scope, action: Action),
+    }
+}
+
+events! {
+    /// What an operator asks of the cluster.
+    Command {
+        /// Applies the script's file with this change, and confirms the preview. `-` changes nothing.
+        "apply" => Apply(service: App, change: Settings),
+        "apply-unconfirmed" => ApplyUnconfirmed(service: App, change: Settings),
+        "remove" => Remove(service: App),
+        "freeze" => Freeze(service: Scope),
+        "freeze-for" => FreezeFor(service: Scope, time: Seconds),
+        "unfreeze" => Unfreeze(service: Scope),
+        "drain" => Drain(region: Region),
+        "drain-for" => DrainFor(region: Region, time: Seconds),
+        "undrain" => Undrain(region: Region),
+        /// Asks `explain` first.
+        "switch" => Switch(service: App, to: Region),
+        "override" => Override(service: App, to: Region, rules: String),
+        "abort" => Abort(service: App),
+        "approve" => Approve(service: App),
+        "retry" => Retry(service: App),
+        /// Skips the step that runs or has failed.
+        "skip" => Skip(service: App),
+        "rollout" => Rollout(service: App, to: Region, steps: String, every: Seconds),
+        "rollout-pause" => PauseRollout(service: App),
+        "rollout-resume" => ResumeRollout(service: App),
+        "rollout-abort" => AbortRollout(service: App),
+        "drill" => Drill(service: App),
+
+        "lead" => Lead(node: Seat),
+        /// Starts a node at a free seat, adds it and promotes it.
+        "add-member" => AddMember,
+        "remove-member" => RemoveMember(node: Seat),
+        /// The node is lost for good, and a new one takes its seat.
+        "replace-member" => ReplaceMember(node: Seat),
+        "hold-version" => HoldVersion,
+        "take-version" => TakeVersion,
+        "backup" => Backup,
+    }
+}
+
+events! {
+    /// What people and other programs do without asking the cluster.
+    Deed {
+        "set-record" => SetRecord(service: App, provider: Provider, servers: Servers),
+        /// Adds a value of no region.
+        "add-value" => AddValue(service: App, provider: Provider),
+        /// Leaves only such a value.
+        "foreign-value" => ForeignValue(service: App, provider: Provider),
+        "delete-fence" => DeleteFence(service: App, provider: Provider),
+        "raise-fence" => RaiseFence(service: App, provider: Provider),
+        /// The provider of grade C carries out the write of the epoch before once more.
+        "repeat-write" => RepeatWrite(service: App),
+        /// Makes the other databases replicas of the primary's.
+        "rejoin" => Rejoin(service: App),
+        /// Restarts a node with this release.
+        "upgrade" => Upgrade(node: Seat),
+        /// All nodes are lost, and a new one continues from the last backup.
+        "restore" => Restore,
+    }
+}
+
+impl Fault {
+    /// Whether it can cost a node its place in a majority, or cause an election.
+    pub fn disturbs_consensus(&self) -> bool {
+        self.slows_log() || self.cuts_links() || matches!(self, Self::PowerOff(_) | Self::Blackout)
+    }
+
+    pub fn slows_log(&self) -> bool {
+        matches!(self, Self::PacketLoss | Self::Latency | Self::SlowDisk(..))
+    }
+
+    pub fn cuts_links(&self) -> bool {
+        matches!(
+            self,
+            Self::Isolate(_) | Self::Split(..) | Self::Cut(..) | Self::OneWay(..) | Self::Pause(_)
+        )
+    }
+
+    /// Whether it drops the messages from one node to another.
+    pub fn drops(&self, from: Seat, to: Seat) -> bool {
+        match *self {
+            _ if from == to => false,
+            Self::Isolate(node) => [from, to].contains(&node),
+            Self::Split(one, other) => [one, other].contains(&from) != [one, other].contains(&to),
+            Self::Cut(one, other) => [(one, other), (other, one)].contains(&(from, to)),
+            Self::OneWay(sender, receiver) => sender == from && receiver == to,
+            _ => false,
+        }
+    }
+
+    /// The provider whose API it breaks.
+    pub fn broken_api(&self) -> Option<Provider> {
+        match *self {
+            Self::ProviderDown(provider)
+            | Self::ProviderRefuses(provider)
+            | Self::ProviderBusy(provider)
+            | Self::ProviderErrors(provider)
+            | Self::ProviderMute(provider)
+            | Self::ProviderSlow(provider)
+            | Self::LateWrites(provider, _) => Some(provider),
+            _ => None,
+        }
+    }
+
+    /// The provider whose nameservers it disturbs.
+    pub fn late_nameservers(&self) -> Option<Provider> {
+        match *self {
+            Self::SecondaryLags(provider, _)
+            | Self::SecondarySilent(provider)
+            | Self::SlowPublication(provider, _) => Some(provider),
+            _ => None,
+        }
+    }
+
+    /// The node that may not write the service's records.
+    pub fn locked_out(&self, app: App) -> Option<Seat> {
+        match *self {
+            Self::WrongKey(node) => Some(node),
+            Self::NoRight(node, scope) if scope.covers(app) => Some(node),
+            _ => None,
+        }
+    }
+
+    pub fn stops_replication(&self) -> bool {
+        matches!(self, Self::ReplicationStalls | Self::TableDown(_))
+    }
+}
+
+impl Command {
+    /// Whether it can change the state of this service.
+    pub fn concerns(&self, app: App) -> bool {
+        match *self {
+            Self::Apply(own, _)
+            | Self::ApplyUnconfirmed(own, _)
+            | Self::Remove(own)
+            | Self::Switch(own, _)
+            | Self::Override(own, ..)
+            | Self::Abort(own)
+            | Self::Approve(own)
+            | Self::Retry(own)
+            | Self::Skip(own)
+            | Self::Rollout(own, ..)
+            | Self::PauseRollout(own)
+            | Self::ResumeRollout(own)
+            | Self::AbortRollout(own) => own == app,
+            Self::Freeze(scope) | Self::FreezeFor(scope, _) | Self::Unfreeze(scope) => {
+                scope.covers(app)
+            }
+            Self::Drain(_) | Self::DrainFor(..) | Self::Undrain(_) => true,
+            Self::Drill(_)
+            | Self::Lead(_)
+            | Self::AddMember
+            | Self::RemoveMember(_)
+            | Self::ReplaceMember(_)
+            | Self::HoldVersion
+            | Self::TakeVersion
+            | Self::Backup => false,
+        }
+    }
+
+    pub fn changes_members(&self) -> bool {
+        matches!(
+            self,
+            Self::AddMember | Self::RemoveMember(_) | Self::ReplaceMember(_)
+        )
+    }
+}

@@ -1,0 +1,160 @@
+//! What steps, gates and guards call, and the databases behind them. A call can be carried out after its node has given up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate::core::{ActionAnswer, ActionCall, RegionName, RuleOutcome};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::SharedWorld;
+use super::faults::Faults;
+use super::servers::Deployment;
+use crate::model::steps::databases::{Databases, answer};
+use crate::simulation::script::{Action, App, Fault, Region, ServiceFile};
+
+const CALL_DELAY: u64 = 100;
+
+/// A line of an action's own log.
+#[derive(Debug, Clone)]
+pub struct Run {
+    pub app: App,
+    pub action: Action,
+    pub epoch: u64,
+    pub to: Region,
+    pub is_planned: bool,
+    pub sent_at: u64,
+    /// When it was carried out, and whether it succeeded.
+    pub ended: Option<(u64, bool)>,
+}
+
+struct Call {
+    due: u64,
+    app: App,
+    request: ActionCall,
+    /// Its place in the log. A check has none.
+    run: Option<usize>,
+    reply: oneshot::Sender<ActionAnswer>,
+}
+
+pub struct Actions {
+    pub runs: Vec<Run>,
+    pub databases: BTreeMap<App, Databases>,
+    under_way: Vec<Call>,
+}
+
+pub fn name_of(region: Region) -> RegionName {
+    region.name().parse().expect("it is a name")
+}
+
+pub fn fails(faults: &Faults, app: App, name: &str) -> bool {
+    faults.any(|fault| matches!(fault, Fault::ActionFails(scope, action) if scope.covers(app) && action.name() == name))
+}
+
+impl Actions {
+    pub fn new(files: &[ServiceFile]) -> Self {
+        let databases = |file: &ServiceFile| {
+            (
+                file.app,
+                Databases::new(&file.servers.regions().map(name_of).collect::<Vec<_>>()),
+            )
+        };
+        Self {
+            runs: vec![],
+            databases: files
+                .iter()
+                .filter(|file| file.has_database())
+                .map(databases)
+                .collect(),
+            under_way: vec![],
+        }
+    }
+
+    /// The databases of a service, with all that their clients have written until now.
+    pub fn databases_at(&mut self, now: u64, app: App) -> Option<&mut Databases> {
+        let databases = self.databases.get_mut(&app)?;
+        databases.pass(now - databases.now);
+        Some(databases)
+    }
+
+    /// The database of a dead region is the worst case: it is cut off, and its own clients go on writing.
+    pub fn follow_outages(&mut self, now: u64, deployment: &Deployment) {
+        let file = &deployment.file;
+        if let Some(databases) = self.databases_at(now, file.app) {
+            for region in file.servers.regions() {
+                databases.set_cut_off(
+                    &name_of(region),
+                    deployment.health().dead.contains(file.of(region)),
+                );
+            }
+        }
+    }
+
+    pub fn deliver(&mut self, now: u64, faults: &Faults) {
+        let hangs = |call: &Call| {
+            faults.any(|fault| matches!(fault, Fault::ActionHangs(scope, action) if scope.covers(call.app) && action.name() == call.request.step))
+        };
+        let mut hanging = BTreeSet::new();
+        let is_due = |call: &mut Call| {
+            call.due <= now
+                && !(call.run.is_some()
+                    && hangs(call)
+                    && hanging.insert((call.app, call.request.step.clone())))
+        };
+        for call in self.under_way.extract_if(.., is_due).collect::<Vec<_>>() {
+            let answer = match self.databases_at(now, call.app) {
+                _ if fails(faults, call.app, &call.request.step) => answer(RuleOutcome::Fail, None),
+                Some(databases) => databases.call(&call.request),
+                None => answer(
+                    RuleOutcome::Pass,
+                    (call.request.phase == "gate").then_some(Duration::ZERO),
+                ),
+            };
+            if let Some(run) = call.run {
+                self.runs[run].ended = Some((now, answer.outcome == RuleOutcome::Pass));
+            }
+            // Its node may be gone.
+            let _ = call.reply.send(answer);
+        }
+    }
+
+    fn send(&mut self, now: u64, request: ActionCall) -> oneshot::Receiver<ActionAnswer> {
+        let app = request.service.as_str().parse().unwrap();
+        let run = request.is_run.then_some(self.runs.len());
+        if request.is_run {
+            self.runs.push(Run {
+                app,
+                action: request.step.parse().unwrap(),
+                epoch: request.epoch.0,
+                to: Region::named(request.to.as_str()),
+                is_planned: request.is_planned,
+                sent_at: now,
+                ended: None,
+            });
+        }
+        let (reply, answer) = oneshot::channel();
+        self.under_way.push(Call {
+            due: now + CALL_DELAY,
+            app,
+            request,
+            run,
+            reply,
+        });
+        answer
+    }
+}
+
+#[async_trait]
+impl quorate::leader::Actions for SharedWorld {
+    async fn call(&self, call: &ActionCall) -> ActionAnswer {
+        let reply = {
+            let world = &mut *self.lock();
+            world.actions.send(world.now, call.clone())
+        };
+        match timeout(call.timeout, reply).await {
+            Ok(Ok(answer)) => answer,
+            _ => answer(RuleOutcome::Unknown, None),
+        }
+    }
+}

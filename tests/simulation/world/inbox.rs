@@ -1,0 +1,78 @@
+//! What a webhook and a pager get from the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::simulation::script::App;
+
+#[derive(Debug, Clone)]
+pub struct Notice {
+    pub at: u64,
+    pub is_page: bool,
+    pub subject: String,
+    pub is_over: bool,
+    pub topic: String,
+    pub app: Option<App>,
+    pub text: String,
+}
+
+#[derive(Default)]
+pub struct Inbox {
+    pub all: Vec<Notice>,
+    /// By channel and subject.
+    open: BTreeMap<(bool, String), Notice>,
+    keys: BTreeSet<String>,
+}
+
+impl Inbox {
+    pub fn receive(&mut self, now: u64, path: &str, body: &[u8]) {
+        let body: Value = serde_json::from_slice(body).expect("both channels get JSON");
+        let text = |pointer| {
+            body.pointer(pointer)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned()
+        };
+        let is_page = path.ends_with("/enqueue");
+        // A new leader may repeat a message, and receivers drop it by its key.
+        if !is_page && !self.keys.insert(text("/notice/key")) {
+            return;
+        }
+
+        let either = |of_pager, of_webhook| text(if is_page { of_pager } else { of_webhook });
+        let notice = Notice {
+            at: now,
+            is_page,
+            subject: either("/dedup_key", "/notice/subject"),
+            is_over: body["event_action"] == "resolve" || body["notice"]["is_over"] == true,
+            topic: either("/payload/class", "/notice/topic"),
+            app: either("/payload/component", "/notice/service").parse().ok(),
+            text: either("/payload/summary", "/notice/text"),
+        };
+        let key = (is_page, notice.subject.clone());
+        if notice.is_over {
+            self.open.remove(&key);
+        } else {
+            self.open.entry(key).or_insert_with(|| notice.clone());
+        }
+        self.all.push(notice);
+    }
+
+    pub fn open(&self) -> impl Iterator<Item = &Notice> {
+        self.open.values()
+    }
+
+    pub fn beginning_of(&self, end: &Notice) -> Option<&Notice> {
+        self.all.iter().find(|notice| {
+            !notice.is_over && notice.is_page == end.is_page && notice.subject == end.subject
+        })
+    }
+
+    pub fn has_alarm(&self, app: App) -> bool {
+        self.open().any(|notice| {
+            notice.app == Some(app)
+                && ["blocked", "stuck", "drift"].contains(&notice.topic.as_str())
+        })
+    }
+}

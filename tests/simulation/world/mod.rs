@@ -1,0 +1,115 @@
+//! Everything around the nodes: servers, DNS, tables, databases and the channels to people. It knows what really happens.
+
+pub mod actions;
+pub mod faults;
+pub mod inbox;
+pub mod internet;
+pub mod providers;
+pub mod records;
+pub mod servers;
+pub mod tables;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use self::{
+    actions::Actions, faults::Faults, inbox::Inbox, providers::Requests, records::Records,
+    servers::Deployment, tables::Heartbeats,
+};
+use super::random::Random;
+use super::script::{App, Script, Seat, Settings};
+
+pub struct World {
+    pub now: u64,
+    pub cluster: Settings,
+    pub faults: Faults,
+    /// Every node that was ever started, by its id.
+    pub nodes: BTreeMap<u64, Machine>,
+    /// When a node was last upgraded or lost for good.
+    pub nodes_changed_at: u64,
+    pub restored_at: Option<u64>,
+    pub deployments: BTreeMap<App, Deployment>,
+    pub records: Records,
+    pub requests: Requests,
+    pub actions: Actions,
+    pub inbox: Inbox,
+    heartbeats: Heartbeats,
+    random: Random,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Machine {
+    pub seat: Seat,
+    pub site: &'static str,
+    pub is_lost: bool,
+    pub has_last_release: bool,
+}
+
+#[derive(Clone)]
+pub struct SharedWorld(Arc<Mutex<World>>);
+
+impl SharedWorld {
+    pub fn new(script: &Script) -> Self {
+        Self(Arc::new(Mutex::new(World {
+            now: 0,
+            cluster: script.cluster.clone(),
+            faults: Faults::default(),
+            nodes: BTreeMap::new(),
+            nodes_changed_at: 0,
+            restored_at: None,
+            deployments: script
+                .services
+                .iter()
+                .map(|file| (file.app, Deployment::new(file)))
+                .collect(),
+            records: Records::new(&script.services),
+            requests: Requests::default(),
+            actions: Actions::new(&script.services),
+            inbox: Inbox::default(),
+            heartbeats: Heartbeats::default(),
+            random: Random::new(!script.seed),
+        })))
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, World> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl World {
+    /// Returns whether a fault has begun or ended.
+    pub fn advance(&mut self, now: u64) -> bool {
+        self.now = now;
+        let has_changed = self.faults.advance(now);
+        self.deliver_requests();
+        self.records.publish(now, &self.faults);
+        if has_changed || now.is_multiple_of(servers::LOAD_INTERVAL) {
+            for (app, deployment) in &mut self.deployments {
+                deployment.advance(now, &self.faults, self.records.served(*app));
+                self.actions.follow_outages(now, deployment);
+            }
+        }
+        self.actions.deliver(now, &self.faults);
+        has_changed
+    }
+
+    pub fn round_trip(&self) -> u64 {
+        self.cluster.time("round_trip").unwrap_or(100)
+    }
+
+    pub fn node_at(&self, seat: Seat) -> Option<u64> {
+        let mut nodes = self.nodes.iter();
+        nodes
+            .find(|(_, machine)| machine.seat == seat && !machine.is_lost)
+            .map(|(id, _)| *id)
+    }
+
+    pub fn running_nodes(&self) -> Vec<u64> {
+        let runs = |machine: &Machine| !machine.is_lost && self.faults.has_power(machine.seat);
+        self.nodes
+            .iter()
+            .filter(|(_, machine)| runs(machine))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+}

@@ -1,0 +1,295 @@
+//! The records at the providers, and what the two nameservers of each answer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate::core::{Fence, NameserverLine, Record, RecordType, RecordValue, RrSet};
+use quorate::leader::Nameservers;
+use quorate::providers::{FenceReading, Reading};
+use tokio::time::sleep;
+
+use super::SharedWorld;
+use super::faults::Faults;
+use crate::simulation::script::file::server_of;
+use crate::simulation::script::{App, Fault, Provider, Region, Servers, ServiceFile};
+
+/// Where the values of a record send users.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct Traffic {
+    pub servers: Servers,
+    /// The percentage of the answers that name each region.
+    pub shares: [u32; Region::NAMES.len()],
+    pub has_foreign_value: bool,
+}
+
+impl Traffic {
+    pub fn of(rrset: &RrSet) -> Self {
+        let mut traffic = Self::default();
+        for part in rrset.parts() {
+            for value in &part.values {
+                match server_of(&value.to_string()) {
+                    Some(server) => traffic.add(server, part.percent.into()),
+                    None => traffic.has_foreign_value = true,
+                }
+            }
+        }
+        traffic
+    }
+
+    pub fn add(&mut self, servers: Servers, percent: u32) {
+        self.servers = self.servers | servers;
+        for region in servers.regions() {
+            self.shares[region.0] = percent;
+        }
+    }
+
+    pub fn is_divided(self) -> bool {
+        self.shares.iter().any(|share| (1..100).contains(share))
+    }
+
+    pub fn describe(self, file: &ServiceFile) -> String {
+        let part = |region: Region| {
+            let servers = file.describe(self.servers & region.servers());
+            if self.is_divided() {
+                format!("{}%{servers}", self.shares[region.0])
+            } else {
+                servers
+            }
+        };
+        let foreign = self.has_foreign_value.then(|| "foreign".to_owned());
+        self.servers
+            .regions()
+            .map(part)
+            .chain(foreign)
+            .collect::<Vec<_>>()
+            .join("+")
+    }
+}
+
+/// What a record held from some time on.
+#[derive(Debug, Clone)]
+pub struct Version {
+    pub at: u64,
+    pub rrset: RrSet,
+    pub traffic: Traffic,
+    /// The fence that Quorate wrote with it. `None`: somebody else wrote it.
+    pub fence: Option<Fence>,
+    /// When each nameserver began to answer it.
+    pub published: [Option<u64>; 2],
+}
+
+#[derive(Debug, Default)]
+pub struct StoredRecord {
+    pub versions: Vec<Version>,
+    pub fence: Option<Fence>,
+    /// When somebody else last changed the fence.
+    pub fence_edited_at: Option<u64>,
+    pub was_fence_raised: bool,
+}
+
+impl StoredRecord {
+    pub fn held(&self) -> Option<&Version> {
+        self.versions.last()
+    }
+
+    pub fn held_at(&self, time: u64) -> Option<&Version> {
+        self.versions.iter().rfind(|version| version.at <= time)
+    }
+
+    pub fn answer(&self, nameserver: usize) -> Option<&Version> {
+        self.versions
+            .iter()
+            .rfind(|version| version.published[nameserver].is_some())
+    }
+
+    /// What others wrote since the nodes started.
+    pub fn edits(&self) -> impl Iterator<Item = &Version> {
+        self.versions
+            .iter()
+            .filter(|version| version.fence.is_none() && version.at > 0)
+    }
+
+    pub fn write(&mut self, at: u64, rrset: RrSet, fence: Option<Fence>) {
+        self.fence = fence.clone().or(self.fence.take());
+        self.versions.push(Version {
+            at,
+            traffic: Traffic::of(&rrset),
+            rrset,
+            fence,
+            published: [None; 2],
+        });
+    }
+
+    /// Somebody writes the values, and leaves the TTL and the fence as they are.
+    pub fn edit(
+        &mut self,
+        now: u64,
+        file: &ServiceFile,
+        servers: Servers,
+        has_foreign_value: bool,
+    ) {
+        let kind: RecordType = file.record_type().parse().unwrap();
+        let machines = has_foreign_value
+            .then_some(None)
+            .into_iter()
+            .chain((servers & file.servers).each().map(Some));
+        let limit = if file.record_type() == "CNAME" {
+            1
+        } else {
+            usize::MAX
+        };
+        let rrset = RrSet {
+            ttl: self
+                .held()
+                .map_or((file.ttl / 1_000).try_into().unwrap(), |held| {
+                    held.rrset.ttl
+                }),
+            values: machines
+                .take(limit)
+                .map(|machine| RecordValue::parse(kind, &file.value(machine)).unwrap())
+                .collect(),
+        };
+        if !rrset.values.is_empty() && self.held().is_none_or(|held| held.rrset != rrset) {
+            self.write(now, rrset, None);
+        }
+    }
+
+    pub fn repeat_earlier_write(&mut self, now: u64) {
+        let epoch = |fence: &Option<Fence>| fence.as_ref().map(|fence| fence.epoch);
+        let is_earlier = |version: &&Version| {
+            version.fence.is_some() && epoch(&version.fence) < epoch(&self.fence)
+        };
+        if let Some(earlier) = self.versions.iter().rfind(is_earlier).cloned() {
+            self.write(now, earlier.rrset, earlier.fence);
+        }
+    }
+}
+
+pub struct Records(pub BTreeMap<(App, Provider), StoredRecord>);
+
+/// `None` for the name in a file that was copied by mistake.
+pub fn key_of(record: &Record) -> Option<(App, Provider)> {
+    let label = record.name.as_str().split('.').next()?;
+    Some((
+        App(App::NAMES.iter().position(|name| *name == label)?),
+        record.provider.as_str().parse().ok()?,
+    ))
+}
+
+impl Records {
+    pub fn new(files: &[ServiceFile]) -> Self {
+        let mut records = BTreeMap::new();
+        for file in files {
+            let of_other_system = file.is_observed().then(|| Region(0).servers());
+            let existing = file
+                .settings
+                .value("existing")
+                .or(of_other_system)
+                .unwrap_or_default();
+            for provider in &file.providers {
+                let record: &mut StoredRecord = records.entry((file.app, *provider)).or_default();
+                record.edit(0, file, existing, false);
+            }
+        }
+        Self(records)
+    }
+
+    pub fn of(&self, app: App) -> impl Iterator<Item = (Provider, &StoredRecord)> {
+        self.0
+            .iter()
+            .filter(move |((own, _), _)| *own == app)
+            .map(|((_, provider), record)| (*provider, record))
+    }
+
+    /// The servers to which any nameserver sends users.
+    pub fn served(&self, app: App) -> Servers {
+        let answers = self
+            .of(app)
+            .flat_map(|(_, record)| [0, 1].map(|nameserver| record.answer(nameserver)));
+        answers
+            .flatten()
+            .map(|version| version.traffic.servers)
+            .collect()
+    }
+
+    fn find(&self, record: &Record) -> Option<&StoredRecord> {
+        self.0.get(&key_of(record)?)
+    }
+
+    pub fn read(&self, record: &Record) -> Reading {
+        let stored = self.find(record);
+        Reading {
+            rrset: stored
+                .and_then(StoredRecord::held)
+                .map(|version| version.rrset.clone()),
+            fence: stored
+                .and_then(|stored| stored.fence.clone())
+                .map_or(FenceReading::Absent, FenceReading::Present),
+        }
+    }
+
+    pub fn publish(&mut self, now: u64, faults: &Faults) {
+        for ((_, provider), record) in &mut self.0 {
+            for version in record
+                .versions
+                .iter_mut()
+                .rev()
+                .take_while(|version| version.published[1].is_none())
+            {
+                for (nameserver, published) in version.published.iter_mut().enumerate() {
+                    let is_held_back = faults.any(|fault| match *fault {
+                        Fault::SlowPublication(own, delay) => {
+                            own == *provider && now < version.at + delay.0
+                        }
+                        Fault::SecondaryLags(own, delay) => {
+                            own == *provider && nameserver == 1 && now < version.at + delay.0
+                        }
+                        _ => false,
+                    });
+                    // A pool has no nameservers that could be late.
+                    if !is_held_back || version.rrset.ttl == 0 {
+                        published.get_or_insert(now);
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Nameservers for SharedWorld {
+    async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
+        let line = |(nameserver, name): (usize, &str)| {
+            let world = self.lock();
+            let provider = record.provider.as_str().parse().unwrap();
+            let is_silent = nameserver == 1 && world.faults.has(&Fault::SecondarySilent(provider));
+            let answer = world
+                .records
+                .find(record)
+                .and_then(|stored| stored.answer(nameserver));
+            NameserverLine {
+                record: record.to_string(),
+                server: format!("{name}.{provider}.test"),
+                answer: match answer {
+                    _ if is_silent => format!("{}timeout", NameserverLine::SILENT),
+                    Some(version) => version.rrset.to_string(),
+                    None => "no such record".to_owned(),
+                },
+                agrees: !is_silent && answer.is_some_and(|version| version.rrset == *wanted),
+            }
+        };
+        let lines: Vec<_> = ["primary", "secondary"]
+            .into_iter()
+            .enumerate()
+            .map(line)
+            .collect();
+        let delay = if lines.iter().any(NameserverLine::is_silent) {
+            2_000
+        } else {
+            10
+        };
+        sleep(Duration::from_millis(delay)).await;
+        lines
+    }
+}
