@@ -91,8 +91,8 @@ impl Raft {
         member: Member,
         timeout: Duration,
     ) -> Result<(), MemberError> {
-        let mut voters = self.voters()?;
-        if !voters.remove(&old) {
+        let voters = self.voters()?;
+        if !voters.contains(&old) {
             return Err(MemberError::Refused(format!("node {old} is not a voter")));
         }
         match self.member(id) {
@@ -115,12 +115,14 @@ impl Raft {
         if tokio::time::timeout(timeout, progress).await.is_err() {
             self.check_caught_up(id)?;
         }
-        voters.insert(id);
-        self.finish_change(
-            self.0
-                .openraft
-                .change_membership(ChangeMembers::ReplaceAllVoters(voters), false),
-        )
+        self.finish_change(async {
+            // Other changes may have ended while the new node caught up.
+            let mut voters = self.present_voters();
+            voters.remove(&old);
+            voters.insert(id);
+            let change = ChangeMembers::ReplaceAllVoters(voters);
+            self.0.openraft.change_membership(change, false).await
+        })
         .await
     }
 
@@ -188,14 +190,16 @@ impl Raft {
             }
             .into());
         }
-        Ok(self
-            .0
-            .openraft
-            .metrics()
+        Ok(self.present_voters())
+    }
+
+    fn present_voters(&self) -> BTreeSet<NodeId> {
+        let metrics = self.0.openraft.metrics();
+        metrics
             .borrow_watched()
             .membership_config
             .voter_ids()
-            .collect())
+            .collect()
     }
 
     fn check_caught_up(&self, id: NodeId) -> Result<(), MemberError> {
@@ -240,8 +244,14 @@ impl Raft {
         &self,
         change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
     ) -> Result<(), MemberError> {
+        let Ok(_alone) = tokio::time::timeout(OUTCOME_TIMEOUT, self.0.member_change.lock()).await
+        else {
+            return Err(MemberError::Refused(
+                "another change of the members is under way: try again when it has ended"
+                    .to_owned(),
+            ));
+        };
         // A leader that has removed itself leads a moment longer, and openraft would let it append another membership.
-        let _alone = self.0.member_change.lock().await;
         if self.is_removed(self.id()) || self.member(self.id()).is_none() {
             return Err(NotLeader { leader: None }.into());
         }
