@@ -25,6 +25,47 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The cluster, as one person reaches it.
 pub(super) struct Members(pub Context);
 
+/// What the nodes have answered about the members, by their addresses.
+pub(super) struct Survey {
+    context: Context,
+    answers: Vec<(String, ListMembersResponse)>,
+}
+
+impl Survey {
+    /// The members as the most advanced node knows them. A lost one may have returned, and know an older list.
+    pub async fn members(&self) -> Result<ListMembersResponse, Failure> {
+        let answers = self.answers.iter().map(|(_, answer)| answer);
+        match answers.max_by_key(|answer| (answer.applied_index, answer.term)) {
+            Some(answer) => Ok(answer.clone()),
+            // This says why nobody answers.
+            None => {
+                Session::new(self.context.clone())?
+                    .call(Kind::Read, v1::ListMembersRequest {}, Admin::list_members)
+                    .await
+            }
+        }
+    }
+
+    /// The cluster version, as the most advanced node of the newest release knows it.
+    pub fn version(&self) -> Option<v1::ClusterVersion> {
+        let answers = self.answers.iter();
+        let (version, _) = answers
+            .filter_map(|(_, answer)| Some((answer.version.as_ref()?, answer.applied_index)))
+            .max_by_key(|(version, index)| (version.newest, *index))?;
+        Some(version.clone())
+    }
+
+    /// Asks only the nodes that have the calls about the version. A node of 0.2.0 forbids them, and names no leader.
+    pub fn upgraded_session(mut self) -> Result<Session, Failure> {
+        for (node, answer) in &self.answers {
+            if answer.version.is_none() && self.context.nodes.len() > 1 {
+                self.context.nodes.retain(|other| other != node);
+            }
+        }
+        Session::new(self.context)
+    }
+}
+
 impl Members {
     pub fn session(&self) -> Result<Session, Failure> {
         Session::new(self.0.clone())
@@ -38,60 +79,30 @@ impl Members {
         })
     }
 
-    /// The members as the most advanced node knows them. A lost one may have returned, and know an older list.
+    /// Asks every node once for the members.
+    pub async fn survey(&self) -> Result<Survey, Failure> {
+        let session = self.session()?;
+        let answers = session
+            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
+            .await;
+        let answers = answers.into_iter();
+        Ok(Survey {
+            context: self.0.clone(),
+            answers: answers
+                .map(|(node, answer)| (node.to_owned(), answer))
+                .collect(),
+        })
+    }
+
     pub async fn list(&self) -> Result<ListMembersResponse, Failure> {
-        let session = self.session()?;
-        let answers = session
-            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
-            .await;
-        let newest = answers
-            .into_iter()
-            .map(|(_, answer)| answer)
-            .max_by_key(|it| (it.applied_index, it.term));
-        match newest {
-            Some(answer) => Ok(answer),
-            // This says why nobody answers.
-            None => {
-                session
-                    .call(Kind::Read, v1::ListMembersRequest {}, Admin::list_members)
-                    .await
-            }
-        }
-    }
-
-    /// The cluster version, as the most advanced node of the newest release knows it.
-    pub async fn version(&self) -> Result<Option<v1::ClusterVersion>, Failure> {
-        let session = self.session()?;
-        let answers = session
-            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
-            .await;
-        let newest = answers
-            .into_iter()
-            .filter_map(|(_, answer)| Some((answer.version?, answer.applied_index)))
-            .max_by_key(|(version, index)| (version.newest, *index));
-        Ok(newest.map(|(version, _)| version))
-    }
-
-    /// Asks only the nodes that have the calls about the version. A node of 0.2.0 forbids them, and names no leader.
-    pub async fn upgraded_session(&self) -> Result<Session, Failure> {
-        let session = self.session()?;
-        let answers = session
-            .ask_all(v1::ListMembersRequest {}, Admin::list_members)
-            .await;
-        let mut context = self.0.clone();
-        for (node, answer) in answers {
-            if answer.version.is_none() && context.nodes.len() > 1 {
-                context.nodes.retain(|other| other != node);
-            }
-        }
-        Session::new(context)
+        self.survey().await?.members().await
     }
 
     /// The version after a restart. The nodes need a moment to hear of each other's programs.
     pub async fn settled_version(&self) -> Result<Option<v1::ClusterVersion>, Failure> {
         let give_up_at = Instant::now() + ANSWER;
         loop {
-            let version = self.version().await?;
+            let version = self.survey().await?.version();
             let waits = version
                 .as_ref()
                 .is_some_and(|version| !version.waits_for.is_empty());

@@ -84,7 +84,7 @@ pub(super) async fn run(
         version: None,
     };
     if turns.is_empty() {
-        upgraded.version = members.version().await?;
+        upgraded.version = members.survey().await?.version();
         return screen.answer(&upgraded, |_| {
             format!(
                 "every node has {} already\n{}",

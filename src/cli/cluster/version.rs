@@ -36,9 +36,9 @@ pub(super) async fn run(
     connection: &Options,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let members = Members(connection.context()?);
-    let cluster = members.list().await?;
-    let Some(version) = members.version().await? else {
+    let survey = Members(connection.context()?).survey().await?;
+    let cluster = survey.members().await?;
+    let Some(version) = survey.version() else {
         return Err(not_upgraded(
             "the nodes that were asked still follow Quorate 0.2.0 or earlier",
         ));
@@ -54,12 +54,18 @@ pub(super) async fn run(
         )));
     }
 
-    let session = members.upgraded_session().await?;
+    // Nobody should agree to a plan that is refused. With --yes the leader decides, because it asks the members again.
+    let is_known = version.waits_for.is_empty();
+    if arguments.take && !is_known && !arguments.yes {
+        return Err(not_upgraded(&version.summary));
+    }
+
+    let session = survey.upgraded_session()?;
     let answer = if arguments.take {
         if let Some(by) = &version.held_by {
             screen.warn(format!("taking the version ends the hold of {by}: `quoratectl history audit` has its reason"));
         }
-        if !version.taken {
+        if !version.taken && is_known {
             let plan = format!(
                 "Cluster {} will take version {}. After that, no node can go back to Quorate {}.\n",
                 cluster.cluster, version.newest, version.oldest_release

@@ -77,6 +77,10 @@ async fn a_mixed_cluster_keeps_equal_hashes_whichever_release_leads() {
     }
     assert_eq!(version(&stage)["waits_for"], json!([old]));
 
+    let unconfirmed = stage.cluster.ctl(&["cluster", "version", "--take"]);
+    assert!(!unconfirmed.stderr.contains("will take"), "{unconfirmed:?}");
+    assert_eq!(unconfirmed.refused(3)["reason"], "VERSION_UNKNOWN");
+
     // The node that is asked first does not know the call.
     let nodes = [old, first].map(|id| stage.cluster.node(id).grpc.to_string());
     assert_eq!(
