@@ -431,9 +431,12 @@ impl Judge<'_> {
             authorised,
             ..
         } = self.switch;
+        // After a restore, a removal or another mode, no region is active. The records are adopted, unless a person is faster.
         let adopts = *cause == Cause::Adopt;
+        let begins_anew = adopts || from.is_none() && matches!(cause, Cause::Manual { .. });
+        let is_restored = begins_anew && epoch.incarnation() > before.epoch.incarnation();
         // A person may continue above a fence that was ahead.
-        let is_next = if adopts || cause.overrides(Rule::Drift) {
+        let is_next = if adopts || is_restored || cause.overrides(Rule::Drift) {
             *epoch > before.epoch
         } else {
             *epoch == before.epoch.next()
@@ -448,7 +451,7 @@ impl Judge<'_> {
         } else {
             Some(&before.to)
         };
-        let is_from_there = if adopts {
+        let is_from_there = if begins_anew {
             from.is_none()
         } else {
             from.as_ref() == led_to
@@ -481,7 +484,7 @@ impl Judge<'_> {
             }
             // After a restoration, or with a new service file, the records are adopted later.
             Some(superseded) => {
-                superseded == *authorised || adopts && is_later(authorised, &superseded)
+                superseded == *authorised || begins_anew && is_later(authorised, &superseded)
             }
             None => is_later(authorised, &ended),
         };
