@@ -77,6 +77,26 @@ impl State {
         self.opinion_of(node, service, region, |run| run.opinion)
     }
 
+    /// The opinion that a node is sure to form again. An election makes it forget, and "up" then needs `rise` passes in a row.
+    pub(crate) fn opinion_after_election(
+        &self,
+        node: NodeId,
+        service: &ServiceState,
+        region: &RegionName,
+    ) -> Opinion {
+        let policy = &service.config.policy;
+        let tolerance = policy.counted_tolerance();
+        self.opinion_of(node, service, region, |run| {
+            // A slow check is bad, and passes.
+            let is_only_slow = run.latest() == Opinion::Up && run.count >= tolerance.among;
+            if tolerance.may_lack_passes(run.recent, policy.rise) && !is_only_slow {
+                Opinion::Unknown
+            } else {
+                run.opinion
+            }
+        })
+    }
+
     fn opinion_of(
         &self,
         node: NodeId,

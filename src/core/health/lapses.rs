@@ -62,6 +62,13 @@ impl Tolerance {
         lapses > 1 && lapses * WINDOWS >= self.fall * u32::from(recent.windows)
     }
 
+    /// Whether the bad checks may lie so that the window has no `rise` passes in a row.
+    pub(crate) fn may_lack_passes(self, recent: Recent, rise: u32) -> bool {
+        let bad = u32::from(recent.bad);
+        let most_passes = rise.saturating_sub(1).saturating_mul(bad + 1);
+        recent.lapses > 1 && self.among.saturating_sub(bad) <= most_passes
+    }
+
     /// Whether traffic may come from a region that still answers.
     pub(crate) fn is_clean(self, recent: Recent) -> bool {
         let windows = u32::from(recent.windows);

@@ -51,7 +51,9 @@ impl ServiceState {
 }
 
 fn expiry(clock: &Clock, answered: LogTime, ttl: Option<u32>) -> u64 {
-    let ttl = ttl.filter(|_| !Sabotage::IgnoreCaches.active());
+    if Sabotage::IgnoreCaches.active() {
+        return clock.moment(answered).elapsed;
+    }
     let ttl = u64::from(ttl.unwrap_or_default()) * 1_000;
     clock.moment(answered).elapsed.saturating_add(ttl)
 }

@@ -97,12 +97,12 @@ impl State {
             risks: vec![],
         };
         readiness.defects.extend(self.unproven_probes(service));
-        let Some(active) = service
-            .target()
-            .filter(|_| !Sabotage::BlindPromise.active())
-        else {
+        let Some(active) = service.target() else {
             return readiness;
         };
+        if Sabotage::BlindPromise.active() {
+            return readiness;
+        }
 
         for region in service.active_regions() {
             let tally = self.tally(service, region);
@@ -169,13 +169,7 @@ impl State {
                 break;
             }
             if readiness.risks.is_empty() {
-                let risk = |node| {
-                    Some(Risk {
-                        node,
-                        gap: survivors.gap_without(Some(node))?,
-                    })
-                };
-                readiness.risks = survivors.nodes().filter_map(risk).collect();
+                readiness.risks = survivors.risks(self, service);
             }
         }
         readiness

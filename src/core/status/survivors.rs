@@ -11,6 +11,7 @@ use crate::model::names::{NodeId, RegionName, ServiceName, Site};
 use crate::model::service::GateUnknown;
 use crate::state::handover::{WriteAccess, is_more};
 use crate::state::{ServiceState, State};
+use crate::status::readiness::Risk;
 
 /// What the nodes lack for a failover, in the order in which they would need it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +34,8 @@ pub enum Gap {
         region: Option<RegionName>,
         sites: BTreeSet<Site>,
     },
+    /// The standbys count as up, and fail too often to do so again after an election.
+    ShakyStandby,
     /// The nodes have not checked their rights yet.
     Unchecked,
     /// With the reason of one node.
@@ -71,6 +74,9 @@ impl Gap {
                 "too few sites see a standby up, because {region} is not up from {}: see `quoratectl verdict get {service}`",
                 names(sites)
             ),
+            Self::ShakyStandby => format!(
+                "the sites must see a standby pass `rise` checks in a row again, and it fails too often for that: see `quoratectl verdict get {service}`"
+            ),
             Self::Unchecked => {
                 "the nodes have not checked yet that they can write the records".to_owned()
             }
@@ -82,7 +88,10 @@ impl Gap {
 
     /// Whether it is about one service's regions, so that no notice about a node explains it.
     pub(crate) fn is_about_regions(&self) -> bool {
-        matches!(self, Self::Unnoticed { .. } | Self::NoStandby { .. })
+        matches!(
+            self,
+            Self::Unnoticed { .. } | Self::NoStandby { .. } | Self::ShakyStandby
+        )
     }
 }
 
@@ -210,8 +219,39 @@ impl State {
 }
 
 impl Survivors<'_> {
-    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.nodes.iter().map(|node| node.id)
+    /// The nodes that must not die with the region.
+    pub(super) fn risks(mut self, state: &State, service: &ServiceState) -> Vec<Risk> {
+        let risks = self.gaps_without_each();
+        if !risks.is_empty() {
+            return risks;
+        }
+
+        // The node that dies may be the leader.
+        let mut has_forgotten = false;
+        for node in &mut self.nodes {
+            for (opinion, region) in node.standbys.iter_mut().zip(self.standbys) {
+                let formed_again = state.opinion_after_election(node.id, service, region);
+                has_forgotten |= std::mem::replace(opinion, formed_again) != formed_again;
+            }
+        }
+        if !has_forgotten {
+            return vec![];
+        }
+        let mut risks = self.gaps_without_each();
+        for risk in &mut risks {
+            risk.gap = Gap::ShakyStandby;
+        }
+        risks
+    }
+
+    fn gaps_without_each(&self) -> Vec<Risk> {
+        let risk = |node: &Survivor<'_>| {
+            Some(Risk {
+                node: node.id,
+                gap: self.gap_without(Some(node.id))?,
+            })
+        };
+        self.nodes.iter().filter_map(risk).collect()
     }
 
     /// What the worst leader among the other nodes would lack after its handovers; `None` if none would lack anything.
