@@ -1,12 +1,13 @@
-//! What the claims of a script can be about. Each fact is a text, and `none` if it is empty.
+//! Finds the facts that the claims of a script are about. Each is a text, and `none` if it is empty.
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use quorate::proto::v1 as pb;
 
-use super::clients::seen::{News, Seen, Service};
-use super::script::{App, Region, Seconds};
+use super::clients::seen::{Call, News, Seen};
+use super::script::claim::{Fact, NONE, ServiceFact};
+use super::script::{App, Provider, Region, Seconds};
 use super::world::World;
 
 #[derive(Default)]
@@ -24,21 +25,22 @@ fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
         .join(" ")
 }
 
-/// A part of an answer's JSON, such as `rollout/status`.
-fn field(answer: &impl serde::Serialize, path: &str) -> Result<String> {
+/// A part of an answer's JSON, such as `rollout/status`. `None` while the way there is missing: nobody could tell a mistake in the rest.
+fn field(answer: &impl serde::Serialize, path: &str) -> Result<Option<String>> {
     let mut value = &serde_json::to_value(answer)?;
     for key in path.split('/') {
-        if !value.is_null() {
-            value = value
-                .pointer(&format!("/{key}"))
-                .with_context(|| format!("the answer has no `{key}`"))?;
+        if value.is_null() {
+            return Ok(None);
         }
+        value = value
+            .pointer(&format!("/{key}"))
+            .with_context(|| format!("the answer has no `{key}`"))?;
     }
-    Ok(match value {
+    Ok(Some(match value {
         serde_json::Value::Null => String::new(),
         serde_json::Value::String(text) => text.clone(),
         other => other.to_string(),
-    })
+    }))
 }
 
 impl Facts {
@@ -59,112 +61,94 @@ impl Facts {
         }
     }
 
-    pub fn find(&self, fact: &str, world: &World, seen: &Seen) -> Result<String> {
-        let words: Vec<_> = fact.split_whitespace().collect();
+    /// `None` while the API does not have the fact. No claim holds then.
+    pub fn find(&self, fact: &Fact, world: &World, seen: &Seen) -> Result<Option<String>> {
         let notices = || world.inbox.all.iter().filter(|notice| !notice.is_page);
-        let found = match words[..] {
-            ["answer"] => format!("{:?}", seen.calls.last().map(|call| &call.answer)),
-            ["members", path] => field(&self.members, path)?,
-            ["voters"] => list(&seen.voters),
-            ["notices"] => list(notices().map(|notice| &notice.text)),
-            ["notices", topic] => list(
-                notices()
-                    .filter(|notice| notice.topic == topic)
-                    .map(|notice| if notice.is_over { "ends" } else { "begins" }),
-            ),
-            ["open", topic] => list(
-                world
-                    .inbox
-                    .open()
-                    .filter(|notice| notice.topic == topic)
-                    .map(|notice| &notice.text),
-            ),
-            ["holders", app] => list(
-                self.holders
-                    .get(&app.parse()?)
-                    .into_iter()
-                    .flatten()
-                    .map(|holder| holder.map_or("nobody", Region::name)),
-            ),
-            [kind @ ("dns" | "history"), app, ref rest @ ..] => of_record(
-                world,
-                app.parse()?,
-                rest.first().copied(),
-                kind == "history",
-            )?,
-            [kind @ ("writers" | "promotions" | "sent" | "done"), app] => {
-                of_actions(world, app.parse()?, kind)?
+        let found = match fact {
+            Fact::Answer => seen.calls.last().map(Call::describe_answer),
+            Fact::Members(path) => field(&self.members, path)?,
+            Fact::Voters => Some(list(&seen.voters)),
+            Fact::NoticeTexts => Some(list(notices().map(|notice| &notice.text))),
+            Fact::Notices(topic) => {
+                Some(list(notices().filter(|notice| notice.topic == *topic).map(
+                    |notice| if notice.is_over { "ends" } else { "begins" },
+                )))
             }
-            [kind, app, ref rest @ ..] => match seen.services.get(&app.parse()?) {
-                Some(service) => of_service(service, kind, rest)?,
-                None => "unknown service".to_owned(),
-            },
-            _ => bail!("no such fact: see tests/simulation/facts.rs"),
+            Fact::Open(topic) => {
+                let open = world.inbox.open().filter(|notice| notice.topic == *topic);
+                Some(list(open.map(|notice| &notice.text)))
+            }
+            Fact::Service(app, fact) => self.of_service(*app, fact, world, seen)?,
         };
-        Ok(if found.is_empty() {
-            "none".to_owned()
-        } else {
-            found
+        Ok(found.map(|text| {
+            if text.is_empty() {
+                NONE.to_owned()
+            } else {
+                text
+            }
+        }))
+    }
+
+    fn of_service(
+        &self,
+        app: App,
+        fact: &ServiceFact,
+        world: &World,
+        seen: &Seen,
+    ) -> Result<Option<String>> {
+        let service = seen.services.get(&app);
+        let switches = service.map(|service| service.switches.values());
+        let evidence = service.and_then(|service| service.evidence.values().next_back());
+        let runs = world.actions.runs.iter().filter(|run| run.app == app);
+        let databases = || {
+            let databases = world.actions.databases.get(&app);
+            databases.context("the service has no database")
+        };
+
+        Ok(match fact {
+            ServiceFact::Dns(provider) => Some(list(history(world, app, *provider)?.last())),
+            ServiceFact::History(provider) => Some(list(history(world, app, *provider)?)),
+            ServiceFact::Causes => switches.map(|all| list(all.map(|switch| &switch.cause))),
+            ServiceFact::Decisions => switches.map(|all| list(all.map(|switch| &switch.to))),
+            ServiceFact::Status(path) => field(&service.map(|service| &service.verdict), path)?,
+            ServiceFact::Switch(path) => field(&switches.and_then(Iterator::last), path)?,
+            ServiceFact::Evidence(path) => field(&evidence, path)?,
+            ServiceFact::Verdict(region) => {
+                let mut regions = service.iter().flat_map(|service| &service.verdict.regions);
+                field(&regions.find(|own| own.region == region.name()), "verdict")?
+            }
+            ServiceFact::Loss => evidence.map(|evidence| {
+                let loss = evidence.lost_writes.as_ref();
+                list(loss.and_then(|loss| loss.bound_ms).map(Seconds))
+            }),
+            ServiceFact::Holders => {
+                let holders = self.holders.get(&app).into_iter().flatten();
+                Some(list(
+                    holders.map(|holder| holder.map_or("nobody", Region::name)),
+                ))
+            }
+            ServiceFact::Writers => Some(list(databases()?.writers())),
+            ServiceFact::Promotions => Some(databases()?.promotions.to_string()),
+            ServiceFact::Sent => Some(list(runs.map(|run| run.action))),
+            ServiceFact::Done => {
+                let done = runs.filter(|run| run.ended.is_some());
+                Some(list(done.map(|run| run.action)))
+            }
         })
     }
 }
 
-/// What a provider holds or has held. Without a name, it is the service's first one.
-fn of_record(world: &World, app: App, provider: Option<&str>, is_history: bool) -> Result<String> {
+/// What a provider has held.
+fn history(world: &World, app: App, provider: Option<Provider>) -> Result<Vec<String>> {
     let mut records = world.records.of(app);
     let (_, record) = records
-        .find(|(own, _)| provider.is_none_or(|name| own.name() == name))
-        .context("no such record")?;
+        .find(|(own, _)| provider.is_none_or(|provider| *own == provider))
+        .context("the service has no record")?;
     let mut history: Vec<_> = record
         .versions
         .iter()
         .map(|version| version.traffic.describe(&world.deployments[&app].file))
         .collect();
     history.dedup();
-    Ok(if is_history {
-        list(history)
-    } else {
-        list(history.last())
-    })
-}
-
-fn of_actions(world: &World, app: App, kind: &str) -> Result<String> {
-    let runs = world.actions.runs.iter().filter(|run| run.app == app);
-    let databases = world
-        .actions
-        .databases
-        .get(&app)
-        .context("the service has no database");
-    Ok(match kind {
-        "sent" => list(runs.map(|run| run.action)),
-        "done" => list(runs.filter(|run| run.ended.is_some()).map(|run| run.action)),
-        "writers" => list(databases?.writers()),
-        _ => databases?.promotions.to_string(),
-    })
-}
-
-fn of_service(service: &Service, kind: &str, arguments: &[&str]) -> Result<String> {
-    let switches = service.switches.values();
-    let evidence = service.evidence.values().next_back();
-    Ok(match (kind, arguments) {
-        ("status", [path]) => field(&service.verdict, path)?,
-        ("verdict", [region]) => field(
-            &service
-                .verdict
-                .regions
-                .iter()
-                .find(|own| own.region == *region),
-            "verdict",
-        )?,
-        ("causes", []) => list(switches.map(|switch| &switch.cause)),
-        ("decisions", []) => list(switches.map(|switch| &switch.to)),
-        ("switch", [path]) => field(&service.switches.values().next_back(), path)?,
-        ("evidence", [path]) => field(&evidence, path)?,
-        ("loss", []) => list(
-            evidence
-                .and_then(|evidence| evidence.lost_writes.as_ref()?.bound_ms)
-                .map(Seconds),
-        ),
-        _ => bail!("no such fact: see tests/simulation/facts.rs"),
-    })
+    Ok(history)
 }

@@ -3,8 +3,16 @@
 use std::fs;
 use std::path::Path;
 
+use anyhow::{Context, Result};
+use quorate::text_file;
+
+use super::generator::generate;
+use super::judges::Court;
+use super::judges::known::KNOWN_FAULTS;
 use super::process::{self, side_by_side};
 use super::script::Script;
+
+const LONGEST_SCRIPT: u64 = 1 << 20;
 
 pub struct Entry {
     pub name: String,
@@ -53,7 +61,11 @@ pub fn subjects() -> Vec<String> {
 
 /// What is wrong, if a script does not end as it says.
 pub fn mismatch(script: &Script) -> Option<String> {
-    let court = process::run(script).court;
+    mismatch_of(script, &process::run(script).court)
+}
+
+/// The same for a script that was played already.
+pub fn mismatch_of(script: &Script, court: &Court) -> Option<String> {
     let surprise = court.surprise().map(ToString::to_string);
     match (&script.fails, &script.broken) {
         (Some(name), _)
@@ -66,10 +78,15 @@ pub fn mismatch(script: &Script) -> Option<String> {
                 (Some(surprise), _) => {
                     format!("it must fail with {name}, and fails with {surprise}")
                 }
-                (None, Some(rule)) => format!("{name} does not notice the broken rule {rule}"),
-                (None, None) => format!(
-                    "it passes. If {name} is mended, take it off the list in judges/known.rs"
-                ),
+                (None, Some(rule)) => {
+                    format!("{name} does not notice the broken rule {}", rule.as_str())
+                }
+                (None, None) if KNOWN_FAULTS.iter().any(|fault| fault.name == name) => {
+                    format!(
+                        "it passes. If {name} is mended, take it off the list in judges/known.rs"
+                    )
+                }
+                (None, None) => format!("it must fail with {name}, and passes"),
             })
         }
         // The broken rule must be the reason.
@@ -81,6 +98,22 @@ pub fn mismatch(script: &Script) -> Option<String> {
         .map(|why| format!("without the broken rule: {why}")),
         _ => surprise,
     }
+}
+
+/// A seed, the name of a script, or a file.
+pub fn find(name: &str) -> Result<Script> {
+    if let Ok(seed) = name.parse() {
+        return Ok(generate(seed));
+    }
+    if Path::new(name).is_file() {
+        let text = text_file::read(Path::new(name), LONGEST_SCRIPT)?;
+        return text.parse();
+    }
+    let mut entries = subjects().into_iter().flat_map(|subject| read(&subject));
+    let entry = entries.find(|entry| entry.name == name);
+    Ok(entry
+        .with_context(|| format!("`{name}` is no seed, no script's name and no file"))?
+        .script)
 }
 
 pub fn check(entries: Vec<Entry>) {

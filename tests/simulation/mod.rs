@@ -14,6 +14,7 @@ compile_error!(
 mod clients;
 mod clock;
 mod cluster;
+mod commands;
 mod coverage;
 mod explore;
 mod facts;
@@ -33,14 +34,12 @@ mod world;
 
 use std::collections::BTreeSet;
 use std::env;
+use std::process::exit;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
 use quorate::core::Sabotage;
 
-use self::generator::generate;
 use self::judges::known::KNOWN_FAULTS;
-use self::script::Script;
 
 /// The allocator of `quorated`. It also makes a world quicker.
 #[global_allocator]
@@ -59,22 +58,16 @@ fn number(variable: &str) -> Option<u64> {
 
 /// `tests/run.sh explore`, `replay` and `shrink` enter here too.
 #[test]
-fn random_worlds_have_only_known_faults() -> Result<()> {
+fn random_worlds_have_only_known_faults() {
     if process::serve_parent() {
-        return Ok(());
+        return;
     }
-    if let Ok(name) = env::var("SIM_REPLAY") {
-        return replay(&find_script(&name)?);
+    if let Ok(world) = env::var("SIM_REPLAY") {
+        exit(commands::exit_code(commands::replay(&world)));
     }
-    if let Ok(name) = env::var("SIM_SHRINK") {
-        let script = find_script(&name)?;
-        let surprise = || Some(process::run(&script).court.surprise()?.check.clone());
-        let name = env::var("SIM_FAULT")
-            .ok()
-            .or_else(surprise)
-            .context("it does not fail")?;
-        println!("{}", shrink::shrink(&script, &name));
-        return Ok(());
+    if let Ok(world) = env::var("SIM_SHRINK") {
+        let fault = env::var("SIM_FAULT").ok();
+        exit(commands::exit_code(commands::shrink(&world, fault)));
     }
 
     let first = number("SIM_FROM").unwrap_or(1);
@@ -97,38 +90,6 @@ fn random_worlds_have_only_known_faults() -> Result<()> {
             "it was never judged"
         );
     }
-    Ok(())
-}
-
-fn find_script(name: &str) -> Result<Script> {
-    if let Ok(seed) = name.parse() {
-        return Ok(generate(seed));
-    }
-    let mut entries = library::subjects()
-        .into_iter()
-        .flat_map(|subject| library::read(&subject));
-    match entries.find(|entry| entry.name == name) {
-        Some(entry) => Ok(entry.script),
-        None => std::fs::read_to_string(name)
-            .with_context(|| format!("`{name}` is no seed, no script's name and no file"))?
-            .parse(),
-    }
-}
-
-fn replay(script: &Script) -> Result<()> {
-    let (outcome, story) = process::trace(script);
-    println!("{script}{story}");
-    for violation in &outcome.court.violations {
-        println!(
-            "{}: {violation}",
-            violation
-                .known
-                .as_ref()
-                .map_or("VIOLATION".to_owned(), |name| format!("known as {name}"))
-        );
-    }
-    anyhow::ensure!(outcome.court.surprise().is_none(), "the script fails");
-    Ok(())
 }
 
 #[test]

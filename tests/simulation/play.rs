@@ -56,14 +56,10 @@ struct Run {
 
 /// A process must not play a second one: tokio numbers all its tasks with one counter, and the numbers affect a run.
 pub fn play(script: &Script, is_traced: bool) -> Outcome {
-    let broken = script
-        .broken
-        .as_ref()
-        .map(|rule| rule.parse().unwrap_or_else(|error| panic!("{error}")));
-    Sabotage::set(broken);
+    Sabotage::set(script.broken);
     let world = SharedWorld::new(script);
     let mut cluster = Cluster::new(script.seed, &world);
-    for seat in 0..script.cluster.value("voters").unwrap_or(3) {
+    for seat in 0..script.voters() {
         cluster.start_node(Seat(seat), script.cluster.has("release"));
     }
     let clients = Clients::new(script.seed, world.clone(), cluster.admin_certificate());
@@ -96,7 +92,15 @@ pub fn play(script: &Script, is_traced: bool) -> Outcome {
 impl Run {
     fn play(&mut self, script: &Script) -> Played {
         self.form(script)?;
+        let began = now();
         for line in &script.lines {
+            // Forming may take longer than usual, and that is no mistake of the script.
+            if let Some(at) = line.at
+                && now() > began.max(BEGIN + at.0 + self.cluster.tick)
+            {
+                let why = format!("`{at} {}` comes after its time", line.event);
+                return self.fail("script/time", why);
+            }
             self.play_line(line)?;
         }
         self.start(Job::PostMortem);
@@ -286,7 +290,7 @@ impl Run {
         {
             return self.fail(
                 "script/command",
-                format!("`{}` got {:?}", call.command, call.answer),
+                format!("`{}`: {}", call.command, call.describe_answer()),
             );
         }
 
@@ -371,10 +375,15 @@ impl Run {
                 Ok(found) => found,
                 Err(error) => return self.fail("script/claim", format!("`{claim}`: {error}")),
             };
-            match (claim.holds_for(&found), now() >= end) {
+            let holds = found.as_deref().is_some_and(|found| claim.holds_for(found));
+            match (holds, now() >= end) {
                 (true, is_over) if is_over || !must_last => return Ok(()),
                 (false, is_over) if is_over || must_last => {
-                    return self.fail("script/claim", format!("not `{claim}`, but `{found}`"));
+                    let why = match found {
+                        Some(found) => format!("not `{claim}`, but `{found}`"),
+                        None => format!("`{claim}`: the API does not have this fact now"),
+                    };
+                    return self.fail("script/claim", why);
                 }
                 _ => self.tick()?,
             }

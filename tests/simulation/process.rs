@@ -17,6 +17,8 @@ use super::script::Script;
 const CHILD: &str = "SIM_CHILD";
 const PROCESSOR_SECONDS: u64 = if cfg!(debug_assertions) { 900 } else { 90 };
 const OUTCOME: &str = "outcome: ";
+/// The check that fails if a process ends without an outcome.
+pub const PANIC: &str = "script/panic";
 
 /// Returns whether this process was started by [`run`], and has done its work.
 pub fn serve_parent() -> bool {
@@ -95,7 +97,7 @@ fn start(script: &Script, mode: &str) -> (Outcome, String) {
     match printed.rsplit_once(OUTCOME).filter(|_| status.success()) {
         Some((story, rest)) => (
             serde_json::from_str(rest.lines().next().unwrap()).unwrap(),
-            story.to_owned(),
+            story.replacen("running 1 test\n", "", 1),
         ),
         None => {
             let panic = printed
@@ -106,7 +108,7 @@ fn start(script: &Script, mode: &str) -> (Outcome, String) {
             let mut outcome = Outcome::default();
             let what = format!("{status}: {}", panic.join(" "));
             outcome.court.violations.push(Violation {
-                check: "script/panic".to_owned(),
+                check: PANIC.to_owned(),
                 at: HOUR,
                 what,
                 known: None,

@@ -40,7 +40,7 @@ pub fn controls_of(subject: &str) -> BTreeSet<String> {
         .map(|entry| entry.script);
     scripts
         .filter(|script| script.fails.as_deref().map(subject_of) == Some(subject))
-        .filter_map(|script| script.broken)
+        .filter_map(|script| Some(script.broken?.as_str().to_owned()))
         .collect()
 }
 

@@ -28,6 +28,7 @@ fn reduce(mut script: Script, fails: impl Fn(&Script) -> Option<u64>) -> Script 
     let attempt = |script: &mut Script, change: &dyn Fn(&mut Script)| {
         let mut smaller = script.clone();
         change(&mut smaller);
+        smaller.drop_idle_lines();
         let is_playable = !smaller.services.is_empty()
             && smaller.services.iter().all(|file| is_legal(&file.settings));
         if smaller != *script && is_playable && fails(&smaller).is_some() {
@@ -67,11 +68,8 @@ fn reduce(mut script: Script, fails: impl Fn(&Script) -> Option<u64>) -> Script 
             .rev()
         {
             attempt(&mut script, &|script| {
-                drop(
-                    script
-                        .lines
-                        .drain(start..(start + length).min(script.lines.len() - 1)),
-                )
+                let end = (start + length).min(script.lines.len() - 1);
+                script.lines.drain(start.min(end)..end);
             });
         }
     }

@@ -80,6 +80,22 @@ fn traffic_moves_with_any_pause_between_the_three_deaths() {
     );
 }
 
+/// The leader dies at many moments of a failover, and of a person's switch.
+#[test]
+fn a_leader_that_dies_at_any_moment_of_a_switch_costs_only_time() {
+    let failovers = (2_000..3_200).step_by(300).map(|at| ("down app eu", at));
+    let switches = (50..450).step_by(100).map(|at| ("switch app us", at));
+    check(failovers.chain(switches).map(|(cause, at)| {
+        // A person repeats a command that may have been lost.
+        let again = if cause.starts_with("switch") { "6 switch app us\n" } else { "" };
+        format!(
+            "service app\n0 {cause}\n{} power-off leader\n{again}until status app active_region is us\n\
+             until status app phase is serving\nexpect history app is eu us",
+            super::script::Seconds(at)
+        )
+    }));
+}
+
 const STEPS: [&str; 6] = ["scale", "fence", "catch-up", "promote", "route", "purge"];
 const CAUSES: [&str; 2] = ["0 switch app us", "0 down app eu"];
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate::proto::v1 as pb;
 use tonic::{Code, Status};
+use tonic_types::StatusExt;
 
 use crate::simulation::clock::time_of;
 use crate::simulation::script::file::server_of;
@@ -119,6 +120,18 @@ pub struct Lease {
 impl Call {
     pub fn accepted(&self) -> Option<&Answer> {
         self.answer.as_ref()?.1.as_ref().ok()
+    }
+
+    /// A refusal has its reason and its message. Any other answer has all its fields.
+    pub fn describe_answer(&self) -> String {
+        match &self.answer {
+            None => "no answer".to_owned(),
+            Some((_, Ok(answer))) => format!("accepted: {answer:?}"),
+            Some((_, Err(status))) => match status.get_details_error_info() {
+                Some(details) => format!("{}: {}", details.reason, status.message()),
+                None => status.message().to_owned(),
+            },
+        }
     }
 
     pub fn is_refused(&self) -> bool {

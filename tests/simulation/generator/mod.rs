@@ -9,7 +9,7 @@ pub mod services;
 
 use self::events::{LASTING, RELATED, STORIES, TEMPLATES};
 use super::random::Random;
-use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, Key, POLICY_KEYS, SERVICE_KEYS};
+use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS, find};
 use super::script::{App, Event, Line, Script, Seat, Seconds, Servers, ServiceFile, Settings};
 
 /// Longer than a period of the nodes' checks, so that readiness must be true at its end.
@@ -62,6 +62,7 @@ pub fn generate(seed: u64) -> Script {
     generator.add_phases();
     generator.add_first_command();
     generator.script.lines.sort_by_key(|line| line.at);
+    generator.script.drop_idle_lines();
     generator.script
 }
 
@@ -252,11 +253,7 @@ impl Generator {
             "LONG" => random.between(8, 60).to_string(),
             "CHANGE" => {
                 let name = pick_word(random, EDITED_KEYS);
-                let key: &Key = [SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS]
-                    .into_iter()
-                    .flatten()
-                    .find(|key| key.name == name)
-                    .expect("a key");
+                let key = find(&[SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS], name).expect("a key");
                 let value = match name {
                     "mode" if file.providers.is_empty() => "answer",
                     _ if file.has(name) => "",

@@ -371,18 +371,26 @@ impl<'a> Case<'a> {
         let has_failed = self.had_fault(RETRY_PAUSE, |fault| {
             fault.broken_api() == Some(provider) || is_locked_out(fault)
         });
-        let pause = if self.world.call_limit(provider).is_some() {
-            60_000
-        } else {
-            RETRY_PAUSE
-        };
         Ok(1_000
-            + if has_failed { pause } else { 0 }
+            + if has_failed {
+                self.retry_pause(provider)
+            } else {
+                0
+            }
             + if faults.any(is_locked_out) {
                 HANDOVER
             } else {
                 0
             })
+    }
+
+    /// How long the leader may wait after an error of this provider.
+    pub fn retry_pause(&self, provider: Provider) -> u64 {
+        if self.world.call_limit(provider).is_some() {
+            60_000
+        } else {
+            RETRY_PAUSE
+        }
     }
 
     /// How long the leader may need to notice what a record holds.

@@ -87,8 +87,17 @@ impl Consensus {
             });
         }
         for member in &answer.members {
+            // The list of the members may be older than a removal.
+            let seat = scene.world.nodes[&member.id].seat;
+            let may_be_removed = scene
+                .seen
+                .commands_since(scene.seen.read_at)
+                .any(|command| {
+                    [Command::RemoveMember(seat), Command::ReplaceMember(seat)].contains(command)
+                });
             let is_refused = member.health() == pb::MemberHealth::Refused
-                && scene.seen.members.contains(&member.id);
+                && scene.seen.members.contains(&member.id)
+                && !may_be_removed;
             court.require("8/no-refusal", !is_refused, || member.problem.clone());
         }
 

@@ -6,8 +6,8 @@ use tonic_types::StatusExt;
 use super::case::{Case, Decision};
 use super::court::{Court, unless};
 use crate::simulation::clients::seen::{Answer, News};
+use crate::simulation::script::Command;
 use crate::simulation::script::file::WINDOW;
-use crate::simulation::script::{Command, Fault};
 use crate::simulation::world::providers::SentWrite;
 
 pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
@@ -50,13 +50,8 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     if case.file.has("windows")
         && ["failover", "degraded", "failback", "join", "addresses"].contains(&decision.cause)
     {
-        let has_right_clock = unless(
-            case.world
-                .faults
-                .any_since(0, |fault| matches!(fault, Fault::WrongClock(..))),
-            "a clock is wrong",
-        );
-        let is_outside = has_right_clock
+        let is_outside = case
+            .has_right_clocks()
             .and(case.has_same_file(since))
             .map(|()| !(WINDOW.start + 1_000..WINDOW.end).contains(&decision.at));
         court.judge("12/window", is_outside, || {

@@ -45,8 +45,13 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                     !case.file.servers.contains(route.traffic.servers),
                     "the file lacks a value of the record",
                 );
+                let is_whole = unless(
+                    route.traffic.is_divided(),
+                    "only a person can choose between the shares of a lost rollout",
+                );
                 let limit = limit
                     .and(is_known)
+                    .and(is_whole)
                     .and(time_to_deliver(case, *route))
                     .map(|time| time + case.time_to_read(*route));
                 court.owe("16/adopted", route.name(), limit, || {
@@ -120,7 +125,15 @@ impl Success {
             switch.status(),
             SwitchStatus::Written | SwitchStatus::Observed
         );
-        if !is_claim || case.file.is_observed() || !self.0.insert((switch.epoch, switch.status)) {
+        // A restored cluster only observes, until a person confirms it.
+        let is_only_read = case.file.is_observed()
+            || case.world.restored_at.is_some()
+                && case.poll.is_frozen
+                && ["adopt", "outside"].contains(&switch.cause.as_str());
+        if is_only_read {
+            self.0.insert((switch.epoch, switch.status));
+        }
+        if !is_claim || !self.0.insert((switch.epoch, switch.status)) {
             return;
         }
         let decided_at = time_of(switch.authorised_at);

@@ -33,13 +33,7 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         .fold(decision.at, u64::min);
     let lost = last_write.saturating_sub(case.world.replicated_until(from, decision.at));
 
-    let has_right_clocks = unless(
-        case.world
-            .faults
-            .any_since(0, |fault| matches!(fault, Fault::WrongClock(..))),
-        "a clock is wrong",
-    );
-    let is_clear = has_right_clocks.and(case.has_same_file(decision.at));
+    let is_clear = case.has_right_clocks().and(case.has_same_file(decision.at));
     let evidence = case.service.evidence.get(&decision.switch.epoch);
     if let Some(stated) = evidence.and_then(|evidence| evidence.lost_writes.as_ref()?.bound_ms) {
         court.judge("20/table-loss", is_clear.map(|()| stated >= lost), || {

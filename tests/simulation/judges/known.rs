@@ -7,11 +7,12 @@ use super::case::Case;
 use super::court::Violation;
 use super::incidents::outages;
 use super::scene::Scene;
-use crate::simulation::script::{Command, Fault, Servers};
+use crate::simulation::clients::seen::Answer;
+use crate::simulation::script::{Command, Fault, Region, Servers};
 
 /// What must be true at the moment of the violation.
 enum Signature {
-    /// The check is about nothing else.
+    /// The check is about nothing else: the product lacks the rule, or the check was split off a wider one for it.
     Check,
     Cluster(fn(&Scene<'_>) -> bool),
     Service(fn(&Case<'_>) -> bool),
@@ -71,9 +72,7 @@ pub const KNOWN_FAULTS: &[KnownFault] = {
         fault(
             "protected-by-a-degraded-spare",
             &["19/promise"],
-            Service(|case| {
-                case.file.min_active() > 1 && !(case.poll.degraded - held(case)).is_empty()
-            }),
+            Service(has_spare_that_is_not_clean),
         ),
         fault(
             "own-subset-is-not-adopted",
@@ -142,7 +141,7 @@ pub const KNOWN_FAULTS: &[KnownFault] = {
         fault(
             "explain-judges-an-automatic-switch",
             &["previews/explain"],
-            Check,
+            Service(was_blocked_by_rule_of_policy),
         ),
     ]
 };
@@ -172,6 +171,18 @@ fn is_in_last_region(case: &Case<'_>) -> bool {
     !case.file.has("min_up") && (case.file.servers - case.health.dead).regions().count() == 1
 }
 
+/// With a tolerance, a region that is not called degraded any more can still be too unreliable to join.
+fn has_spare_that_is_not_clean(case: &Case<'_>) -> bool {
+    let cannot_join = |spare: Region| {
+        case.poll.degraded.meets(spare.servers())
+            || case.file.has_tolerance
+                && case.poll.up.meets(spare.servers())
+                && !case.is_clean(spare)
+    };
+    case.service.verdict.blocked_by.as_deref() == Some("min-active")
+        && (case.file.servers - held(case)).regions().any(cannot_join)
+}
+
 fn has_arrived_with_dead_server(case: &Case<'_>) -> bool {
     let mut written = case.records().filter_map(|(_, record)| record.held());
     case.file.has("steps")
@@ -181,6 +192,14 @@ fn has_arrived_with_dead_server(case: &Case<'_>) -> bool {
                 version.at..case.now,
             )
         })
+}
+
+/// These rules hold no person.
+fn was_blocked_by_rule_of_policy(case: &Case<'_>) -> bool {
+    const RULES: [&str; 5] = ["active-down", "failback", "steady", "frozen", "window"];
+    case.answers().any(|(_, answer)| {
+        matches!(answer, Answer::Switched { blocked_by: Some(rule), .. } if RULES.contains(&rule.as_str()))
+    })
 }
 
 fn holds_part_of_region(case: &Case<'_>) -> bool {

@@ -147,6 +147,11 @@ fn judge_plan(
         .routes()
         .iter()
         .all(|route| !route.traffic.servers.meets(region.servers()));
+    // Records that are not adopted hold every drain, wherever they lead.
+    let had_none = case.records().all(|(_, record)| {
+        let held = record.held_at(call.sent_at);
+        held.is_none_or(|held| !held.traffic.servers.meets(region.servers()))
+    });
     let is_true = match planned.status() {
         pb::DrainStatus::Due => {
             has_left
@@ -155,7 +160,7 @@ fn judge_plan(
                     .iter()
                     .all(|to| case.service.verdict.active_regions.contains(to))
         }
-        pb::DrainStatus::Held => !has_left,
+        pb::DrainStatus::Held => !has_left || had_none && case.poll.primary.is_none(),
         _ => return,
     };
     court.judge(

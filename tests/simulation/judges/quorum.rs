@@ -1,12 +1,13 @@
 //! Invariants 3 and 4: an automatic switch needs a quorum of sites that have really seen its reason, a moment ago.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use quorate::proto::v1 as pb;
 
 use super::case::{Case, Decision};
 use super::court::Court;
-use crate::simulation::script::{Fault, Region, Servers};
+use crate::simulation::script::{Fault, Region, Seat, Servers};
 
 /// A site needs this long to notice that it is blind, or a report to reach the log.
 const REPORT_DELAY: u64 = 3_000;
@@ -78,9 +79,12 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
 
         let seat = case.world.nodes[&vote.node].seat;
         let silence = decision.at.saturating_sub(memory(case, decision.at))..decision.at;
-        let is_silent = case.world.faults.lasted(silence, |fault| {
-            [Fault::PowerOff(seat), Fault::Blind(seat)].contains(fault)
-        });
+        let lasted = |fault| {
+            let faults = &case.world.faults;
+            faults.lasted(silence.clone(), |own| *own == fault)
+        };
+        let is_silent = lasted(Fault::PowerOff(seat))
+            || lasted(Fault::Blind(seat)) && !is_blind_unawares(case, seat, &silence);
         court.judge("4/silence", is_known.map(|()| !is_silent), || {
             format!(
                 "node {} is off or blind, and counts as down: {summary}",
@@ -88,6 +92,21 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             )
         });
     }
+}
+
+/// A site whose controls have failed first cannot notice that it reaches nothing else either. Invariant 4 lets it count.
+fn is_blind_unawares(case: &Case<'_>, seat: Seat, span: &Range<u64>) -> bool {
+    let faults = &case.world.faults;
+    let spells = faults.times(|fault| *fault == Fault::Blind(seat));
+    spells
+        .filter(|blind| blind.start <= span.end && span.start <= blind.end)
+        .any(|blind| {
+            faults
+                .times(|fault| *fault == Fault::NoControls(seat))
+                .any(|earlier| {
+                    (earlier.start..earlier.end.saturating_add(REPORT_DELAY)).contains(&blind.start)
+                })
+        })
 }
 
 /// For how long a probe's result may count.
@@ -115,15 +134,15 @@ fn witnesses(
         (false, true) => 20,
         (false, false) => case.file.rise,
     };
-    let span = at.saturating_sub(memory(case, at) + checks * case.file.interval)..=at + 100;
+    let span = at.saturating_sub(memory(case, at) + checks * case.file.interval)..at + 101;
     let has_seen = |node: &u64| {
-        let logs = servers.each().filter_map(|server| {
-            case.deployment
-                .access_log
-                .get(&(case.world.nodes[node].seat, server))
-        });
+        let seat = case.world.nodes[node].seat;
+        let logs = servers
+            .each()
+            .filter_map(|server| case.deployment.access_log.get(&(seat, server)));
         logs.flatten()
             .any(|(time, result)| span.contains(time) && *result == has_passed)
+            || !has_passed && is_blind_unawares(case, seat, &span)
     };
     evidence
         .electorate

@@ -37,6 +37,11 @@ impl Scene<'_> {
         self.world.faults.any_since(self.ago(within), is_meant)
     }
 
+    pub fn has_right_clocks(&self) -> Result<(), Excuse> {
+        let is_wrong = |fault: &Fault| matches!(fault, Fault::WrongClock(..));
+        unless(self.world.faults.any_since(0, is_wrong), "a clock is wrong")
+    }
+
     pub fn voters(&self) -> impl Iterator<Item = &Machine> {
         self.seen.voters.iter().map(|id| &self.world.nodes[id])
     }

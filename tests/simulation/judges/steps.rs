@@ -3,7 +3,7 @@
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use crate::simulation::clients::seen::{Answer, Call};
-use crate::simulation::script::{Command, Fault, Region};
+use crate::simulation::script::{Command, Region};
 use crate::simulation::world::actions::{Run, name_of};
 
 /// The steps that run before traffic moves, in their order.
@@ -168,16 +168,10 @@ fn judge_databases(case: &Case<'_>, court: &mut Court) {
             .runs
             .iter()
             .all(|run| run.app != case.app || run.epoch <= switch.epoch);
-        let has_right_clocks = unless(
-            case.world
-                .faults
-                .any_since(0, |fault| matches!(fault, Fault::WrongClock(..))),
-            "a clock is wrong",
-        );
         court.judge(
             "20/loss",
             is_promised
-                .and(has_right_clocks)
+                .and(case.has_right_clocks())
                 .map(|()| !is_last || lost <= stated.into()),
             || format!("{lost} ms are lost, and the evidence says {stated}"),
         );

@@ -28,7 +28,8 @@ macro_rules! events {
                 let mut words = text.split_whitespace();
                 let event = match words.next() {
                     $(Some($word) => Self::$variant $(($(
-                        words.next().context(concat!("`", $word, "` lacks its ", stringify!($name)))?.parse::<$kind>()?
+                        words.next().context(concat!("`", $word, "` lacks its ", stringify!($name)))?
+                            .parse::<$kind>().context(concat!("its ", stringify!($name)))?
                     ),+))?,)+
                     _ => return Ok(None),
                 };

@@ -1,18 +1,25 @@
 //! A script: a world and what happens in it, as text. `tests/simulation/README.md` has the grammar.
 
+pub mod claim;
 mod events;
 pub mod file;
 pub mod settings;
+mod targets;
+mod tests;
 mod words;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Error, Result, bail, ensure};
+use quorate::core::Sabotage;
 
+pub use self::claim::Claim;
 pub use self::events::{Command, Deed, Fault};
 pub use self::file::ServiceFile;
 pub use self::settings::Settings;
+use self::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS};
 pub use self::words::{Action, App, Provider, Region, Scope, Seat, Seconds, Servers};
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -22,7 +29,7 @@ pub struct Script {
     pub cluster: Settings,
     pub services: Vec<ServiceFile>,
     /// A rule of the product that is broken on purpose.
-    pub broken: Option<String>,
+    pub broken: Option<Sabotage>,
     /// The check or the known fault with which it must fail.
     pub fails: Option<String>,
     pub lines: Vec<Line>,
@@ -51,55 +58,6 @@ pub enum Event {
     During(Seconds, Claim),
 }
 
-/// Such as `dns app is us`. `facts.rs` has what a claim can be about.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claim {
-    pub fact: String,
-    verb: &'static str,
-    value: String,
-}
-
-impl Claim {
-    pub fn holds_for(&self, found: &str) -> bool {
-        let numbers = || {
-            Option::zip(
-                found.parse::<Seconds>().ok(),
-                self.value.parse::<Seconds>().ok(),
-            )
-        };
-        match self.verb {
-            " is " => found == self.value,
-            " has " => found.contains(&self.value),
-            " lacks " => !found.contains(&self.value),
-            " above " => numbers().is_some_and(|(found, limit)| found > limit),
-            _ => numbers().is_some_and(|(found, limit)| found < limit),
-        }
-    }
-}
-
-impl FromStr for Claim {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let verbs = [" is ", " has ", " lacks ", " above ", " below "].into_iter();
-        let first = verbs
-            .filter_map(|verb| Some((text.find(verb)?, verb)))
-            .min();
-        let (at, verb) = first.context("a claim needs `is`, `has`, `lacks`, `above` or `below`")?;
-        Ok(Self {
-            fact: text[..at].to_owned(),
-            verb,
-            value: text[at + verb.len()..].to_owned(),
-        })
-    }
-}
-
-impl fmt::Display for Claim {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}{}", self.fact, self.verb, self.value)
-    }
-}
-
 fn first_word(text: &str) -> (&str, &str) {
     let (word, rest) = text
         .trim()
@@ -115,7 +73,8 @@ impl FromStr for Event {
         let (word, rest) = first_word(text);
         let (time, claim) = first_word(rest);
         Ok(match word {
-            "heal" => Self::Heal,
+            "heal" if rest.is_empty() => Self::Heal,
+            "heal" => bail!("`heal` ends all faults, and `end FAULT` ends one"),
             "wait" => Self::Wait(rest.parse()?),
             "expect" => Self::Within(Seconds(0), rest.parse()?),
             "until" => Self::Within(Seconds(60_000), rest.parse()?),
@@ -134,7 +93,7 @@ impl FromStr for Event {
                 } else if let Some(deed) = Deed::parse(text)? {
                     Self::Deed(deed)
                 } else {
-                    bail!("no event is called `{word}`: see tests/simulation/script/events.rs")
+                    bail!("no event is called `{word}`: see tests/simulation/README.md")
                 }
             }
         })
@@ -171,21 +130,61 @@ impl FromStr for Line {
     }
 }
 
+/// A `#` begins a comment, and `==` the name of a script.
+fn without_comment(line: &str) -> &str {
+    let line = line.split('#').next().unwrap_or_default().trim();
+    if line.starts_with("==") { "" } else { line }
+}
+
 impl Script {
+    pub fn voters(&self) -> usize {
+        self.cluster.value("voters").unwrap_or(3)
+    }
+
     fn read_line(&mut self, line: &str) -> Result<()> {
         match first_word(line) {
-            ("seed", rest) => self.seed = rest.parse()?,
-            ("cluster", rest) => self.cluster = rest.parse()?,
-            ("broken", rest) => self.broken = Some(rest.to_owned()),
-            ("fails", rest) => self.fails = Some(rest.to_owned()),
-            ("service", rest) => {
-                let (app, settings) = first_word(rest);
-                self.services
-                    .push(ServiceFile::new(app.parse()?, settings.parse()?));
+            ("seed", rest) => self.seed = rest.parse().context("a seed is a whole number")?,
+            ("cluster", rest) => {
+                self.cluster = rest.parse()?;
+                self.cluster.check_keys("a cluster", &[CLUSTER_KEYS])?;
             }
-            _ => self.lines.push(line.parse()?),
+            ("broken", rest) => self.broken = Some(rest.parse()?),
+            ("fails", rest) => self.fails = Some(rest.to_owned()),
+            ("service", rest) => self.read_service(rest)?,
+            _ => self.read_event(line.parse()?)?,
         }
         Ok(())
+    }
+
+    fn read_service(&mut self, text: &str) -> Result<()> {
+        let (app, settings) = first_word(text);
+        let settings: Settings = settings.parse()?;
+        settings.check_keys("a service", &[SERVICE_KEYS, POLICY_KEYS])?;
+        self.services.push(ServiceFile::new(app.parse()?, settings));
+        Ok(())
+    }
+
+    fn read_event(&mut self, line: Line) -> Result<()> {
+        if let (Some(at), Some(last)) = (line.at, self.lines.iter().rev().find_map(|line| line.at))
+        {
+            ensure!(at >= last, "the line before it has the time {last}");
+        }
+        if let Event::Command(command) | Event::Refused(command) = &line.event
+            && let Command::Apply(_, change) | Command::ApplyUnconfirmed(_, change) = command
+        {
+            change.check_changes(&[SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS])?;
+        }
+        self.lines.push(line);
+        Ok(())
+    }
+}
+
+/// What a line says of the world, if it is no event. A script says each such thing once.
+fn heading_of(line: &str) -> Option<(&str, &str)> {
+    match first_word(line) {
+        ("service", rest) => Some(("service", first_word(rest).0)),
+        (word @ ("seed" | "cluster" | "broken" | "fails"), _) => Some((word, "")),
+        _ => None,
     }
 }
 
@@ -193,25 +192,42 @@ impl FromStr for Script {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
+        let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']);
+        let lines: Vec<_> = lines
+            .map(without_comment)
+            .filter(|line| !line.is_empty())
+            .collect();
+
         let mut script = Self::default();
-        for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
-            if !line.is_empty() && !line.starts_with(['#', '=']) {
-                script
-                    .read_line(line)
-                    .with_context(|| format!("in `{line}`"))?;
-            }
+        let mut headings = BTreeSet::new();
+        for line in &lines {
+            ensure!(
+                heading_of(line).is_none_or(|heading| headings.insert(heading)),
+                "in `{line}`: an earlier line says that already. A file has one script"
+            );
+            script
+                .read_line(line)
+                .with_context(|| format!("in `{line}`"))?;
         }
         ensure!(
             !script.services.is_empty(),
             "a script needs a line such as `service app`"
         );
+
+        let events = lines.iter().filter(|line| heading_of(line).is_none());
+        for (text, line) in events.zip(&script.lines) {
+            script
+                .check_targets(&line.event)
+                .with_context(|| format!("in `{text}`"))?;
+        }
         Ok(script)
     }
 }
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (word, value) in [("broken", &self.broken), ("fails", &self.fails)] {
+        let broken = self.broken.map(Sabotage::as_str);
+        for (word, value) in [("broken", broken), ("fails", self.fails.as_deref())] {
             if let Some(value) = value {
                 writeln!(f, "{word} {value}")?;
             }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use anyhow::{Context, Error, Result, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
+
+use super::{Provider, Region, Seat, Servers};
 
 /// A key, the values that the generator chooses from, and the settings that it adds if they are missing.
 pub struct Key {
@@ -18,6 +20,50 @@ const fn key(name: &'static str, values: &'static str, needs: &'static str) -> K
         name,
         values,
         needs,
+    }
+}
+
+impl Key {
+    /// A value is one of the generator's, or another time or number where the generator has one.
+    fn check(&self, value: &str) -> Result<()> {
+        let name = self.name;
+        let is_number = |word: &str| word.parse::<u16>().is_ok();
+        let is_time = |word: &str| !is_number(word) && humantime::parse_duration(word).is_ok();
+        let largest = match name {
+            "voters" => Seat::COUNT,
+            "regions" => Region::NAMES.len(),
+            "servers" => Servers::IN_REGION,
+            _ => u16::MAX.into(),
+        };
+
+        let mut forms: Vec<_> = self.values.split(' ').map(str::to_owned).collect();
+        forms.dedup();
+        let is_legal = match name {
+            "existing" | "without" => return value.parse::<Servers>().map(drop),
+            "providers" => {
+                return value
+                    .split(',')
+                    .try_for_each(|name| name.parse::<Provider>().map(drop));
+            }
+            _ if forms.iter().any(|form| is_time(form)) => {
+                forms = vec![format!("a time such as {}", forms[0])];
+                is_time(value)
+            }
+            _ if forms.iter().any(|form| is_number(form)) => {
+                forms.retain(|form| !is_number(form));
+                forms.push(format!("a number from 1 to {largest}"));
+                value
+                    .parse()
+                    .is_ok_and(|number| (1..=largest).contains(&number))
+            }
+            _ => false,
+        };
+        ensure!(
+            is_legal || self.values.split(' ').any(|known| known == value),
+            "`{name}` is left out, or is {}",
+            forms.join(", or ")
+        );
+        Ok(())
     }
 }
 
@@ -94,6 +140,10 @@ pub const EDIT_KEYS: &[Key] = &[
     key("renamed", "yes", ""),
 ];
 
+pub fn find<'k>(keys: &[&'k [Key]], name: &str) -> Option<&'k Key> {
+    keys.iter().copied().flatten().find(|key| key.name == name)
+}
+
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Settings(pub BTreeMap<String, String>);
 
@@ -119,6 +169,30 @@ impl Settings {
         time.as_millis().try_into().ok()
     }
 
+    /// For the first file of a service, or for the cluster.
+    pub(super) fn check_keys(&self, owner: &str, keys: &[&[Key]]) -> Result<()> {
+        for (name, value) in &self.0 {
+            ensure!(
+                find(keys, name).is_some(),
+                "{owner} has no setting `{name}`"
+            );
+            ensure!(!value.is_empty(), "`{name}` lacks its value");
+        }
+        Ok(())
+    }
+
+    /// For a later file. Workers, records and databases exist from the beginning, so it cannot change those.
+    pub(super) fn check_changes(&self, keys: &[&[Key]]) -> Result<()> {
+        for name in self.0.keys() {
+            let is_of_world = ["providers", "type", "existing", "load", "jobs"].contains(&&**name);
+            ensure!(
+                find(keys, name).is_some() && !is_of_world,
+                "no later file can change `{name}`"
+            );
+        }
+        Ok(())
+    }
+
     /// An empty value removes its key.
     pub fn with(&self, changes: &Self) -> Self {
         let mut merged = self.clone();
@@ -137,14 +211,15 @@ impl FromStr for Settings {
             let (name, value) = word
                 .split_once('=')
                 .with_context(|| format!("`{word}` is not KEY=VALUE"))?;
-            let mut known = [CLUSTER_KEYS, SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS]
-                .into_iter()
-                .flatten();
-            ensure!(
-                known.any(|key| key.name == name),
-                "no setting is called `{name}`"
-            );
-            settings.insert(name.to_owned(), value.to_owned());
+            let Some(key) = find(&[CLUSTER_KEYS, SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS], name)
+            else {
+                bail!("no setting is called `{name}`: see tests/simulation/script/settings.rs");
+            };
+            if !value.is_empty() {
+                key.check(value)?;
+            }
+            let earlier = settings.insert(name.to_owned(), value.to_owned());
+            ensure!(earlier.is_none(), "`{name}` is set twice");
         }
         Ok(Self(settings))
     }

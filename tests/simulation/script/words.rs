@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::{BitAnd, BitOr, Sub};
 use std::str::FromStr;
 
-use anyhow::{Context, Error, Result};
+use anyhow::{Context, Error, Result, bail};
 
 /// A type whose values are the places in a list of names.
 macro_rules! named {
@@ -56,6 +56,12 @@ impl Scope {
 
     pub fn covers(self, app: App) -> bool {
         self == Self::ALL || self.0 == app.0
+    }
+}
+
+impl From<App> for Scope {
+    fn from(app: App) -> Self {
+        Self(app.0)
     }
 }
 
@@ -195,10 +201,11 @@ impl FromStr for Seconds {
 
     fn from_str(text: &str) -> Result<Self> {
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-        let ms = format!("{whole}{fraction:0<3.3}").parse();
-        ms.map(Self)
-            .ok()
-            .with_context(|| format!("`{text}` is no number of seconds"))
+        let is_number = !whole.is_empty() && fraction.len() <= 3;
+        match format!("{whole}{fraction:0<3}").parse::<u32>() {
+            Ok(ms) if is_number => Ok(Self(ms.into())),
+            _ => bail!("`{text}` is no number of seconds, such as 5 or 0.25"),
+        }
     }
 }
 

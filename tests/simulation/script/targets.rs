@@ -1,0 +1,185 @@
+//! Finds the lines that aim at something which the world lacks. They would change nothing, and their script would pass.
+
+use anyhow::{Result, ensure};
+
+use super::claim::{Fact, ServiceFact};
+use super::{
+    App, Command, Deed, Event, Fault, Provider, Scope, Script, Seat, Servers, ServiceFile,
+};
+
+impl Script {
+    pub(super) fn check_targets(&self, event: &Event) -> Result<()> {
+        match event {
+            Event::Fault(fault, _) | Event::End(fault) => self.check_fault(fault),
+            Event::Command(command) => self.check_command(command),
+            Event::Deed(deed) => self.check_deed(deed),
+            Event::Within(_, claim) | Event::During(_, claim) => match claim.fact {
+                Fact::Service(
+                    app,
+                    ServiceFact::Dns(Some(provider)) | ServiceFact::History(Some(provider)),
+                ) => self.check_record(app.into(), provider),
+                Fact::Service(app, _) => self.check_service(app.into()),
+                _ => Ok(()),
+            },
+            // The cluster must refuse what it does not know.
+            Event::Refused(_) | Event::Heal | Event::Wait(_) => Ok(()),
+        }
+    }
+
+    /// For the scripts that programs write.
+    pub fn drop_idle_lines(&mut self) {
+        let whole = self.clone();
+        self.lines
+            .retain(|line| whole.check_targets(&line.event).is_ok());
+    }
+
+    fn check_fault(&self, fault: &Fault) -> Result<()> {
+        match *fault {
+            Fault::Down(scope, servers)
+            | Fault::Gone(scope, servers)
+            | Fault::Hangs(scope, servers)
+            | Fault::Grey(scope, servers)
+            | Fault::Lossy(scope, servers, _)
+            | Fault::Slow(scope, servers)
+            | Fault::Fragile(scope, servers) => self.check_servers(scope, servers),
+            Fault::ShutOut(scope, servers, seat) => self
+                .check_servers(scope, servers)
+                .and(self.check_seat(seat)),
+            Fault::PrimaryDown(app) => self.check_service(app.into()),
+            Fault::ActionFails(scope, _) | Fault::ActionHangs(scope, _) => {
+                self.check_service(scope)
+            }
+            Fault::NoRight(seat, scope) => self.check_seat(seat).and(self.check_service(scope)),
+            Fault::PowerOff(seat)
+            | Fault::Isolate(seat)
+            | Fault::Pause(seat)
+            | Fault::SlowDisk(seat, _)
+            | Fault::WrongClock(seat, _)
+            | Fault::Blind(seat)
+            | Fault::NoControls(seat)
+            | Fault::WrongKey(seat) => self.check_seat(seat),
+            Fault::Split(one, other) | Fault::Cut(one, other) | Fault::OneWay(one, other) => {
+                self.check_seat(one).and(self.check_seat(other))
+            }
+            Fault::ProviderDown(provider)
+            | Fault::ProviderRefuses(provider)
+            | Fault::ProviderBusy(provider)
+            | Fault::ProviderErrors(provider)
+            | Fault::ProviderMute(provider)
+            | Fault::ProviderSlow(provider)
+            | Fault::LateWrites(provider, _)
+            | Fault::SecondaryLags(provider, _)
+            | Fault::SecondarySilent(provider)
+            | Fault::SlowPublication(provider, _) => self.check_record(Scope::ALL, provider),
+            Fault::Blackout
+            | Fault::PacketLoss
+            | Fault::Latency
+            | Fault::ReplicationStalls
+            | Fault::TableDown(_) => Ok(()),
+        }
+    }
+
+    fn check_command(&self, command: &Command) -> Result<()> {
+        if let Command::Lead(seat) | Command::RemoveMember(seat) | Command::ReplaceMember(seat) =
+            *command
+        {
+            return self.check_seat(seat);
+        }
+        let concerned = (0..App::NAMES.len()).map(App);
+        match Vec::from_iter(concerned.filter(|app| command.concerns(*app)))[..] {
+            [app] => self.check_service(app.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_deed(&self, deed: &Deed) -> Result<()> {
+        match *deed {
+            Deed::SetRecord(app, provider, servers) => self
+                .check_record(app.into(), provider)
+                .and(self.check_servers(app.into(), servers)),
+            Deed::AddValue(app, provider)
+            | Deed::ForeignValue(app, provider)
+            | Deed::DeleteFence(app, provider)
+            | Deed::RaiseFence(app, provider) => self.check_record(app.into(), provider),
+            Deed::RepeatWrite(app) => self.check_record(app.into(), Provider::UNCONDITIONAL),
+            Deed::Rejoin(app) => self.check_service(app.into()),
+            Deed::Upgrade(seat) => self.check_seat(seat),
+            Deed::Restore => {
+                let has_backup = self.commands().any(|command| *command == Command::Backup);
+                ensure!(has_backup, "no line saves a backup");
+                Ok(())
+            }
+        }
+    }
+
+    fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.lines.iter().filter_map(|line| match &line.event {
+            Event::Command(command) => Some(command),
+            _ => None,
+        })
+    }
+
+    /// The first files of these services, and those that the script applies later.
+    fn files(&self, scope: Scope) -> Vec<ServiceFile> {
+        let mut files = vec![];
+        for file in self.services.iter().filter(|file| scope.covers(file.app)) {
+            files.push(file.clone());
+            for command in self.commands() {
+                if let Command::Apply(app, change) | Command::ApplyUnconfirmed(app, change) =
+                    command
+                    && *app == file.app
+                {
+                    files.push(ServiceFile::new(*app, file.settings.with(change)));
+                }
+            }
+        }
+        files
+    }
+
+    fn check_service(&self, scope: Scope) -> Result<()> {
+        ensure!(
+            self.services.iter().any(|file| scope.covers(file.app)),
+            "the script has no line `service {scope}`"
+        );
+        Ok(())
+    }
+
+    fn check_servers(&self, scope: Scope, servers: Servers) -> Result<()> {
+        self.check_service(scope)?;
+        let known: Servers = self.files(scope).iter().map(|file| file.servers).collect();
+        for region in servers.regions() {
+            // A region's name stands for as many servers as it has.
+            let exists = if servers.contains(region.servers()) {
+                known.meets(region.servers())
+            } else {
+                known.contains(servers & region.servers())
+            };
+            ensure!(exists, "the servers of `{scope}` are {known}");
+        }
+        Ok(())
+    }
+
+    fn check_record(&self, scope: Scope, provider: Provider) -> Result<()> {
+        self.check_service(scope)?;
+        let mut files = self.services.iter();
+        ensure!(
+            files.any(|file| scope.covers(file.app) && file.providers.contains(&provider)),
+            "provider {provider} has no record of `{scope}`"
+        );
+        Ok(())
+    }
+
+    fn check_seat(&self, seat: Seat) -> Result<()> {
+        let added = self
+            .commands()
+            .filter(|command| **command == Command::AddMember);
+        let seats = self.voters() + added.count();
+        let is_taken = match seat.name() {
+            "leader" => true,
+            "follower" | "last-follower" => seats > 1,
+            _ => seat.0 < seats,
+        };
+        ensure!(is_taken, "the cluster has no node `{seat}`");
+        Ok(())
+    }
+}
