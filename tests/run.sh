@@ -41,7 +41,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
 
-Exit code: 0 all passed, 1 a test failed, 2 wrong usage, 130 interrupted.
+Exit code: 0 all passed, 1 a test failed, 2 wrong usage or a mistake in a script, 130 interrupted.
 
 Examples:
   tests/run.sh
@@ -466,7 +466,7 @@ run_everything() {
     ((status == 0)) || return 0
     [[ $long == no ]] || build "${cargo_test[@]}" --profile bench --test protocol --no-run || return 0
     [[ $slow$long == nono ]] || build tests/released/build-programs 1fcfdca || return 0
-    [[ $slow$long == nono ]] || build tests/released/build-programs 7eae42b || return 0
+    [[ $long == no ]] || build tests/released/build-programs 7eae42b || return 0
     [[ $long == no ]] || build tests/released/build-programs 3003dda || return 0
     # Clusters must not wait for a processor, so what has no deadline has the lowest priority. The torture runs beside no other
     # cluster: starved nodes would be one more fault, and one that no history shows.

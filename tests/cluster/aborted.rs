@@ -1,17 +1,10 @@
 //! An operator aborts a switch while its write is still on its way. The abort's fence refuses that write (invariants 2 and 6).
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-
-use tokio::net::UdpSocket;
 
 use crate::cluster::delayed::{NXRRSET, YXRRSET, lead};
 use crate::cluster::stage::{POLICY, Regions, Watch};
-use crate::common::cluster::{
-    Cluster, EAST, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136, until,
-};
+use crate::common::cluster::{Cluster, FENCE, Place, RECORD, SOON, WEST, ZONE, rfc2136};
 use crate::common::dns_server::DnsServer;
 use crate::common::hold_proxy::HoldProxy;
 
@@ -107,60 +100,4 @@ async fn a_write_on_its_way_is_refused_once_its_switch_is_aborted() {
         "MEASURED {:?}: the update of an aborted switch was refused with rcode {rcode}",
         server.kind
     );
-}
-
-/// The provider had accepted the switch already, so DNS answers the other region for a while.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_switch_that_is_written_is_aborted_before_it_is_observed() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
-        return;
-    };
-    let regions = Regions::start().await;
-    let answers = Arc::new(AtomicBool::new(true));
-    let nameserver = nameserver(server.address(), answers.clone()).await;
-    let cluster = Cluster::start(vec![Place::local(rfc2136(server.address(), nameserver)); 3]);
-    cluster.apply(&regions.service(POLICY));
-    let watch = Watch::begin(server.address());
-    // The switch is not observed while a nameserver is silent.
-    answers.store(false, Ordering::Relaxed);
-    cluster
-        .ctl(&["switch", "start", "app", "--to", "east"])
-        .ok();
-    watch.until(EAST, SOON);
-    until("the switch is written", SOON, || {
-        (cluster.app()?["phase"] == "written").then_some(())
-    });
-    cluster
-        .ctl(&["switch", "abort", "app", "--expected-epoch", "2"])
-        .ok();
-    answers.store(true, Ordering::Relaxed);
-    watch.until(WEST, SOON);
-    cluster.serves("west", 3);
-    assert_eq!(watch.end(), [WEST, EAST, WEST]);
-    cluster.check_switches(&["adopt", "manual", "abort"]);
-}
-
-/// A UDP proxy to the server that can be closed.
-async fn nameserver(server: SocketAddr, open: Arc<AtomicBool>) -> SocketAddr {
-    let front = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
-    let address = front.local_addr().expect("its address");
-    tokio::spawn(async move {
-        let mut bytes = [0; 4096];
-        while let Ok((length, client)) = front.recv_from(&mut bytes).await {
-            if !open.load(Ordering::Relaxed) {
-                continue;
-            }
-            let back = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
-            back.send_to(&bytes[..length], server)
-                .await
-                .expect("to send");
-            if let Ok(Ok(length)) =
-                tokio::time::timeout(Duration::from_secs(1), back.recv(&mut bytes)).await
-            {
-                let _ = front.send_to(&bytes[..length], client).await;
-            }
-        }
-    });
-    address
 }

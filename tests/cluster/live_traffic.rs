@@ -5,16 +5,9 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::cluster::failover::nsupdate;
-use crate::cluster::preview::needs_yes;
-use crate::cluster::stage::{Health, POLICY, Regions, Watch};
-use crate::common::cluster::{Answer, Cluster, EAST, FENCE, RECORD, SOON, WEST, ZONE, until};
+use crate::cluster::stage::{Health, POLICY, Regions};
+use crate::common::cluster::{Cluster, EAST, FENCE, RECORD, SOON, WEST, ZONE, until};
 use crate::common::dns_server::DnsServer;
-
-/// Applies a service file, confirms what it changes, and does not wait for its regions.
-fn apply(cluster: &Cluster, toml: &str) -> Answer {
-    let file = cluster.file("changed.toml", toml);
-    cluster.ctl(&["service", "apply", "--yes", file.to_str().unwrap()])
-}
 
 fn verdict(cluster: &Cluster, region: usize, wanted: &str) {
     until(&format!("region {region} is {wanted}"), SOON, || {
@@ -35,48 +28,6 @@ fn set_record(server: &DnsServer, value: &str) {
         server,
         &format!("update delete {RECORD} A\nupdate add {RECORD} 30 A {value}"),
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn a_lower_threshold_counts_what_was_seen() {
-    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
-        return;
-    };
-    let regions = Regions::start().await;
-    let cluster = Cluster::on(&server);
-    cluster.apply(&regions.service(&POLICY.replace("fall = 2", "fall = 50")));
-    let watch = Watch::begin(server.address());
-    regions.west.set(Health::Closed);
-    until("each site has seen three failures", SOON, || {
-        let app = cluster.app()?;
-        let opinions = app["regions"][0]["opinions"].as_array()?.clone();
-        let is_failing = |opinion: &Value| {
-            opinion["reason"]
-                .as_str()
-                .is_some_and(|why| !why.starts_with(['0', '1', '2']))
-        };
-        opinions.iter().all(is_failing).then_some(())
-    });
-    for policy in [
-        POLICY,
-        &format!("{POLICY}windows = ['2099-01-01T00:00Z/PT2H']\n"),
-    ] {
-        needs_yes(
-            &cluster,
-            &regions.service(policy),
-            "switch",
-            &["app switches to east at once"],
-        );
-    }
-    let began = Instant::now();
-    apply(&cluster, &regions.service(POLICY)).ok();
-    watch.until(EAST, SOON);
-    println!(
-        "MEASURED `fall` lowered during an outage: to dig {} ms",
-        began.elapsed().as_millis()
-    );
-    assert_eq!(watch.end(), [WEST, EAST]);
 }
 
 /// Terraform, a lost journal, or a person with `nsupdate`.

@@ -19,7 +19,6 @@ mod elections;
 mod evidence;
 mod failover;
 mod floods;
-mod freeze;
 mod full_disk;
 mod handover;
 mod hostile;

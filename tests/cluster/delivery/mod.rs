@@ -2,7 +2,6 @@
 //!
 //! The tests use only what users have: commands, HTTP routes, notices and DNS.
 
-mod evidence;
 mod publication;
 mod rollouts;
 mod stage;

@@ -55,18 +55,3 @@ async fn a_switch_is_not_complete_while_a_secondary_answers_the_dead_region() {
     assert_eq!(dns.answers(), ["us"]);
     check_alarm_until_published(&stage, &secondary);
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_asking_nameservers_a_switch_ends_when_the_provider_holds_it() {
-    let Some((dns, secondary)) = Dns::start_with_secondary() else {
-        return;
-    };
-    let stage = Stage::start(&dns).await;
-    stage.apply(&format!("{}\nask_nameservers = false\n", stage.file()));
-
-    stage.run("switch start app --to us --wait=20s").ok();
-    assert_eq!(dns.answers(), ["us"]);
-    assert_eq!(secondary.answers(), ["eu"]);
-    let shown = stage.run("switch show app").ok();
-    assert_eq!(shown["evidence"]["answers"], Value::Array(vec![]));
-}

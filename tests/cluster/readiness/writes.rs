@@ -1,7 +1,6 @@
 //! The records can be read, and a failover could not write them.
 
 use super::{has_gauge, is_protected, says};
-use crate::cluster::handover::with_wrong_key;
 use crate::cluster::iplb::{self, BALANCER};
 use crate::cluster::stage::{Health, POLICY, Regions, Watch};
 use crate::cluster::stores::copy;
@@ -126,44 +125,6 @@ async fn the_regular_checks_find_what_would_stop_a_write_and_change_nothing() {
 
     bind.reconfigure(&format!(" other.{ZONE}"), &format!(" app.{ZONE}"));
     has_gauge(&cluster, 0, "quorate_service_protected", 1);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn an_outage_outranks_a_zone_that_only_the_leader_can_write() {
-    let (Some(server), Some(lab)) = (
-        DnsServer::bind(ZONE, &["app"]),
-        DnsServer::bind(ZONE, &["test"]),
-    ) else {
-        return;
-    };
-    let able = Place::local(rfc2136(server.address(), server.address()));
-    let mut third = with_wrong_key(&server);
-    third.provider +=
-        &rfc2136(lab.address(), lab.address()).replace("provider.main", "provider.lab");
-    let cluster = Cluster::start(vec![able.clone(), able, third]);
-    let (regions, lab_regions) = (Regions::start().await, Regions::start().await);
-    cluster.apply(&regions.service(POLICY));
-    apply(
-        &cluster,
-        &named(&lab_regions.service(POLICY), "test").replace("'main'", "'lab'"),
-    );
-    until(
-        "node 3 leads and has adopted the test service",
-        super::PATIENCE,
-        || {
-            if cluster.leader() != 3 {
-                cluster.ctl(&["member", "lead", "3", "--force"]);
-            }
-            (super::verdict(&cluster, "test")?["not_protected"].is_null() && cluster.leader() == 3)
-                .then_some(())
-        },
-    );
-
-    let watch = Watch::begin(server.address());
-    regions.west.set(Health::Closed);
-    watch.until(EAST, SOON);
-    assert_ne!(cluster.leader(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

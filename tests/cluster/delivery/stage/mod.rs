@@ -49,12 +49,6 @@ pub struct Stage {
 impl Stage {
     /// One node, on which the service serves eu under epoch 1.
     pub async fn start(dns: &Dns) -> Self {
-        let stage = Self::without_service(dns).await;
-        stage.cluster.apply(&stage.file());
-        stage
-    }
-
-    pub async fn without_service(dns: &Dns) -> Self {
         let pager = Pager::start().await;
         let settings = pager.settings() + &dns.settings();
         let mut regions = vec![];
@@ -62,15 +56,16 @@ impl Stage {
             let region = Region::start(name, Ipv4Addr::LOCALHOST).await;
             regions.push(region.expect("a region"));
         }
-        Self {
+        let stage = Self {
             cluster: Cluster::single(Place::local(settings)),
             pager,
             regions,
-        }
+        };
+        stage.cluster.apply(&stage.file());
+        stage
     }
 
-    /// The service file. It ends with the policy, so that a test can add to that.
-    pub fn file(&self) -> String {
+    fn file(&self) -> String {
         let mut parts = vec![format!(
             "name = 'app'\n[[record]]\nprovider = 'main'\nzone = '{ZONE}'\nname = 'app'\ntype = 'A'\nttl = {TTL}\n"
         )];
@@ -83,14 +78,6 @@ impl Stage {
         }
         parts.push(format!("[policy]\n{POLICY}"));
         parts.concat()
-    }
-
-    /// Applies a service file and confirms what it changes. Does not wait for the records.
-    #[track_caller]
-    pub fn apply(&self, toml: &str) {
-        let file = self.cluster.file("changed.toml", toml);
-        let file = file.to_str().expect("a path");
-        self.cluster.ctl(&["service", "apply", "--yes", file]).ok();
     }
 
     /// Runs a command of `quoratectl`, none of whose arguments has a space.
