@@ -182,3 +182,11 @@ fn the_generator_plays_every_event_and_its_text_reads_back() {
         "add these to tests/simulation/generator/events.rs: {words:?}"
     );
 }
+
+/// A full run demands the same, and takes an hour to say so.
+#[test]
+#[ignore = "takes minutes: tests/run.sh --long runs it"]
+fn every_pair_meets_in_the_worlds_of_a_release() {
+    let scripts: Vec<_> = (1..=super::FULL_RUN as u64).map(generate).collect();
+    assert_eq!(Pairs::count(scripts.iter()).missing(), [[""; 2]; 0]);
+}

@@ -96,6 +96,10 @@ pub fn mismatch_of(script: &Script, court: &Court) -> Option<String> {
             ..script.clone()
         })
         .map(|why| format!("without the broken rule: {why}")),
+        (None, Some(rule)) if surprise.is_none() => Some(format!(
+            "no judge notices the broken rule {}",
+            rule.as_str()
+        )),
         _ => surprise,
     }
 }

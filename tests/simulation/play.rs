@@ -285,7 +285,8 @@ impl Run {
             && !(if must_succeed {
                 call.accepted().is_some()
             } else {
-                call.is_refused()
+                // A mistake in its arguments is no refusal that a script can mean.
+                call.is_refused() && !call.is_invalid()
             })
         {
             return self.fail(

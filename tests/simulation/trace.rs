@@ -53,7 +53,8 @@ impl Trace {
 
     pub fn print_state(&self, seen: &Seen) {
         for service in seen.services.values().filter(|_| self.is_printed) {
-            println!("{}", serde_json::to_string(&service.verdict).unwrap());
+            let status = serde_json::to_string(&service.verdict).unwrap();
+            println!("the last status of {}: {status}", service.verdict.service);
         }
     }
 

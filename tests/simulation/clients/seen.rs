@@ -144,6 +144,10 @@ impl Call {
         matches!(&self.answer, Some((_, Err(status))) if codes.contains(&status.code()))
     }
 
+    pub fn is_invalid(&self) -> bool {
+        matches!(&self.answer, Some((_, Err(status))) if status.code() == Code::InvalidArgument)
+    }
+
     /// Whether it can have taken effect at this time or later.
     pub fn may_act_since(&self, then: u64) -> bool {
         match &self.answer {

@@ -197,6 +197,16 @@ fn sends_users_to(record: &str, wanted: &str) -> bool {
 }
 
 impl Claim {
+    /// The regions and servers that its value names.
+    pub fn servers(&self) -> impl Iterator<Item = Servers> {
+        let names = match self.fact.form() {
+            Form::Text => "",
+            _ => &self.value,
+        };
+        let parts = names.split([' ', '+']);
+        parts.filter_map(|part| servers_of(part).ok())
+    }
+
     pub fn holds_for(&self, found: &str) -> bool {
         let order = || {
             let found = found.parse::<Seconds>().ok()?;

@@ -6,6 +6,19 @@ use anyhow::{Context, Result, ensure};
 
 use super::{Action, App, Provider, Region, Scope, Seat, Seconds, Servers, Settings};
 
+/// One text for each name. Only a change of settings has several words.
+fn arguments(event: &str, names: &[&str], words: &[&str]) -> Result<Vec<String>> {
+    let has_list = names.last() == Some(&"change");
+    ensure!(
+        words.len() == names.len() || has_list && words.len() > names.len(),
+        "write `{}`",
+        format!("{event} {}", names.join(" ").to_uppercase()).trim_end()
+    );
+    let (single, last) = words.split_at(names.len().saturating_sub(1));
+    let single = single.iter().map(|word| (*word).to_owned());
+    Ok(single.chain([last.join(" ")]).collect())
+}
+
 macro_rules! events {
     ($(#[$doc:meta])* $type:ident { $($(#[$about:meta])* $word:literal => $variant:ident $(($($name:ident: $kind:ty),+))?,)+ }) => {
         $(#[$doc])*
@@ -25,16 +38,18 @@ macro_rules! events {
 
             /// `None` if the first word is not of this kind.
             pub fn parse(text: &str) -> Result<Option<Self>> {
-                let mut words = text.split_whitespace();
-                let event = match words.next() {
-                    $(Some($word) => Self::$variant $(($(
-                        words.next().context(concat!("`", $word, "` lacks its ", stringify!($name)))?
-                            .parse::<$kind>().context(concat!("its ", stringify!($name)))?
-                    ),+))?,)+
-                    _ => return Ok(None),
-                };
-                ensure!(words.next().is_none(), "`{}` has too many words", event.word());
-                Ok(Some(event))
+                let words: Vec<_> = text.split_whitespace().collect();
+                match words.split_first() {
+                    $(Some((&$word, rest)) => {
+                        let names: &[&str] = &[$($(stringify!($name)),+)?];
+                        #[allow(unused_mut, unused_variables, reason = "some events have no arguments")]
+                        let mut arguments = arguments($word, names, rest)?;
+                        Ok(Some(Self::$variant $(($(
+                            arguments.remove(0).parse::<$kind>().context(concat!("its ", stringify!($name)))?
+                        ),+))?))
+                    })+
+                    _ => Ok(None),
+                }
             }
         }
 

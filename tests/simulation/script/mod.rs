@@ -130,10 +130,8 @@ impl FromStr for Line {
     }
 }
 
-/// A `#` begins a comment, and `==` the name of a script.
 fn without_comment(line: &str) -> &str {
-    let line = line.split('#').next().unwrap_or_default().trim();
-    if line.starts_with("==") { "" } else { line }
+    line.split('#').next().unwrap_or_default().trim()
 }
 
 impl Script {
@@ -143,6 +141,7 @@ impl Script {
 
     fn read_line(&mut self, line: &str) -> Result<()> {
         match first_word(line) {
+            ("==", _) => {}
             ("seed", rest) => self.seed = rest.parse().context("a seed is a whole number")?,
             ("cluster", rest) => {
                 self.cluster = rest.parse()?;
@@ -174,6 +173,15 @@ impl Script {
         {
             change.check_changes(&[SERVICE_KEYS, POLICY_KEYS, EDIT_KEYS])?;
         }
+        ensure!(
+            !matches!(
+                line.event,
+                Event::Fault(_, Some(Seconds(0)))
+                    | Event::Fault(Fault::Lossy(_, _, 0), _)
+                    | Event::During(Seconds(0), _)
+            ),
+            "with 0, it does nothing"
+        );
         self.lines.push(line);
         Ok(())
     }
@@ -183,7 +191,7 @@ impl Script {
 fn heading_of(line: &str) -> Option<(&str, &str)> {
     match first_word(line) {
         ("service", rest) => Some(("service", first_word(rest).0)),
-        (word @ ("seed" | "cluster" | "broken" | "fails"), _) => Some((word, "")),
+        (word @ ("==" | "seed" | "cluster" | "broken" | "fails"), _) => Some((word, "")),
         _ => None,
     }
 }
@@ -219,6 +227,14 @@ impl FromStr for Script {
             script
                 .check_targets(&line.event)
                 .with_context(|| format!("in `{text}`"))?;
+        }
+        if let Some(last) = script.lines.last()
+            && matches!(last.event, Event::Fault(..) | Event::Deed(_))
+        {
+            bail!(
+                "the run ends with `{}`, before that has any effect: add `wait` or a claim",
+                last.event
+            );
         }
         Ok(script)
     }

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::claim::{Fact, ServiceFact};
+use super::claim::{Claim, Fact, ServiceFact};
 use super::{
     App, Command, Deed, Event, Fault, Provider, Scope, Script, Seat, Servers, ServiceFile,
 };
@@ -11,18 +11,21 @@ impl Script {
     pub(super) fn check_targets(&self, event: &Event) -> Result<()> {
         match event {
             Event::Fault(fault, _) | Event::End(fault) => self.check_fault(fault),
-            Event::Command(command) => self.check_command(command),
+            Event::Command(command) | Event::Refused(command) => self.check_command(command),
             Event::Deed(deed) => self.check_deed(deed),
             Event::Within(_, claim) | Event::During(_, claim) => match claim.fact {
                 Fact::Service(
                     app,
                     ServiceFact::Dns(Some(provider)) | ServiceFact::History(Some(provider)),
-                ) => self.check_record(app.into(), provider),
-                Fact::Service(app, _) => self.check_service(app.into()),
+                ) => self
+                    .check_record(app.into(), provider)
+                    .and(self.check_claimed_servers(app, claim)),
+                Fact::Service(app, _) => self
+                    .check_service(app.into())
+                    .and(self.check_claimed_servers(app, claim)),
                 _ => Ok(()),
             },
-            // The cluster must refuse what it does not know.
-            Event::Refused(_) | Event::Heal | Event::Wait(_) => Ok(()),
+            Event::Heal | Event::Wait(_) => Ok(()),
         }
     }
 
@@ -31,6 +34,11 @@ impl Script {
         let whole = self.clone();
         self.lines
             .retain(|line| whole.check_targets(&line.event).is_ok());
+    }
+
+    fn check_claimed_servers(&self, app: App, claim: &Claim) -> Result<()> {
+        let mut named = claim.servers();
+        named.try_for_each(|servers| self.check_servers(app.into(), servers))
     }
 
     fn check_fault(&self, fault: &Fault) -> Result<()> {
@@ -80,15 +88,33 @@ impl Script {
     }
 
     fn check_command(&self, command: &Command) -> Result<()> {
-        if let Command::Lead(seat) | Command::RemoveMember(seat) | Command::ReplaceMember(seat) =
-            *command
-        {
-            return self.check_seat(seat);
-        }
-        let concerned = (0..App::NAMES.len()).map(App);
-        match Vec::from_iter(concerned.filter(|app| command.concerns(*app)))[..] {
-            [app] => self.check_service(app.into()),
-            _ => Ok(()),
+        match *command {
+            Command::Lead(seat) | Command::RemoveMember(seat) | Command::ReplaceMember(seat) => {
+                self.check_seat(seat)
+            }
+            Command::Switch(app, to)
+            | Command::Override(app, to, _)
+            | Command::Rollout(app, to, ..) => self.check_servers(app.into(), to.servers()),
+            Command::Drain(region) | Command::DrainFor(region, _) | Command::Undrain(region) => {
+                self.check_servers(Scope::ALL, region.servers())
+            }
+            Command::Freeze(scope) | Command::FreezeFor(scope, _) | Command::Unfreeze(scope) => {
+                self.check_service(scope)
+            }
+            Command::Apply(app, _)
+            | Command::ApplyUnconfirmed(app, _)
+            | Command::Remove(app)
+            | Command::Abort(app)
+            | Command::Approve(app)
+            | Command::Retry(app)
+            | Command::Skip(app)
+            | Command::PauseRollout(app)
+            | Command::ResumeRollout(app)
+            | Command::AbortRollout(app)
+            | Command::Drill(app) => self.check_service(app.into()),
+            Command::AddMember | Command::HoldVersion | Command::TakeVersion | Command::Backup => {
+                Ok(())
+            }
         }
     }
 

@@ -24,6 +24,17 @@ fn a_mistake_is_named_with_its_line() {
         ("provider-down b", "provider b has no record"),
         ("restore", "no line saves a backup"),
         ("heal app", "ends all faults"),
+        ("switch app ap", "are eu1+us1"),
+        ("refused drain sa", "are eu1+us1"),
+        (
+            "rollout app us 100",
+            "write `rollout SERVICE TO STEPS EVERY`",
+        ),
+        ("backup now", "write `backup`"),
+        ("down app eu for 0", "does nothing"),
+        ("down app eu", "before that has any effect"),
+        ("== second", "A file has one script"),
+        ("expect dns app lacks eu2", "are eu1+us1"),
         ("wait", "no number of seconds"),
         ("4 down app eu", "has the time 5"),
         ("expect dns app lacks ue", "`ue` is none of eu"),
@@ -33,7 +44,7 @@ fn a_mistake_is_named_with_its_line() {
         ("expect loss app below five", "no number of seconds"),
         ("expect dsn app is eu", "no fact has these words"),
     ] {
-        let script = format!("service app\n5 wait 0\n{line}").parse::<Script>();
+        let script = format!("== first\nservice app\n5 wait 0\n{line}").parse::<Script>();
         let error = format!("{:#}", script.expect_err(line));
         assert!(error.contains(line) && error.contains(words), "{error}");
     }
@@ -49,6 +60,6 @@ fn comments_and_blanks_mean_nothing() {
 
 #[test]
 fn a_line_may_aim_at_what_the_script_adds() {
-    let text = "service app\napply app servers=2\nadd-member\nshut-out app eu2 4";
-    assert_eq!(text.parse::<Script>().unwrap().lines.len(), 3);
+    let text = "service app\napply app servers=2 ttl=\nadd-member\nshut-out app eu2 4\nwait 1";
+    assert_eq!(text.parse::<Script>().unwrap().lines.len(), 4);
 }
