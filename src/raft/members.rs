@@ -255,20 +255,40 @@ impl Raft {
         if self.is_removed(self.id()) || self.member(self.id()).is_none() {
             return Err(NotLeader { leader: None }.into());
         }
-        match tokio::time::timeout(OUTCOME_TIMEOUT * 2, change).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => Err(NotLeader {
-                leader: known_leader(to),
-            }
-            .into()),
-            Ok(Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_)))) => {
-                Err(MemberError::Unknown(e.to_string()))
-            }
-            Ok(Err(RaftError::APIError(e))) => Err(MemberError::Refused(e.to_string())),
-            Ok(Err(RaftError::Fatal(e))) => Err(MemberError::Fatal(e.to_string())),
-            Err(_) => Err(MemberError::Unknown(
-                "no quorum answered in time".to_owned(),
-            )),
+        if self.is_leaving() {
+            // The first half of any other change would end its membership, and the second would meet the same trouble.
+            let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
+            outcome_of(self.0.openraft.change_membership(no_change, false)).await?;
+            return Err(NotLeader { leader: None }.into());
         }
+        outcome_of(change).await
+    }
+
+    /// Whether a change that removes this node has stopped halfway, with the old and the new voters both in force.
+    fn is_leaving(&self) -> bool {
+        let metrics = self.0.openraft.metrics();
+        let metrics = metrics.borrow_watched();
+        let sets = metrics.membership_config.get_joint_config();
+        matches!(&sets[..], [_, .., new] if !new.contains(&self.id()))
+    }
+}
+
+async fn outcome_of<T>(
+    change: impl Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
+) -> Result<(), MemberError> {
+    match tokio::time::timeout(OUTCOME_TIMEOUT * 2, change).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => Err(NotLeader {
+            leader: known_leader(to),
+        }
+        .into()),
+        Ok(Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_)))) => {
+            Err(MemberError::Unknown(e.to_string()))
+        }
+        Ok(Err(RaftError::APIError(e))) => Err(MemberError::Refused(e.to_string())),
+        Ok(Err(RaftError::Fatal(e))) => Err(MemberError::Fatal(e.to_string())),
+        Err(_) => Err(MemberError::Unknown(
+            "no quorum answered in time".to_owned(),
+        )),
     }
 }
