@@ -176,8 +176,17 @@ impl State {
         // While the sites disagree, a node that hears fewer of them would have to hand back.
         let mut services = self.services.values();
         let needs_all_sites = services.any(|it| self.doubted_region(it).is_some());
+        // A key may lack the right to single records of a zone.
+        let costs_a_service = |node| {
+            self.services.values().any(|service| {
+                self.can_write(leader, service)
+                    && matches!(self.write_access(node, service), WriteAccess::Refused(_))
+            })
+        };
         let may_lead = |node: &&NodeId| {
-            **node != leader && !(needs_all_sites && self.better_linked(**node).contains(&leader))
+            **node != leader
+                && !(needs_all_sites && self.better_linked(**node).contains(&leader))
+                && !costs_a_service(**node)
         };
         let mut able = vec![];
         for node in self.voters.keys().filter(may_lead) {
