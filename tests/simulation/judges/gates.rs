@@ -27,9 +27,14 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         .faults
         .times(|fault| *fault == Fault::TableDown(from))
         .filter(|time| time.contains(&decision.at));
+    // A region can be down while some of its servers write. The bound covers only the time before the outage.
+    let mut polls = case.service.polls.iter();
+    let last_not_down =
+        polls.rfind(|poll| poll.asked < decision.at && !poll.down.meets(from.servers()));
     let last_write = table_deaths
         .map(|time| time.start)
         .chain(death)
+        .chain(last_not_down.map(|poll| poll.asked))
         .fold(decision.at, u64::min);
     let lost = last_write.saturating_sub(case.world.replicated_until(from, decision.at));
 
