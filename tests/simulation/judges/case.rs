@@ -356,6 +356,10 @@ impl<'a> Case<'a> {
         )?;
         unless(record.was_fence_raised, "the fence is ahead")?;
         unless(
+            self.file.has("renamed"),
+            "the world lacks the record of a copied file",
+        )?;
+        unless(
             self.world.call_limit(provider).is_some()
                 && self.world.requests.limited_at > Some(self.ago(60_000)),
             "the limit of calls is reached",
@@ -407,6 +411,10 @@ impl<'a> Case<'a> {
         unless(
             self.routes().iter().any(Route::is_edited),
             "somebody else wrote a record",
+        )?;
+        unless(
+            self.records().any(|(_, record)| record.was_fence_raised),
+            "the fence is ahead",
         )?;
         unless(self.poll.primary.is_none(), "the records are not adopted")?;
         Ok(time + self.time_for_late_write(route))

@@ -215,7 +215,7 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
         let sees_again = blind.end.saturating_add(5_000 + error);
         for (_, trouble) in &troubles {
             if blind.start < trouble.end + 15_000 && trouble.start < sees_again {
-                let time = trouble.start.min(blind.start)..trouble.end.max(sees_again);
+                let time = trouble.start..trouble.end.max(sees_again);
                 doubts.0.push((time, "too few sites can see"));
             }
         }

@@ -124,6 +124,11 @@ pub const KNOWN_FAULTS: &[KnownFault] = {
         ),
         fault("notice-lacks-the-cause", &["notices/cause"], Check),
         fault(
+            "incident-begins-at-a-blind-site",
+            &["incidents/affected", "incidents/real"],
+            Service(had_outage_soon_after_blindness),
+        ),
+        fault(
             "incident-needs-a-quorum",
             &["incidents/affected", "incidents/real"],
             Service(had_outage_without_verdict),
@@ -221,6 +226,20 @@ fn had_other_ttl(case: &Case<'_>) -> bool {
     case.records()
         .flat_map(|(_, record)| &record.versions)
         .any(|version| u64::from(version.rrset.ttl) * 1_000 != case.file.ttl)
+}
+
+/// An incident joins the failures that began this close together.
+fn had_outage_soon_after_blindness(case: &Case<'_>) -> bool {
+    let together = case.file.detection() + 12_000;
+    let regions = case.file.servers.regions();
+    let mut outages = regions.flat_map(|region| outages(case, region));
+    outages.any(|(_, outage)| {
+        let mut spells = case
+            .world
+            .faults
+            .times(|fault| matches!(fault, Fault::Blind(_)));
+        spells.any(|blind| blind.contains(&outage.start) && outage.start < blind.start + together)
+    })
 }
 
 /// Whether too few nodes were together for a verdict at some time of an outage.
