@@ -258,10 +258,13 @@ impl Raft {
         if self.is_leaving() {
             // The first half of any other change would end its membership, and the second would meet the same trouble.
             let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
-            outcome_of(self.0.openraft.change_membership(no_change, false)).await?;
+            outcome_of(Box::pin(
+                self.0.openraft.change_membership(no_change, false),
+            ))
+            .await?;
             return Err(NotLeader { leader: None }.into());
         }
-        outcome_of(change).await
+        outcome_of(Box::pin(change)).await
     }
 
     /// Whether a change that removes this node has stopped halfway, with the old and the new voters both in force.

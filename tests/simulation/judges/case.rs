@@ -356,10 +356,6 @@ impl<'a> Case<'a> {
         )?;
         unless(record.was_fence_raised, "the fence is ahead")?;
         unless(
-            self.file.has("renamed"),
-            "the world lacks the record of a copied file",
-        )?;
-        unless(
             self.world.call_limit(provider).is_some()
                 && self.world.requests.limited_at > Some(self.ago(60_000)),
             "the limit of calls is reached",

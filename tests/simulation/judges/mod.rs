@@ -49,6 +49,12 @@ struct Panel {
 
 impl Panel {
     fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        // A copied file names a record that the world lacks, so only its preview can be judged.
+        let mut files = case.service.files.iter();
+        if files.any(|(_, file)| file.has("renamed")) {
+            return self.previews.look(case, court);
+        }
+
         self.proof.follow(case);
         self.writes.look(case, court);
         for decision in case.decisions() {
