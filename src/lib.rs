@@ -192,7 +192,7 @@
 //! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
 //!     dead region.
 //!
-//! The product still breaks some of them. `tests/simulation/README.md` names the known faults, and the random worlds that fail.
+//! The product still breaks some of them. `tests/simulation/scripts/known_faults.txt` has the faults that are known.
 //!
 //! # Absent on purpose
 //!

@@ -226,7 +226,10 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 .filter(|pair| pair[0].traffic.servers.meets(region.servers()))
                 .map(|pair| pair[1].at + u64::from(pair[0].rrset.ttl) * 1_000);
             let left = cached.max().unwrap_or(0).saturating_sub(case.now);
-            court.require("previews/ttl", left <= u64::from(*ttl) * 1_000, || {
+            let is_enough = case
+                .has_same_file(call.sent_at)
+                .map(|()| left <= u64::from(*ttl) * 1_000);
+            court.judge("previews/ttl", is_enough, || {
                 format!("resolvers keep {region} for {left} ms, and the drain says {ttl} s")
             });
         }
