@@ -125,10 +125,10 @@ pub use self::status::group::{GroupKind, Occasion};
 pub use self::status::notice::{
     Audience, CHANNELS_LIMIT, Notice, NoticeChange, Notices, Route, Summary,
 };
-pub use self::status::readiness::{Defect, Hindrance, Readiness, Risk};
+pub use self::status::readiness::{Defect, Hindrance, Readiness};
 pub use self::status::service::{FailoverStatus, Obstacle, Phase, ServiceStatus, Stalled};
 pub use self::status::stakes::Stakes;
-pub use self::status::survivors::Gap;
+pub use self::status::survivors::{Gap, Risk};
 pub use self::status::topic::Topic;
 pub use self::steps::checks::StepDefect;
 pub use self::steps::intervention::{Intervention, StepRefusal};

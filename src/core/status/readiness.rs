@@ -9,10 +9,10 @@ use crate::decision::cause::Cause;
 use crate::decision::rules::{Rule, RuleResult};
 use crate::health::replication::{Lag, SlowHeartbeat};
 use crate::health::verdict::Verdict;
-use crate::model::names::{NodeId, RegionName, ServiceName};
+use crate::model::names::{RegionName, ServiceName};
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
-use crate::status::survivors::Gap;
+use crate::status::survivors::{Gap, Risk};
 use crate::steps::checks::StepDefect;
 
 /// How many reasons are named.
@@ -80,13 +80,6 @@ pub enum Hindrance {
     NotSteady,
     SlowHeartbeat(SlowHeartbeat),
     Rule(Box<RuleResult>),
-}
-
-/// Traffic would not move if this node died with the region.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Risk {
-    pub node: NodeId,
-    pub gap: Gap,
 }
 
 impl State {

@@ -11,7 +11,6 @@ use crate::model::names::{NodeId, RegionName, ServiceName, Site};
 use crate::model::service::GateUnknown;
 use crate::state::handover::{WriteAccess, is_more};
 use crate::state::{ServiceState, State};
-use crate::status::readiness::Risk;
 
 /// What the nodes lack for a failover, in the order in which they would need it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +92,13 @@ impl Gap {
             Self::Unnoticed { .. } | Self::NoStandby { .. } | Self::ShakyStandby
         )
     }
+}
+
+/// Traffic would not move if this node died with the region.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Risk {
+    pub node: NodeId,
+    pub gap: Gap,
 }
 
 /// The voters that report, and what each could do for one service.
