@@ -1,4 +1,5 @@
--- What Quorate keeps in each MariaDB server; see databases.md. Run it as the user quorate. Running it again keeps the epoch.
+-- What Quorate keeps in each MariaDB server under the commit fence; see databases.md. Run it as the user quorate.
+-- Running it again keeps the epoch.
 
 -- Each server has a state of its own, so none of this is replicated.
 SET sql_log_bin = 0, time_zone = '+00:00';
@@ -14,6 +15,8 @@ CREATE TABLE IF NOT EXISTS state (
     writable_until DOUBLE NOT NULL DEFAULT 0
 ) ENGINE = InnoDB;
 INSERT IGNORE INTO state (id) VALUES (1);
+-- A server has one fence.
+DROP TABLE IF EXISTS port_fence;
 
 DELIMITER //
 

@@ -6,11 +6,11 @@ use std::process::Command;
 use super::scenario::Scenario;
 use crate::common::databases::{Deployment, Kind, Settings, Side, await_that};
 
-/// Each step, with a statement in its middle: the epoch is stored but sessions live, the replica is not asked yet, and the
+/// Each step, with a statement in its middle: the epoch is stored but sessions live, the position is not read yet, and the
 /// replica is promoted but may not write.
 const STEPS: [(&str, &str); 3] = [
     ("fence", "pg_terminate_backend"),
-    ("catch-up", "pg_last_wal_receive_lsn"),
+    ("catch-up", "AS writable_file"),
     ("promote", "_writer'"),
 ];
 const MOMENTS: [&str; 3] = ["before", "during", "after"];

@@ -1,146 +1,11 @@
-"""The programs of deploy/actions against two real servers. This script plays the nodes and the lease.
+"""The steps and the commit fence against two real servers. harness.py has the usage."""
 
-usage: programs.py postgresql|mariadb PORT PORT
-Each case begins where the one before has ended, because new servers take long.
-"""
-
-import itertools
-import json
 import os
 import signal
-import subprocess
-import sys
-import tempfile
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
-from pathlib import Path
-from subprocess import PIPE, CompletedProcess, Popen
-from typing import Any
 
-HERE = Path(__file__).resolve().parent
-KIND = sys.argv[1]
-IS_POSTGRESQL = KIND == "postgresql"
-PROGRAM = str(HERE / "../../deploy/actions" / KIND)
-PATIENCE = 90
-NUMBERS = itertools.count(1)
-CLEANUP = ExitStack()
-
-
-def until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain: {what}"
-        time.sleep(0.1)
-
-
-def insert() -> str:
-    return f"INSERT INTO numbers VALUES ({next(NUMBERS)})"
-
-
-class Server:
-    def __init__(self, name: str, port: str) -> None:
-        self.name = name
-        self.address = f"127.0.0.1:{port}"
-        self.home = Path(CLEANUP.enter_context(tempfile.TemporaryDirectory()))
-        self.script = [str(HERE / f"../common/databases/{KIND}.sh"), str(self.home), self.address]
-
-    def attempt(self, *words: str) -> CompletedProcess[str]:
-        return subprocess.run([*self.script, *words], capture_output=True, text=True, timeout=3 * PATIENCE, check=False)
-
-    def do(self, *words: str) -> str:
-        done = self.attempt(*words)
-        assert done.returncode == 0, done
-        return done.stdout.strip()
-
-    def spawn(self, *words: str) -> Popen[str]:
-        process = CLEANUP.enter_context(Popen([*self.script, *words], stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True))
-        CLEANUP.callback(process.kill)
-        return process
-
-    def start(self) -> None:
-        self.process = Popen([*self.script, "run"])
-        CLEANUP.callback(self.crash)
-        until(f"{self.name} answers", lambda: self.attempt("admin", "SELECT 1").returncode == 0)
-
-    def crash(self) -> None:
-        self.process.send_signal(signal.SIGQUIT if IS_POSTGRESQL else signal.SIGKILL)
-        self.process.wait()
-
-    def rejoin(self, primary: "Server", *options: str) -> None:
-        if IS_POSTGRESQL:
-            self.crash()
-        self.do("rejoin", primary.address, *options)
-        if IS_POSTGRESQL:
-            self.start()
-
-    def lease(self, seconds: float) -> None:
-        (self.home / "new").write_text(str(int(1000 * (time.clock_gettime(time.CLOCK_BOOTTIME) + seconds))))
-        (self.home / "new").rename(self.home / "lease")
-
-    def try_hold(self, epoch: int, seconds: float) -> Popen[str]:
-        self.lease(seconds)
-        return self.spawn("beside", "env", f"QUORATE_EPOCH={epoch}", f"QUORATE_LEASE_FILE={self.home}/lease", PROGRAM, "hold")
-
-    def hold(self, epoch: int, seconds: float = 3600) -> Popen[str]:
-        """A lease that ends before a slow machine has used it is tried again, and longer."""
-        for attempt in range(1, 6):
-            self.watchdog = self.try_hold(epoch, attempt * seconds)
-            if "writable" in self.watchdog.stdout.readline():
-                return self.watchdog
-            print(self.watchdog.stderr.read())
-            time.sleep(1)
-        raise AssertionError(f"{self.name} did not become writable")
-
-    def refuses_lease(self, epoch: int) -> bool:
-        watchdog = self.try_hold(epoch, 3600)
-        return not watchdog.stdout.readline() and "refuses the lease" in watchdog.stderr.read()
-
-    def is_read_only(self) -> bool:
-        return self.do("admin", "SHOW transaction_read_only" if IS_POSTGRESQL else "SELECT @@read_only") in ("on", "1")
-
-    def begin(self, sql: str) -> Popen[str]:
-        """A session that has run this, and stays open."""
-        session = self.spawn("app")
-        print(f"{sql}; SELECT 1;", file=session.stdin, flush=True)
-        assert session.stdout.readline() == "1\n", session.stderr.read()
-        return session
-
-    def insist(self) -> Popen[str]:
-        """A client that asks for a writable transaction. Returns when that has failed, or its commit waits."""
-        client = self.spawn("app", f"START TRANSACTION READ WRITE; {insert()}; COMMIT")
-        waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-        until("the commit fails or waits", lambda: client.poll() is not None or (IS_POSTGRESQL and self.do("admin", waiting)))
-        return client
-
-    def acknowledges_nothing(self) -> bool:
-        client = self.insist()
-        self.do("beside", PROGRAM, "release")
-        return client.wait(PATIENCE) != 0
-
-    def numbers(self) -> set[str]:
-        return set(self.do("admin", "SELECT number FROM numbers").split())
-
-
-def call(action: str, old: Server, new: Server, epoch: int, *variables: str, old_address: str = "") -> dict[str, Any]:
-    environment = [f"QUORATE_CALL={'check' if action == 'lag' else 'run'}", f"QUORATE_EPOCH={epoch}"]
-    environment += [f"QUORATE_FROM={old.name}", f"QUORATE_TO={new.name}", *variables]
-    servers = [f"{old.name}={old_address or old.address}", f"{new.name}={new.address}"]
-    done = new.attempt("beside", "env", *environment, PROGRAM, action, *servers)
-    print(action, epoch, done.returncode, done.stdout.strip(), done.stderr, flush=True)
-    return {"exit": done.returncode, **json.loads(done.stdout)}
-
-
-def run(action: str, old: Server, new: Server, epoch: int) -> None:
-    until(f"{action} is done", lambda: call(action, old, new, epoch)["exit"] == 0)
-
-
-def fails(answer: dict[str, Any], words: str) -> bool:
-    return answer["exit"] == 1 and words in answer["detail"]
-
-
-def await_no_lag(primary: Server, replica: Server) -> None:
-    until("there is no lag", lambda: call("lag", primary, replica, 1).get("lag_ms") == 0)
+from harness import IS_POSTGRESQL, PATIENCE, PROGRAM, Server, await_no_lag, call, fails, insert, play, run, until
 
 
 def servers_start_read_only(west: Server, east: Server) -> None:
@@ -311,22 +176,14 @@ def a_primary_that_was_never_fenced_rejoins(west: Server, east: Server) -> None:
     assert east.refuses_lease(5)
 
 
-# A case that hangs ends like one that is interrupted: with its place, and without leaving servers behind.
-signal.signal(signal.SIGALRM, signal.default_int_handler)
-
-with CLEANUP:
-    pair = Server("west", sys.argv[2]), Server("east", sys.argv[3])
-    for case in (
-        servers_start_read_only,
-        writes_end_without_the_watchdog,
-        checks_change_nothing_and_find_mistakes,
-        a_replica_that_is_behind_is_waited_for,
-        a_replica_that_is_cut_off_is_unknown,
-        no_session_gets_past_the_fence,
-        an_abort_lifts_the_fence,
-        steps_and_whole_switches_can_be_repeated,
-        a_primary_that_was_never_fenced_rejoins,
-    ):
-        print(f"=== {case.__name__}", flush=True)
-        signal.alarm(4 * PATIENCE)
-        case(*pair)
+play(
+    servers_start_read_only,
+    writes_end_without_the_watchdog,
+    checks_change_nothing_and_find_mistakes,
+    a_replica_that_is_behind_is_waited_for,
+    a_replica_that_is_cut_off_is_unknown,
+    no_session_gets_past_the_fence,
+    an_abort_lifts_the_fence,
+    steps_and_whole_switches_can_be_repeated,
+    a_primary_that_was_never_fenced_rejoins,
+)

@@ -1,21 +1,22 @@
-//! The programs of `deploy/actions` without nodes. `programs.py` has the cases.
+//! The programs of `deploy/actions` without nodes. The Python scripts beside this file have the cases.
 
 use std::process::Command;
 
 use crate::common::databases::Kind;
 use crate::common::dns_server::free_port;
 
-fn run_cases(kind: Kind) {
+fn run_cases(script: &str, kind: Kind, fence: &str) {
     if !kind.is_installed() {
         return;
     }
     let output = Command::new("/usr/bin/python3")
-        .arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/databases/programs.py"
+        .arg("-B")
+        .arg(format!(
+            "{}/tests/databases/{script}.py",
+            env!("CARGO_MANIFEST_DIR")
         ))
-        .arg(kind.name())
-        .args([free_port().to_string(), free_port().to_string()])
+        .args([kind.name(), fence])
+        .args([(); 3].map(|()| free_port().to_string()))
         .output()
         .unwrap();
     println!("{}", String::from_utf8_lossy(&output.stdout));
@@ -29,10 +30,10 @@ fn run_cases(kind: Kind) {
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn postgresql_refuses_what_is_late_or_has_no_lease() {
-    run_cases(Kind::PostgreSql);
+    run_cases("programs", Kind::PostgreSql, "commit");
 }
 
 #[test]
 fn mariadb_refuses_what_is_late_or_has_no_lease() {
-    run_cases(Kind::MariaDb);
+    run_cases("programs", Kind::MariaDb, "commit");
 }

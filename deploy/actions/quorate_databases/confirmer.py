@@ -39,7 +39,6 @@ class Confirmer:
         self._send(b"", struct.pack("!I", PROTOCOL_VERSION) + parameters.encode())
         if any(self._await(b"R")):
             raise Failed(f"the server asks for a password. Add `local replication {user} peer` to pg_hba.conf")
-        self.server_process = int.from_bytes(self._await(b"K")[:4], "big")
         self._await(b"Z")
         self._send(b"Q", f"START_REPLICATION PHYSICAL {start}\0".encode())
         self._await(b"W")

@@ -28,5 +28,9 @@ class Mark(NamedTuple):
         if wanted < self:
             raise Failed(f"{server} refuses epoch {wanted.epoch}: it is already at {self}")
 
+    def admit_lease(self, epoch: int) -> None:
+        if self.stage != Stage.WRITER or epoch < self.epoch:
+            raise Failed(f"the server refuses the lease of epoch {epoch}: it is at {self}")
+
     def __str__(self) -> str:
         return f"epoch {self.epoch} ({self.stage.name.lower()})"

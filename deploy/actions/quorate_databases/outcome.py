@@ -19,7 +19,15 @@ class NotYet(Exception):
 
 
 class Unreachable(Failed):
-    """The server refused the connection."""
+    """There is no connection to the server."""
+
+
+class Down(Unreachable):
+    """Nothing answers at the address, or the server is starting or stopping."""
+
+
+class Denied(Unreachable):
+    """The server does not admit this account."""
 
 
 class Silent(NotYet):

@@ -1,168 +1,215 @@
-"""A PostgreSQL server, as the steps see it."""
+"""A PostgreSQL server, as the steps and the agent change it."""
 
-import glob
-import math
+import json
 import os
-import re
-import time
-from contextlib import closing
+from collections.abc import Iterator
 
+from . import postgresql_client, postgresql_review
+from . import postgresql_sql as sql
+from . import postgresql_writers as writers
 from .call import Address
-from .database import Database, Position
+from .database import Database, Detail, Fence, State
 from .epochs import Mark, Stage
-from .outcome import Failed, NotYet
-from .session import Session, wait_until
-
-LOCK = int.from_bytes(b"quorate", "big")
-LOCAL_TIMEOUT = 30
-# The idle timeout takes the lock from a program that hangs.
-SESSION_OPTIONS = (
-    "-c idle_session_timeout=20s -c statement_timeout=0 -c search_path=pg_catalog "
-    "-c client_min_messages=error -c log_min_error_statement=fatal"
+from .findings import Finding, Weight
+from .outcome import Failed
+from .postgresql_state import (
+    BEFORE_STOP,
+    DEFAULT_PORT,
+    FENCE_FACTS,
+    IS_UNSTOPPED_CLIENT,
+    READ_ONLY,
+    REPLICATION_FACTS,
+    STANDBY_NAMES,
+    STOP_SETTINGS,
+    PostgreSQLState,
+    altered,
+    has_commit_fence_mark,
+    setting,
+    standby_name,
 )
+from .session import NOT_YET, Session
 
-
-def standby_name(mark: Mark) -> str:
-    """The mark is kept as the name of the synchronous standby, so one change stores the epoch and shuts out older watchdogs."""
-    return f"quorate_{mark.epoch}_{mark.stage.name.lower()}"
-
-
-def remote_client() -> str:
-    """Debian's `psql` is a Perl script that looks for local servers first, which a gate would pay for every few seconds."""
-    found = (os.path.realpath(f"{directory}/psql") for directory in os.get_exec_path())
-    if next(filter(os.path.exists, found), "").endswith("/pg_wrapper"):
-        return max(glob.glob("/usr/lib/postgresql/[1-9][0-9]/bin/psql"), default="psql")
-    return "psql"
+# Under the commit fence, the read-only default reaches idle sessions, but not transactions that have begun.
+IS_IN_TRANSACTION = f"{writers.IS_CLIENT} AND state <> 'idle'"
+END_CONFIRMER = "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name ~ '^quorate_[0-9]+_writer$'"
+IS_READ_ONLY = f"current_setting('{READ_ONLY}')::bool"
+PROMOTION_POLL_INTERVAL = 0.01
 
 
 class PostgreSQL(Database):
-    default_port = 5432
+    default_port = DEFAULT_PORT
+    down_errors = (
+        "^(?!.*(too many|slots are reserved)).*(Connection refused|Connection reset|timed out|timeout expired|No route to host"
+        "|the database system is|closed the connection|has been closed|EOF detected|terminating connection|conflict with recovery)"
+    )
+    denied_errors = "authentication failed|no password|pg_hba.conf|does not exist|permission denied|not permitted|certificate|support SSL"
 
     def __init__(self, name: str, address: Address | None, deadline: float) -> None:
-        command = [remote_client() if address else "psql"]
-        command += ["--no-psqlrc", "--no-password", "--quiet", "--no-align", "--field-separator=\t"]
-        command += ["--pset=footer=off", "--set=ON_ERROR_STOP=1", "--set=VERBOSITY=terse"]
-        # An advisory lock belongs to one database, so all must use the same.
-        command += ["--dbname=postgres"]
-        environment = {**os.environ, "PGAPPNAME": "quorate", "PGOPTIONS": SESSION_OPTIONS}
-        if address:
-            command += [f"--host={address.host}", f"--port={address.port}"]
-            environment.setdefault("PGUSER", "quorate")
-        Session.__init__(self, name, command, deadline, environment)
+        Session.__init__(self, name, postgresql_client.connect(address), deadline)
 
     def holds(self, condition: str) -> bool:
         return self.value(f"SELECT {condition}") == "t"
 
-    def check_setup(self) -> None:
-        if not self.holds("current_setting('is_superuser')::bool"):
-            raise Failed(f"{self.name}: the role of the action must be a superuser")
-        self.writable_file()
-        if self.holds("""current_setting('synchronous_commit') IN ('off', 'local') OR EXISTS (
-                SELECT FROM pg_db_role_setting, unnest(setconfig) AS setting
-                WHERE setting ~* '^synchronous_commit=(off|local|false|no|0)$')"""):
-            raise Failed(f"{self.name}: synchronous_commit is off or local for the server, a database or a role. Set it to on")
-
-    def writable_file(self) -> str:
-        """The file that the configuration includes after it has made the server read-only."""
-        path = self.value(r"""
-            SELECT path FROM pg_file_settings,
-                substring(pg_read_file(sourcefile) FROM '(?n)^include_if_exists[ =]+''(/.*quorate.*\.conf)''') AS path
-            WHERE name = 'default_transaction_read_only' AND setting = 'on' AND path IS NOT NULL""")
-        if not path:
-            raise Failed(
-                f"{self.name} does not start read-only, or includes no file like /…/quorate….conf. "
-                "Add Quorate's postgresql.conf to its configuration"
-            )
-        return path
-
-    def lock(self) -> None:
-        self.run(f"SELECT pg_advisory_lock({LOCK})")
-
-    def mark(self) -> Mark:
-        # From the files, because a reload reaches this session only after a while.
-        name = self.value("SELECT setting FROM pg_file_settings WHERE name = 'synchronous_standby_names' ORDER BY seqno DESC")
-        found = re.fullmatch(r"quorate_([0-9]+)_(fenced|promoting|writer)", name)
-        if not found:
-            raise Failed(f"{self.name}: synchronous_standby_names is '{name}', not that of Quorate's postgresql.conf")
-        return Mark.parse(found[1], found[2])
-
-    def set_mark(self, mark: Mark) -> None:
-        # A node cannot remove the watchdog's file, but ALTER SYSTEM overrides it.
-        read_only = "on" if mark.stage == Stage.FENCED else "DEFAULT"
-        self.run(f"""
-            ALTER SYSTEM SET synchronous_standby_names = '{standby_name(mark)}';
-            ALTER SYSTEM SET default_transaction_read_only = {read_only}""")
-        self.reload("synchronous_standby_names", standby_name(mark))
-
-    def reload(self, setting: str, expected: str) -> None:
-        self.run("SELECT pg_reload_conf()")
-        if not wait_until(lambda: self.value(f"SHOW {setting}") == expected, self.deadline):
-            raise Failed(f"{self.name}: {setting} did not become {expected}. Look for errors in pg_file_settings")
-
     def is_replica(self) -> bool:
         return self.holds("pg_is_in_recovery()")
 
-    def source(self) -> Address | None:
-        pairs = re.findall(r"(\w+)\s*=\s*('(?:\\.|[^'\\])*'|\S*)", self.value("SHOW primary_conninfo"))
-        settings = {key: value.strip("'") for key, value in pairs}
-        host = settings.get("host") or settings.get("hostaddr")
-        port = settings.get("port") or str(self.default_port)
-        return Address(host, int(port)) if host and port.isdecimal() else None
+    def ask_state(self, detail: Detail, lock: bool = False) -> None:
+        batch = []
+        if detail != Detail.REPLICATION:
+            batch.append(sql.require("current_setting('is_superuser')::bool", "the role of the action must be a superuser"))
+        if lock:
+            batch.append(f"""DO $$ BEGIN
+                SET LOCAL lock_timeout = '{self.patience():.3f}s'; PERFORM pg_advisory_lock({sql.LOCK});
+                EXCEPTION WHEN lock_not_available THEN RAISE '{NOT_YET}another step holds the lock'; END $$""")
+        # The position is read last, so that it includes all writes of what had stopped by then.
+        queries = reversed([REPLICATION_FACTS, FENCE_FACTS, postgresql_review.SURVEY_FACTS][: detail.value])
+        self.send(*batch, *(f"SELECT to_jsonb(answer) AS facts FROM ({query}) AS answer" for query in queries))
 
-    def position(self) -> Position:
-        # The control file learns of a new timeline only at the next checkpoint. The name of the WAL file begins with it.
-        row = self.rows("""
-            SELECT system_identifier, lsn, pg_walfile_name(lsn) AS file, extract(epoch FROM clock_timestamp()) AS time
-            FROM pg_control_system(), pg_current_wal_flush_lsn() AS lsn""")[0]
-        timeline = int(row["file"][:8], 16)
-        return Position(f"{row['system_identifier']}/{timeline}", row["lsn"], float(row["time"]))
+    def await_state(self) -> State:
+        parts = [json.loads(row["facts"]) for rows in self.receive() for row in rows]
+        return PostgreSQLState(self.name, {key: value for part in parts for key, value in part.items()})
 
-    def follows(self, position: Position) -> bool:
-        # An old primary that was not rewound can be further on in its own timeline, and connects again and again.
-        return position.origin == self.value("""
-            SELECT system_identifier || '/' || received_tli FROM pg_control_system(), pg_stat_wal_receiver
-            WHERE status = 'streaming'""")
+    def unlock(self) -> None:
+        self.run("SELECT pg_advisory_unlock_all()")
 
-    def has_followed(self, position: Position) -> bool:
-        return position.origin == self.value("""
-            SELECT system_identifier || '/' || min_recovery_end_timeline FROM pg_control_system(), pg_control_recovery()""")
+    def set_mark(self, state: State, mark: Mark) -> None:
+        self.batch(*marking(state, mark), *sql.reload(self.patience()))
 
-    def has(self, position: Position) -> bool:
-        # After a restart, the first stays at the beginning of a WAL file until the primary writes something new.
-        return self.holds(f"greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) >= '{position.offset}'")
+    def stop_writes(self, state: State, mark: Mark | None = None) -> None:
+        # The stop needs the setting in which the commit fence has left its mark, and moving a mark needs the lock.
+        if not mark and state.fence() == Fence.PORT and has_commit_fence_mark(state):
+            state = self.state(lock=True)
+            self.stop_writes(state, state.mark())
+            self.unlock()
+            return
 
-    def lag_ms(self, position: Position) -> int | None:
-        # Both times are from the primary's clock.
-        last_commit = self.value("SELECT extract(epoch FROM pg_last_xact_replay_timestamp())")
-        return max(0, math.ceil(1000 * (position.time - float(last_commit)))) if last_commit else None
-
-    def has_taken_over(self, position: Position) -> bool:
-        system, timeline = self.position().origin.split("/")
-        other_system, other_timeline = position.origin.split("/")
-        return system == other_system and int(timeline) > int(other_timeline)
-
-    def fence(self) -> None:
-        self.stop_writes()
+        # The mark comes first, so that the watchdog cannot undo the rest.
+        batch = marking(state, mark) if mark else []
+        if state.fence() == Fence.PORT:
+            batch += self._shutting_out(state, mark or state.mark())
+            clients = IS_UNSTOPPED_CLIENT
+        else:
+            batch += [END_CONFIRMER, *sql.reload(self.patience(), IS_READ_ONLY)]
+            clients = IS_IN_TRANSACTION
+        # Clients end first, because they may hold locks on subscriptions.
+        batch += [self._ending(clients), *self._stopping_inner_writers()]
         # A commit of our own brings asynchronous commits to the disk, where the position counts them.
-        self.run("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'quorate', 'fence')")
+        self.batch(*batch, sql.local_transaction(writers.TEST_WRITE))
 
-    def stop_writes(self) -> None:
-        self.run("SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name ~ '^quorate_[0-9]+_writer$'")
-        self.reload("default_transaction_read_only", "on")
-        # The default reaches idle sessions, but not transactions that have begun.
-        ended = self.column("""
-            SELECT pid, pg_terminate_backend(pid) FROM pg_stat_activity
-            WHERE backend_type = 'client backend' AND state <> 'idle'
-                AND (application_name <> 'quorate' OR datname <> 'postgres')""")
-        are_gone = f"NOT EXISTS (SELECT FROM pg_stat_activity WHERE pid = ANY ('{{{','.join(ended)}}}'))"
-        if not wait_until(lambda: self.holds(are_gone), self.deadline):
-            raise NotYet(f"{self.name} still has open transactions")
+    def _shutting_out(self, state: State, mark: Mark) -> list[str]:
+        before = {name: value for name, value in altered(state).items() if name in STOP_SETTINGS}
+        batch = []
+        if has_commit_fence_mark(state):
+            batch += marking(state, mark)
+            before = {name: value for name, value in before.items() if name not in (STANDBY_NAMES, READ_ONLY)}
+        if BEFORE_STOP not in altered(state):
+            batch.append(sql.alter_system(BEFORE_STOP, json.dumps(before)))
 
-    def promote(self) -> None:
-        self.run("SELECT pg_promote(wait => false) WHERE pg_is_in_recovery()")
-        if not wait_until(lambda: not self.is_replica(), self.deadline):
-            raise NotYet(f"{self.name} is still replaying what it has received")
+        missing = {name: value for name, value in STOP_SETTINGS.items() if altered(state).get(name, "").strip('"') != value}
+        if not missing and setting(state, STANDBY_NAMES) == STOP_SETTINGS[STANDBY_NAMES]:
+            return batch
+        batch += [sql.alter_system(name, value) for name, value in missing.items()]
+        return batch + sql.reload(self.patience(), f"current_setting('{STANDBY_NAMES}') = '{STOP_SETTINGS[STANDBY_NAMES]}'")
+
+    def _stopping_inner_writers(self) -> list[str]:
+        return [sql.local_transaction(writers.STOP_SUBSCRIPTIONS), self._ending(writers.IS_INNER_WRITER)]
+
+    def _ending(self, condition: str) -> str:
+        return f"DO $$ {writers.end_processes(condition, self.patience())} $$"
+
+    def allow_writes(self, state: State) -> None:
+        self.batch(sql.local_transaction(writers.RESUME_SUBSCRIPTIONS), *self._letting_in(state))
+
+    def settle_replica(self, state: State) -> None:
+        self.batch(*self._letting_in(state))
+
+    def _letting_in(self, state: State) -> list[str]:
+        now = altered(state)
+        batch = []
+        if has_commit_fence_mark(state):
+            batch += [*marking(state, state.mark()), sql.alter_system(READ_ONLY, None), sql.alter_system(STANDBY_NAMES, None)]
+        if BEFORE_STOP in now:
+            before = json.loads(now[BEFORE_STOP])
+            # What a person has changed meanwhile stays.
+            ours = [name for name, value in STOP_SETTINGS.items() if now.get(name, "").strip('"') == value]
+            batch += [sql.alter_system(name, before.get(name)) for name in reversed(ours)]
+        # The note goes last, so that an agent that is killed halfway leaves the rest to the next one.
+        return [*batch, *sql.reload(self.patience()), sql.alter_system(BEFORE_STOP, None)]
+
+    def hand_over(self, old: Database, fenced: State) -> None:
+        """The WAL carries everything, also which subscriptions were stopped and how far they had come."""
+
+    def promote(self, state: State, epoch: int) -> None:
+        promoting = Mark(epoch, Stage.PROMOTING)
+        batch = marking(state, promoting)
+        if state.fence() == Fence.COMMIT:
+            batch += [*sql.reload(self.patience()), *self._promoting(), sql.local_transaction(writers.RESUME_SUBSCRIPTIONS)]
+        elif state.is_replica():
+            # A reader's session would outlive the promotion, and could then write.
+            batch += [*self._shutting_out(state, promoting), self._ending(IS_UNSTOPPED_CLIENT)]
+            batch += [*self._promoting(), *self._stopping_inner_writers()]
+        self.batch(*batch, *marking(state, Mark(epoch, Stage.WRITER)), *sql.reload(self.patience()))
+
+    def _promoting(self) -> list[str]:
+        # pg_promote's own wait looks only ten times a second. One long statement could hold up the replay with its snapshot.
+        polls = (round(seconds / PROMOTION_POLL_INTERVAL) for seconds in sql.waits(self.patience(), first=0.5))
+        poll = f"EXIT WHEN NOT pg_is_in_recovery(); PERFORM pg_sleep({PROMOTION_POLL_INTERVAL});"
+        return [
+            "SELECT pg_promote(wait => false) WHERE pg_is_in_recovery()",
+            *(f"DO $$ BEGIN FOR poll IN 1..{count} LOOP {poll} END LOOP; END $$" for count in polls),
+            sql.require("NOT pg_is_in_recovery()", f"{NOT_YET}it is still replaying what it has received"),
+        ]
+
+    def test_commit(self, state: State) -> None:
+        if state.is_read_only():
+            raise Failed(f"{self.name} is read-only: {READ_ONLY} is on")
+        if state.facts["are_databases_closed"]:
+            raise Failed(f"each database of {self.name} is read-only or admits nobody")
+        reserved = sum(int(setting(state, name) or 0) for name in ("superuser_reserved_connections", "reserved_connections"))
+        if state.facts["connections"] + reserved >= int(setting(state, "max_connections")):
+            raise Failed(f"{self.name} has no connection free. See max_connections")
+        if postgresql_review.lacks_synchronous_replicas(state):
+            raise Failed(f"commits wait for a synchronous replica: {STANDBY_NAMES} is '{setting(state, STANDBY_NAMES)}'")
+        # A commit that waits outlives its client. More of them would use up the connections.
+        if state.facts["waiting_tests"]:
+            raise Failed("an earlier test commit still waits for the disk or a synchronous replica")
+        self.run(f"DO $$ BEGIN {writers.TEST_WRITE} END $$")
+
+    def can_flush(self, patience: float) -> bool:
+        is_stuck = f"""EXISTS (SELECT FROM pg_stat_activity WHERE {writers.IS_TEST_WRITE}
+            AND wait_event LIKE 'WAL%' AND query_start < now() - interval '{patience:.3f} s')"""
+        # A missing synchronous replica is no dead database. The COMMIT is named so that a later probe knows it.
+        write = f"""BEGIN; SET LOCAL synchronous_commit = local; DO $$ BEGIN
+            IF NOT current_setting('transaction_read_only')::bool AND NOT {is_stuck} THEN {writers.TEST_WRITE} END IF; END $$;
+            COMMIT /* AS quorate_test */"""
+        return self.batch(f"SELECT {is_stuck} AS is_stuck", write)[0][0]["is_stuck"] == "f"
+
+    def unfence(self, state: State) -> None:
+        if state.facts["writable_file"]:
+            batch = [sql.alter_system(STANDBY_NAMES, ""), sql.alter_system(READ_ONLY, "off")]
+            self.batch(sql.local_transaction(writers.RESUME_SUBSCRIPTIONS), *batch, *sql.reload(self.patience()))
+            return
+        # A person who leaves Quorate may have removed its file already.
+        state.facts["fence"] = "port"
+        self.allow_writes(state)
+        self.set_mark(state, Mark(state.mark().epoch, Stage.WRITER))
+
+    def review_replica(self, state: State, primary: State | None) -> Iterator[Finding]:
+        return postgresql_review.review_replica(state, primary)
+
+    def review_promotion(self, survey: State, primary: State | None) -> Iterator[Finding]:
+        yield from postgresql_review.review_promotion(survey, primary)
+        directory = os.path.dirname(survey.facts["writable_file"] or "")
+        if directory and not self.holds(f"(pg_stat_file({sql.literal(directory)}, true)).isdir"):
+            yield Finding(Weight.UNFIT, f"{self.name} lacks the directory {directory}, in which `hold` makes its file")
+
+    def review_fence(self, survey: State) -> Iterator[Finding]:
+        return postgresql_review.review_fence(survey)
 
 
-def local_server() -> "closing[PostgreSQL]":
-    return closing(PostgreSQL("the server", None, time.monotonic() + LOCAL_TIMEOUT))
+def marking(state: State, mark: Mark) -> list[str]:
+    if state.fence() == Fence.PORT:
+        return [sql.alter_system("quorate.mark", standby_name(mark))]
+    # A node cannot remove the watchdog's file, but ALTER SYSTEM overrides it.
+    read_only = "on" if mark.stage == Stage.FENCED else None
+    return [sql.alter_system(STANDBY_NAMES, standby_name(mark)), sql.alter_system(READ_ONLY, read_only)]

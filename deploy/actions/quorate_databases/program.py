@@ -6,11 +6,12 @@ import sys
 from collections.abc import Callable
 
 from . import steps
+from .alive import alive
 from .call import Call
 from .database import Database
-from .outcome import Done, Failed, NotYet, Silent, Unreachable
+from .outcome import Done, Down, Failed, NotYet, Silent, Unreachable
 
-ACTIONS = {"lag": steps.lag, "fence": steps.fence, "catch-up": steps.catch_up, "promote": steps.promote}
+ACTIONS = {"lag": steps.lag, "fence": steps.fence, "catch-up": steps.catch_up, "promote": steps.promote, "alive": alive}
 FAILED = 1
 WRONG_USAGE = 2
 
@@ -22,7 +23,10 @@ def main(usage: str, kind: type[Database], local_command: Callable[[list[str]], 
         print(usage, end="")
         return os.EX_OK
     if arguments and arguments[0] in ACTIONS:
-        return answer_node(kind, arguments[0], arguments[1:])
+        code = answer_node(kind, arguments[0], arguments[1:])
+        # A thread may still be connecting. An orderly exit would unload the TLS library under it.
+        sys.stdout.flush()
+        os._exit(code)
 
     try:
         done = local_command(arguments)
@@ -32,7 +36,8 @@ def main(usage: str, kind: type[Database], local_command: Callable[[list[str]], 
     if done is None:
         print(usage, end="", file=sys.stderr)
         return WRONG_USAGE
-    print(done.detail)
+    if done.detail:
+        print(done.detail)
     return os.EX_OK
 
 
@@ -41,7 +46,9 @@ def answer_node(kind: type[Database], action: str, servers: list[str]) -> int:
         done = perform(kind, action, Call.from_environment(servers, kind.default_port))
     except (Failed, NotYet) as error:
         print(json.dumps({"detail": str(error)}))
-        return os.EX_TEMPFAIL if isinstance(error, NotYet) else FAILED
+        # A mistake in the arguments of `alive` must not look like a dead database.
+        is_unknown = not isinstance(error, Down) if action == "alive" else isinstance(error, NotYet)
+        return os.EX_TEMPFAIL if is_unknown else FAILED
     print(json.dumps({key: value for key, value in done._asdict().items() if value is not None}))
     return os.EX_OK
 
@@ -50,7 +57,7 @@ def perform(kind: type[Database], action: str, call: Call) -> Done:
     try:
         return ACTIONS[action](kind, call)
     except (Unreachable, Silent) as error:
-        if call.is_check:
+        if call.is_check or action == "alive":
             raise
         # A server may be restarting. Only an outage cannot wait for that, and it still needs the promotion.
         if call.is_planned or action == "promote":

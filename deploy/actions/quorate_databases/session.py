@@ -1,61 +1,61 @@
-"""One connection to a server, through its command-line client."""
+"""One connection to a server."""
 
-import contextlib
-import os
-import select
-import subprocess
+import re
 import time
 from collections.abc import Callable
 
-from .outcome import Failed, Silent, Unreachable
+from .client import Client, ClientError, Row
+from .outcome import Denied, Down, Failed, NotYet, Silent, Unreachable
 
-END_OF_ANSWER = "quorate_end_of_answer"
-GOODBYE_TIMEOUT = 0.1
 FIRST_PAUSE = 0.01
 LONGEST_PAUSE = 0.2
+LOCAL_TIMEOUT = 30
+# A statement of ours begins an error with this if a later attempt may succeed.
+NOT_YET = "not yet: "
 
 
 class Session:
-    """The client must print a line of column names before the rows, separate with tabs, and end at the first error.
+    # Patterns for the errors that mean `Down` and `Denied`.
+    down_errors: str
+    denied_errors: str
 
-    It never reconnects, so a statement that runs still has the locks that the session took before.
-    """
-
-    def __init__(self, name: str, command: list[str], deadline: float, environment: dict[str, str]) -> None:
+    def __init__(self, name: str, client: Client, deadline: float) -> None:
         self.name = name
         self.deadline = deadline
-        self._is_connected = False
-        try:
-            self._client = subprocess.Popen(
-                command, env=environment, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-            )
-        except OSError as error:
-            raise Failed(f"{command[0]} cannot be started: {error.strerror}. Install the database's client") from error
+        self._client = client
 
     def close(self) -> None:
-        with self._client:
-            # A server logs a warning for each client that leaves without a word.
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._client.communicate(timeout=GOODBYE_TIMEOUT)
-            self._client.kill()
+        self._client.close()
 
     def await_connection(self) -> None:
-        if not self._is_connected:
-            self._exchange("")
-            self._is_connected = True
+        if not self._client.has_connected:
+            self.batch()
 
     def answers(self) -> bool:
         try:
-            self._exchange("")
-        except (Failed, Silent):
+            self.run("SELECT 1")
+        except (Failed, NotYet):
             return False
         return True
 
-    def rows(self, sql: str) -> list[dict[str, str]]:
-        """Runs statements, of which at most one returns rows."""
-        self.await_connection()
-        lines = [line.split("\t") for line in self._exchange(f"{sql};\n").split("\n")[:-1]]
-        return [dict(zip(lines[0], line)) for line in lines[1:]]
+    def send(self, *batch: str) -> None:
+        """Begins one round trip. Each item has statements, of which at most one returns rows."""
+        self._client.send(list(batch))
+
+    def receive(self) -> list[list[Row]]:
+        try:
+            return self._client.receive(self.deadline)
+        except TimeoutError:
+            raise Silent(f"{self.name} did not answer in time") from None
+        except ClientError as error:
+            raise self._failure(" ".join(str(error).split())) from None
+
+    def batch(self, *batch: str) -> list[list[Row]]:
+        self.send(*batch)
+        return self.receive()
+
+    def rows(self, sql: str) -> list[Row]:
+        return self.batch(sql)[0]
 
     def run(self, sql: str) -> None:
         self.rows(sql)
@@ -67,31 +67,20 @@ class Session:
         """Empty if there is no row."""
         return next(iter(self.column(sql)), "")
 
-    def _exchange(self, statements: str) -> str:
-        assert self._client.stdin and self._client.stdout
-        # A client that has ended says why below.
-        with contextlib.suppress(BrokenPipeError):
-            self._client.stdin.write(f"{statements}SELECT 1 AS {END_OF_ANSWER};\n".encode())
+    def patience(self) -> float:
+        """The seconds for which a statement may wait in the server, and still say in time what it has waited for."""
+        return max(0.01, 0.8 * (self.deadline - time.monotonic()))
 
-        end = f"{END_OF_ANSWER}\n1\n".encode()
-        answer = b""
-        while not answer.endswith(end):
-            ready, _, _ = select.select([self._client.stdout], [], [], max(0, self.deadline - time.monotonic()))
-            if not ready:
-                raise Silent(f"{self.name} did not answer in time")
-            more = os.read(self._client.stdout.fileno(), 65536)
-            if not more:
-                raise self._failure()
-            answer += more
-        return answer.removesuffix(end).decode(errors="replace")
-
-    def _failure(self) -> Failed:
-        assert self._client.stderr
-        said = self._client.stderr.read().decode(errors="replace")
-        # MariaDB's client first repeats the statement between two rules, and a statement may hold a password.
-        reason = " ".join(said.rpartition("--------------\n")[2].split())
-        kind = Failed if self._is_connected else Unreachable
-        return kind(f"{self.name}: {reason}")
+    def _failure(self, reason: str) -> Failed | NotYet:
+        if NOT_YET in reason:
+            return NotYet(f"{self.name}: {reason.partition(NOT_YET)[2]}")
+        message = f"{self.name}: {reason}"
+        # A name with several addresses has an error for each. One denial shows that the server lives.
+        if not self._client.has_connected and re.search(self.denied_errors, reason):
+            return Denied(message)
+        if re.search(self.down_errors, reason):
+            return Down(message)
+        return Failed(message) if self._client.has_connected else Unreachable(message)
 
 
 def wait_until(condition: Callable[[], bool], deadline: float) -> bool:

@@ -1,15 +1,19 @@
 #!/bin/bash
 # One MariaDB server of a test:   mariadb.sh DIRECTORY HOST:PORT VERB [ARGUMENT…]
+#
+# It has the port fence if DIRECTORY has a file `port-fence`. A file `settings.cnf` there adds to its configuration.
 set -euo pipefail
 home=$1 address=$2 verb=$3
 shift 3
 actions=${0%/*}/../../../deploy/actions
+fence=
+[[ ! -e $home/port-fence ]] || fence=-port-fence
 export PATH=$PATH:/usr/sbin MARIADB_DEFAULTS_FILE=$home/my.cnf MYSQL_PWD=secret-of-a-test
 client=(mariadb "--defaults-file=$home/my.cnf" --batch --unbuffered --skip-column-names --skip-reconnect --database=app)
 
 case $verb in
     create)
-        cat "$actions/mariadb.cnf" - > "$home/my.cnf" <<END
+        cat "$actions/mariadb$fence.cnf" - > "$home/my.cnf" <<END
 user = $(id --user --name)
 datadir = $home/data
 tmpdir = $home
@@ -24,7 +28,9 @@ debug_no_sync
 init_file = $home/init.sql
 [client]
 socket = $home/socket
+!include $home/settings.cnf
 END
+        touch "$home/settings.cnf"
         : > "$home/init.sql"
         mariadb-install-db "--defaults-file=$home/my.cnf" --force --skip-test-db --skip-log-bin
         cat > "$home/init.sql" <<END
@@ -36,9 +42,9 @@ GRANT ALL ON *.* TO quorate IDENTIFIED BY '$MYSQL_PWD';
 END
         ;;
     # The server must run for these two.
-    set-up) exec "${client[@]}" --user=quorate < "$actions/mariadb.sql" ;;
+    set-up) exec "${client[@]}" --user=quorate < "$actions/mariadb$fence.sql" ;;
     rejoin) exec "$actions/mariadb" rejoin "$@" ;;
-    run) exec setpriv --pdeathsig KILL mariadbd "--defaults-file=$home/my.cnf" ;;
+    run) exec setpriv --pdeathsig KILL mariadbd "--defaults-file=$home/my.cnf" ${fence:+--read-only} "$@" ;;
     admin) exec "${client[@]}" --user=quorate ${1:+"--execute=$1"} ;;
     app) MYSQL_PWD=app exec "${client[@]}" --user=app ${1:+"--execute=$1"} ;;
     beside) TMPDIR=$home exec "$@" ;;

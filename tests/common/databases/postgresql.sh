@@ -1,9 +1,13 @@
 #!/bin/bash
 # One PostgreSQL server of a test:   postgresql.sh DIRECTORY HOST:PORT VERB [ARGUMENT…]
+#
+# It has the port fence if DIRECTORY has a file `port-fence`. A file `settings` there adds to its configuration.
 set -euo pipefail
 home=$1 address=$2 verb=$3
 shift 3
 actions=${0%/*}/../../../deploy/actions
+fence=
+[[ ! -e $home/port-fence ]] || fence=-port-fence
 versions=(/usr/lib/postgresql/*/bin)
 export PATH=${versions[-1]}:$PATH PGDATA=$home/data PGHOST=$home PGPORT=${address#*:} PGUSER=quorate PGPASSWORD=secret-of-a-test LC_ALL=C
 # The server refuses to run as root, and another user could not enter the test's directory.
@@ -11,7 +15,7 @@ unprivileged=(unshare --map-user=65534 --map-group=65534)
 client=(psql --no-psqlrc --quiet --no-align --tuples-only --set=ON_ERROR_STOP=1 --dbname=postgres)
 
 configure() {
-    sed "s#/run/postgresql#$home#" "$actions/postgresql.conf" - > "$PGDATA/postgresql.conf" <<END
+    sed "s#/run/postgresql#$home#" "$actions/postgresql$fence.conf" - > "$PGDATA/postgresql.conf" <<END
 listen_addresses = '${address%:*}'
 port = $PGPORT
 unix_socket_directories = '$home'
@@ -19,6 +23,7 @@ shared_buffers = 8MB
 dynamic_shared_memory_type = mmap
 fsync = off
 wal_retrieve_retry_interval = 500ms
+include_if_exists = '$home/settings'
 END
 }
 
@@ -35,7 +40,9 @@ END
     # The server must be stopped.
     rejoin)
         # A lease that lapses on a busy machine ends the sessions of all other names.
-        export PGAPPNAME=quorate
+        export PGAPPNAME=quorate PGOPTIONS=-clocal_preload_libraries=
+        # pg_rewind's own recovery from a crash would be shut out like any session.
+        [[ -z $fence || -e $PGDATA/standby.signal ]] || "${unprivileged[@]}" postgres --single -c local_preload_libraries= postgres < /dev/null
         psql "postgresql://$1/postgres" --command=CHECKPOINT
         "${unprivileged[@]}" pg_rewind --source-server="postgresql://$1/postgres" --target-pgdata="$PGDATA" --write-recovery-conf --no-sync
         ;;
@@ -43,7 +50,9 @@ END
         configure
         exec "${unprivileged[@]}" setpriv --pdeathsig QUIT postgres < /dev/null
         ;;
-    admin) exec "${client[@]}" ${1:+"--command=$1"} ;;
+    configure) configure ;;
+    # It also gets into a server whose writes the port fence has stopped.
+    admin) PGOPTIONS=-clocal_preload_libraries= exec "${client[@]}" ${1:+"--command=$1"} ;;
     app) exec "${client[@]}" --username=app ${1:+"--command=$1"} ;;
     beside) TMPDIR=$home exec "$@" ;;
     *) exit 2 ;;
