@@ -7,7 +7,24 @@ import socket
 import struct
 from subprocess import Popen
 
-from harness import CLEANUP, IS_POSTGRESQL, PATIENCE, PORTS, PROGRAM, Server, await_no_lag, call, check, fails, insert, play, run, start_pair, switch, until
+from harness import (
+    CLEANUP,
+    IS_POSTGRESQL,
+    PATIENCE,
+    PORTS,
+    PROGRAM,
+    Server,
+    await_no_lag,
+    call,
+    check,
+    fails,
+    insert,
+    play,
+    run,
+    start_pair,
+    switch,
+    until,
+)
 
 
 def insisting() -> str:

@@ -65,9 +65,12 @@ class Server:
         CLEANUP.callback(process.kill)
         return process
 
-    def start(self) -> None:
+    def launch(self) -> None:
         self.process = Popen([*self.script, "run"])
         CLEANUP.callback(self.crash)
+
+    def start(self) -> None:
+        self.launch()
         until(f"{self.name} answers", lambda: self.attempt("admin", "SELECT 1").returncode == 0)
 
     def crash(self) -> None:

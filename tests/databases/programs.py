@@ -5,7 +5,19 @@ import signal
 import time
 from contextlib import ExitStack
 
-from harness import IS_POSTGRESQL, PATIENCE, PROGRAM, Server, await_no_lag, call, fails, insert, play, run, until
+from harness import (
+    IS_POSTGRESQL,
+    PATIENCE,
+    PROGRAM,
+    Server,
+    await_no_lag,
+    call,
+    fails,
+    insert,
+    play,
+    run,
+    until,
+)
 
 
 def servers_start_read_only(west: Server, east: Server) -> None:

@@ -9,7 +9,17 @@ from .database import Database, Detail, Fence, State
 from .epochs import Mark, Stage
 from .findings import Finding, Weight
 from .mariadb_client import MariaDBClient
-from .mariadb_state import FENCE_FACTS, REPLICATION_FACTS, MariaDBState, is_on, names, replication, running_sources, setting, status
+from .mariadb_state import (
+    FENCE_FACTS,
+    REPLICATION_FACTS,
+    MariaDBState,
+    is_on,
+    names,
+    replication,
+    running_sources,
+    setting,
+    status,
+)
 from .outcome import Failed, NotYet
 from .session import NOT_YET, Session
 

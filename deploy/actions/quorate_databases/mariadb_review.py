@@ -4,7 +4,15 @@ from collections.abc import Iterator
 
 from .database import State
 from .findings import Finding, Weight, naming
-from .mariadb_state import SYSTEM_DATABASES, is_on, names, replication, running_sources, setting, status
+from .mariadb_state import (
+    SYSTEM_DATABASES,
+    is_on,
+    names,
+    replication,
+    running_sources,
+    setting,
+    status,
+)
 
 # MariaDB's default. After its timeout, a primary commits without the replica.
 BEARABLE_SEMI_SYNC_TIMEOUT_MS = 10_000

@@ -5,7 +5,12 @@ from .client import Row
 from .database import Fence, Position, State
 from .epochs import Mark
 from .findings import not_harmless
-from .mariadb_writers import EVENT_KEY, IS_OTHER_SESSION, IS_RUNNING_EVENT, IS_STOPPED_EVENT
+from .mariadb_writers import (
+    EVENT_KEY,
+    IS_OTHER_SESSION,
+    IS_RUNNING_EVENT,
+    IS_STOPPED_EVENT,
+)
 from .outcome import Failed, NotYet
 
 SETTINGS_THAT_MUST_BE_ON = ["log_bin", "log_slave_updates", "gtid_strict_mode", "sync_binlog", "innodb_flush_log_at_trx_commit"]

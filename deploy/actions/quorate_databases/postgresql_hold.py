@@ -11,7 +11,14 @@ from . import postgresql_sql as sql
 from . import postgresql_writers as writers
 from .confirmer import Confirmer
 from .database import Fence, State, connect_locally
-from .lease import Lease, boot_time, is_only_unrenewed, replace_file, report_commit, report_no_commit
+from .lease import (
+    Lease,
+    boot_time,
+    is_only_unrenewed,
+    replace_file,
+    report_commit,
+    report_no_commit,
+)
 from .outcome import Done, Failed, NotYet
 from .postgresql import IS_IN_TRANSACTION, IS_READ_ONLY, PostgreSQL
 from .postgresql_state import STANDBY_NAMES, setting

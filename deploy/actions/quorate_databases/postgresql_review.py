@@ -5,7 +5,16 @@ from collections.abc import Iterator
 
 from .database import Fence, State
 from .findings import Finding, Weight, naming, not_harmless
-from .postgresql_state import CAPACITIES, MARK, READ_ONLY, RECOVERY_TARGETS, STANDBY_NAMES, STOP_SETTINGS, setting, wal_bytes
+from .postgresql_state import (
+    CAPACITIES,
+    MARK,
+    READ_ONLY,
+    RECOVERY_TARGETS,
+    STANDBY_NAMES,
+    STOP_SETTINGS,
+    setting,
+    wal_bytes,
+)
 
 MEGABYTE = 1 << 20
 NOTABLE_BACKLOG = 64 * MEGABYTE
@@ -22,6 +31,9 @@ SURVEY_FACTS = rf"""
         ARRAY (SELECT name FROM pg_settings WHERE name IN ('{READ_ONLY}', '{STANDBY_NAMES}')
             AND source NOT IN ('default', 'configuration file')) AS pinned,
         (SELECT jsonb_object_agg(name, setting ORDER BY seqno) FROM pg_file_settings WHERE name LIKE 'max\_%') AS after_restart,
+        (SELECT array_to_string((string_to_array(pg_read_file(sourcefile), chr(10)))[sourceline:], chr(10)) !~ '(?n)^include_if_exists.*quorate'
+            FROM pg_file_settings WHERE name = '{READ_ONLY}' AND setting ~* '^(on|true|yes|1)$' AND sourcefile !~ 'auto.conf$'
+            ORDER BY seqno DESC LIMIT 1) AS overrides_writable_file,
         (SELECT count(*) FROM pg_stat_replication WHERE application_name !~ '^quorate_') AS senders,
         EXISTS (SELECT FROM pg_hba_file_rules WHERE type = 'local' AND 'replication' = ANY (database)
             AND auth_method IN ('peer', 'trust')) AS admits_confirmer"""
@@ -69,6 +81,8 @@ def review_promotion(survey: State, primary: State | None) -> Iterator[Finding]:
         if setting(survey, READ_ONLY) == "on" and not survey.needs_opening():
             yield Finding(Weight.UNFIT, f"{name} would stay read-only. Remove {READ_ONLY}")
     else:
+        if survey.facts["overrides_writable_file"]:
+            yield Finding(Weight.UNFIT, f"{name} would stay read-only. Remove the {READ_ONLY} that follows Quorate's postgresql.conf")
         if survey.facts["senders"] >= int(setting(survey, "max_wal_senders")):
             yield Finding(Weight.UNFIT, f"{name} has no WAL sender left for `hold`. Raise max_wal_senders")
         if not survey.facts["admits_confirmer"]:

@@ -8,7 +8,13 @@ from .database import Fence, Position, State
 from .epochs import Mark, Stage
 from .findings import not_harmless
 from .outcome import Failed
-from .postgresql_writers import IS_CLIENT, IS_INNER_WRITER, IS_TEST_WRITE, STOPPED_SUBSCRIPTIONS, UNKNOWN_WORKERS
+from .postgresql_writers import (
+    IS_CLIENT,
+    IS_INNER_WRITER,
+    IS_TEST_WRITE,
+    STOPPED_SUBSCRIPTIONS,
+    UNKNOWN_WORKERS,
+)
 
 DEFAULT_PORT = 5432
 MARK = re.compile(r"quorate_([0-9]+)_(fenced|promoting|writer)")
