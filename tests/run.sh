@@ -187,6 +187,7 @@ test_needs=(
     'command -v my_print_defaults  |mariadb-client-core'
     'command -v mariadb-dump       |mariadb-client'
     'ls /usr/lib/postgresql/*/bin/initdb |postgresql'
+    'ls /usr/lib/postgresql/*/lib/pg_cron.so |postgresql-15-cron'
     'test -x /usr/bin/python3      |python3'
     'test -e /usr/share/java/clojure.jar |clojure'
     'test -e /usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1 -o -e /usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1 |faketime'

@@ -20,8 +20,8 @@ use tokio::time::Instant;
 
 use super::grpc::{Cluster, Consistency, Standing};
 use quorate_core::{
-    Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState, State,
-    millis,
+    Briefing, Epoch, JobLease, LeaseKind, LogTime, NoLease, RegionName, ServiceName, ServiceState,
+    State, WatchdogId, millis,
 };
 
 /// Why the answer for a region is not HTTP 200.
@@ -83,7 +83,7 @@ async fn lease(
     Path(names): Names,
 ) -> Result<Json<Value>, Refusal> {
     let began = Instant::now();
-    let reading = confirm_lease(&*cluster, &names, LeaseKind::Jobs).await?;
+    let reading = confirm_lease(&*cluster, &names, LeaseKind::Jobs, None).await?;
     let epoch = reading
         .epoch
         .map_err(|why| Refusal::Standby(why.to_string()))?;
@@ -104,14 +104,19 @@ pub(super) struct LeaseReading {
     pub region: RegionName,
     pub epoch: Result<Epoch, NoLease>,
     pub length: Duration,
-    pub should_log_watchdog: bool,
+    pub briefing: Option<Briefing>,
     pub applied_index: u64,
     gap: Option<Range<LogTime>>,
     now: LogTime,
 }
 
 impl LeaseReading {
-    pub fn of(state: &State, names: &(String, String), kind: LeaseKind) -> Result<Self, Refusal> {
+    pub fn of(
+        state: &State,
+        names: &(String, String),
+        kind: LeaseKind,
+        watchdog: Option<&WatchdogId>,
+    ) -> Result<Self, Refusal> {
         let (service, region) = find(state, names)?;
         let now = state.log_time();
         let grant = service.grant_lease(kind, &region, now);
@@ -120,7 +125,10 @@ impl LeaseReading {
             service: service.config().name.clone(),
             length: grant.as_ref().map_or(configured, |grant| grant.length),
             epoch: grant.map(|grant| grant.epoch),
-            should_log_watchdog: service.should_log_watchdog(&region, now),
+            briefing: match watchdog {
+                Some(id) if state.watches_writers() => Some(service.brief(id, now)),
+                _ => None,
+            },
             applied_index: state.position().index,
             gap: service.lease().and_then(JobLease::gap),
             region,
@@ -134,9 +142,10 @@ pub(super) async fn confirm_lease(
     cluster: &dyn Cluster,
     names: &(String, String),
     kind: LeaseKind,
+    watchdog: Option<&WatchdogId>,
 ) -> Result<LeaseReading, Refusal> {
     let read = cluster.read(Consistency::Linearizable, |state| {
-        LeaseReading::of(state, names, kind)
+        LeaseReading::of(state, names, kind, watchdog)
     });
     let (reading, _) = read
         .await

@@ -217,6 +217,14 @@ fn gauges(state: &State, read: ReadInfo) {
         "1 while something keeps the open switch or the adoption from finishing"
     );
     describe_gauge!(
+        "quorate_service_no_writes",
+        "1 while no test commit of the service's database has succeeded for 10 s"
+    );
+    describe_gauge!(
+        "quorate_service_watchdog_warning",
+        "1 while a watchdog is silent, has a fault, would get no promises, or has a certificate that expires soon"
+    );
+    describe_gauge!(
         "quorate_service_observe_only",
         "1 while Quorate writes nothing for the service: `mode = \"observe\"`"
     );
@@ -372,6 +380,11 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         ("quorate_service_in_window", state.is_in_window(service)),
         ("quorate_service_drift", status.drift.is_some()),
         ("quorate_service_stalled", status.stalled.is_some()),
+        ("quorate_service_no_writes", status.no_writes.is_some()),
+        (
+            "quorate_service_watchdog_warning",
+            !state.watchdog_warnings(service).is_empty(),
+        ),
         (
             "quorate_service_protected",
             has_leader && status.readiness.defects.is_empty(),

@@ -31,6 +31,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::history_service_client::HistoryServiceClient;
 use quorate_proto::v1::verdict_service_client::VerdictServiceClient;
+use quorate_proto::v1::watchdog_service_client::WatchdogServiceClient;
 
 /// How long one node may take to answer.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -333,18 +334,7 @@ impl Session {
                 NoAnswer::connect(format!("no connection within {}", human_duration(limit)))
             })?
             .map_err(|error| NoAnswer::of_io(&error))?;
-        let mut stream = Some(TokioIo::new(stream));
-        let connector = tower::service_fn(move |_: http::Uri| {
-            let stream = stream
-                .take()
-                .ok_or_else(|| io::Error::other("the connection broke"));
-            std::future::ready(stream)
-        });
-        // The scheme is `http` because the stream is encrypted already.
-        Endpoint::from_shared(format!("http://{ANY_NODE}"))
-            .map(configure)
-            .map_err(|error| NoAnswer::connect(error.to_string()))?
-            .connect_with_connector(connector)
+        channel_over(stream, configure)
             .await
             .map_err(|error| NoAnswer::connect(innermost(&error)))
     }
@@ -363,9 +353,30 @@ impl Session {
     }
 }
 
+/// Speaks gRPC over this one connection.
+pub(crate) async fn channel_over(
+    stream: BufReader<TlsStream<TcpStream>>,
+    configure: fn(Endpoint) -> Endpoint,
+) -> Result<Channel, tonic::transport::Error> {
+    let mut stream = Some(TokioIo::new(stream));
+    let connector = tower::service_fn(move |_: http::Uri| {
+        let stream = stream
+            .take()
+            .ok_or_else(|| io::Error::other("the connection broke"));
+        std::future::ready(stream)
+    });
+    // The scheme is `http` because the stream is encrypted already.
+    configure(Endpoint::from_shared(format!("http://{ANY_NODE}"))?)
+        .connect_with_connector(connector)
+        .await
+}
+
 /// Connects and waits for the server's first bytes. In TLS 1.3 a client finishes its handshake before the server has checked the
 /// client's certificate, so only the next bytes say whether it was accepted. An HTTP/2 server speaks first (RFC 9113 §3.4).
-async fn handshake(tls: TlsConnector, node: &str) -> io::Result<BufReader<TlsStream<TcpStream>>> {
+pub(crate) async fn handshake(
+    tls: TlsConnector,
+    node: &str,
+) -> io::Result<BufReader<TlsStream<TcpStream>>> {
     let tcp = TcpStream::connect(node).await?;
     tcp.set_nodelay(true)?;
     let name = ServerName::try_from(ANY_NODE).map_err(io::Error::other)?;
@@ -383,6 +394,7 @@ async fn handshake(tls: TlsConnector, node: &str) -> io::Result<BufReader<TlsStr
 pub type Verdicts = VerdictServiceClient<Channel>;
 pub type Admin = AdminServiceClient<Channel>;
 pub type Histories = HistoryServiceClient<Channel>;
+pub type Watchdogs = WatchdogServiceClient<Channel>;
 
 /// The client of one service.
 pub trait Client {
@@ -404,6 +416,12 @@ impl Client for Admin {
 impl Client for Histories {
     fn on(channel: Channel) -> Self {
         Self::new(channel).max_decoding_message_size(ANSWER_LIMIT)
+    }
+}
+
+impl Client for Watchdogs {
+    fn on(channel: Channel) -> Self {
+        Self::new(channel)
     }
 }
 

@@ -36,6 +36,7 @@ pub async fn run(
         service,
         to: to.unwrap_or_default(),
         consistency: session.consistency(),
+        outage: false,
     };
     let answer = session.call(Kind::Read, request, Verdicts::explain).await?;
     screen.answer(&answer, describe)

@@ -37,6 +37,7 @@ pub mod setup;
 mod switch;
 pub mod terminal;
 mod verdict;
+pub mod watchdog;
 
 use std::{ffi::OsString, io::Write, path::PathBuf};
 
@@ -63,6 +64,7 @@ Everyday:
   freeze       Stops automatic switches
   unfreeze     Lets automatic switches resume
   lease        Runs a command only in the region that holds the lease (run)
+  watchdog     Lets a database write in one region only (run, list, pause, resume, forget, disarm)
 Set up:
   cluster      Sets up the nodes over ssh (create, upgrade, version, replace)
   service      Service files (init, check, apply, list, show, remove, health-checks, schema)
@@ -136,6 +138,9 @@ enum Command {
         after_help = "Examples:\n  quoratectl lease run app eu-west-3 -- ./worker"
     )]
     Lease(lease::Command),
+    /// Lets a database take writes in one region only
+    #[command(subcommand)]
+    Watchdog(watchdog::Command),
     /// Sets up, upgrades and replaces the nodes over ssh
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -195,7 +200,7 @@ enum Command {
         "  6   the outcome is unknown: read the state before you try again\n",
         "  7   no permission, or a certificate was not accepted\n",
         "  8   invalid input, or evidence that does not verify\n",
-        "  10  `verdict get --exit-code`: the active region is down\n",
+        "  10  `verdict get --exit-code`: the active region is down, or its database takes no writes\n",
         "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
         "  12  `rollout start --wait`: traffic returned to the old region\n",
         "  13  `service apply --dry-run --exit-code`: something would change\n",
@@ -291,6 +296,9 @@ impl Cli {
                 freeze::unfreeze(arguments, &connection.session()?, screen).await
             }
             Command::Lease(command) => Box::pin(lease::run(command, connection)).await,
+            Command::Watchdog(command) => {
+                Box::pin(watchdog::run(command, connection, screen)).await
+            }
             Command::Cluster(command) => Box::pin(cluster::run(command, connection, screen)).await,
             Command::Service(command) => service::run(command, connection, screen).await,
             Command::Provider(command) => provider::run(command, connection, screen).await,

@@ -69,6 +69,7 @@ pub async fn run(
             Ok(match active_verdict(&verdict) {
                 _ if !exit_code => Exit::Done,
                 _ if !no_leader.is_empty() => Exit::Undecided,
+                _ if verdict.no_writes.is_some() => Exit::Down,
                 Verdict::Up => Exit::Done,
                 Verdict::Down => Exit::Down,
                 Verdict::Undecided | Verdict::Unspecified => Exit::Undecided,
@@ -222,6 +223,8 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
             rollout.percent, rollout.to
         ));
     }
+    notes.extend(service.no_writes.iter().map(|_| "NO WRITES".to_owned()));
+    notes.extend(service.watchdog_warnings.iter().cloned());
     for (what, why) in [
         ("frozen", &service.frozen),
         ("drift", &service.drift),

@@ -15,6 +15,7 @@
 //! | `health` | what the nodes observe, and the verdicts that follow |
 //! | `decision` | where traffic should be, why, and whether that is allowed |
 //! | `steps` | what runs before and after traffic moves, such as the promotion of a database |
+//! | `writer` | the watchdogs of a database: promises, pauses, and whether it takes writes |
 //! | `delivery` | what is known of each record |
 //! | `rollout` | rollouts and practice |
 //! | `incident` | outages, and for how long they affected users |
@@ -41,6 +42,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 pub mod validate;
+mod writer;
 
 pub use self::decision::cause::Cause;
 pub use self::decision::cause::{Author, Departure, Destination, Powers, Recall};
@@ -83,7 +85,7 @@ pub use self::model::effect::{AnswerChange, Effect};
 pub use self::model::guard::{Guard, GuardSource, Limit};
 pub use self::model::names::{
     AccessName, ActionName, ClusterId, EndpointId, Epoch, GuardName, Incarnation, LogTime,
-    NameError, NodeId, ProviderName, RegionName, ServiceName, Site, StepName, millis,
+    NameError, NodeId, ProviderName, RegionName, ServiceName, Site, StepName, WatchdogName, millis,
 };
 pub use self::model::printable::{is_unprintable, printable, printable_json, printable_lines};
 pub use self::model::record::{
@@ -133,4 +135,15 @@ pub use self::status::topic::Topic;
 pub use self::steps::checks::StepDefect;
 pub use self::steps::intervention::{Intervention, StepRefusal};
 pub use self::steps::next::{Advance, NextMove, StepHold, StepWait};
+pub use self::steps::preflight::{PREFLIGHT, Preflight};
 pub use self::steps::procedure::{Approval, Procedure, StepReport, StepRun, StepStatus};
+pub use self::writer::alarms::NoWrites;
+pub use self::writer::clearance::WriterObstacle;
+pub use self::writer::messages::{
+    Briefing, RosterRevision, TestCommit, Voucher, WatchdogCertificate, WatchdogId, WatchdogReport,
+    WatchdogRole,
+};
+pub use self::writer::promises::{NoPromise, PromiseRequest};
+pub use self::writer::roster::{FencePause, Roster, RosterMember};
+pub use self::writer::upkeep::{Upkeep, UpkeepRefusal};
+pub use self::writer::watchdog::{Opening, ServerAnswer, ServerOrder, Watchdog, WatchdogMemory};

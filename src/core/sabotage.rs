@@ -100,6 +100,20 @@ sabotages! {
     EndlessNotices = "endless-notices",
     /// The plan of a drain ignores the rules that hold a switch.
     HopefulPlans = "hopeful-plans",
+    /// A promotion does not wait for the promises of the new region.
+    IgnorePromises = "ignore-promises",
+    /// One standby's promise lets a primary write.
+    OnePromise = "one-promise",
+    /// A region is promoted although the primary has not learnt of its watchdog.
+    PromoteStrangers = "promote-strangers",
+    /// A promotion does not wait until the primary has confirmed the end of a pause.
+    ForgetPauses = "forget-pauses",
+    /// A primary asks for no promises.
+    NoVouching = "no-vouching",
+    /// A database that takes no writes raises no alarm.
+    SilentWriter = "silent-writer",
+    /// A planned switch fences the primary without a look at the new region.
+    NoPreflight = "no-preflight",
     /// This process is the release before, which does not know the newest cluster version. No rule is broken.
     LastRelease = "last-release",
     /// This process is the next release, with a version of its own that it takes after seconds. No rule is broken.

@@ -254,6 +254,7 @@ impl Story {
             overrides: vec![],
             expected_epoch: Some(2),
             reason: "the preferred region is back".to_owned(),
+            outage: false,
         };
         let node = self
             .nodes
@@ -573,6 +574,7 @@ impl Story {
             service: SERVICE.to_owned(),
             to: String::new(),
             consistency: Consistency::Linearizable.into(),
+            outage: false,
         };
         loop {
             let explain = async |node: &Node| node.verdicts().explain(request.clone()).await;

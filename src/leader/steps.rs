@@ -3,6 +3,7 @@
 //! A step is treated as a write is: its start is committed, a quorum confirms the leader while it runs, and it carries its epoch.
 
 use async_trait::async_trait;
+use futures::future::join_all;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -25,6 +26,7 @@ impl<L: Log> Leader<L> {
         while let Some((epoch, next)) = self.log.with_state(|state| next_move(state, name)) {
             let moved = match next {
                 NextMove::Run(step, call) => self.run_step(step, &call).await,
+                NextMove::Check(calls) => self.check_steps(name, epoch, calls).await,
                 NextMove::Proceed(_) => self
                     .report_step(name, epoch, StepReport::Proceed)
                     .await
@@ -44,6 +46,25 @@ impl<L: Log> Leader<L> {
             if moved.is_err() {
                 sleep(UNCONFIRMED_PAUSE).await;
             }
+        }
+    }
+
+    async fn check_steps(
+        &self,
+        name: &ServiceName,
+        epoch: Epoch,
+        calls: Vec<(StepName, ActionCall)>,
+    ) -> Result<(), LeadershipLost> {
+        let checks = calls
+            .into_iter()
+            .map(|(step, call)| async move { (step, self.context.actions.call(&call).await) });
+        // A failover that overtakes this switch must not wait for checks of a dead server.
+        let is_overtaken =
+            |state: &State| next_move(state, name).is_none_or(|(newest, _)| newest != epoch);
+        tokio::select! {
+            biased;
+            () = self.wait_for_state(is_overtaken) => Ok(()),
+            answers = join_all(checks) => self.report_step(name, epoch, StepReport::Checked(answers)).await.map(drop),
         }
     }
 

@@ -267,6 +267,7 @@ impl World {
             by: "ann".into(),
             reason: String::new(),
             overrides: ["candidate-up".parse().unwrap()].into(),
+            is_outage: false,
         };
         assert_eq!(
             world.commit(to("us", 2, cause)),

@@ -201,6 +201,11 @@ impl Cluster for Node {
             .encode()
     }
 
+    fn member_addresses(&self) -> Vec<String> {
+        let members = self.raft.status().members.into_iter();
+        members.map(|seen| seen.member.address).collect()
+    }
+
     fn membership(&self) -> v1::ListMembersResponse {
         let status = self.raft.status();
         let newest = median_applied(&status.members);

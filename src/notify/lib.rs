@@ -419,8 +419,9 @@ fn pagerduty_event(
     message: &Message,
 ) -> serde_json::Value {
     let severity = match message.topic {
-        "stuck" | "blocked" => "critical",
-        "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "test" => "warning",
+        "stuck" | "blocked" | "no-writes" => "critical",
+        "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "watchdog"
+        | "test" => "warning",
         _ => "error",
     };
     let mut event = json!({

@@ -5,13 +5,18 @@ use std::{collections::BTreeSet, env, error::Error, path::PathBuf};
 use tonic_prost_build::{Config, FileDescriptorSet};
 
 const PROTOCOL: &str = "../../proto";
-const PUBLIC: [&str; 4] = [
+const PUBLIC: [&str; 5] = [
     "quorate/v1/verdict.proto",
     "quorate/v1/admin.proto",
     "quorate/v1/history.proto",
     "quorate/v1/lease.proto",
+    "quorate/v1/watchdog.proto",
 ];
-const PEERS: [&str; 2] = ["quorate/raft/v1/peer.proto", "quorate/raft/v1/store.proto"];
+const PEERS: [&str; 3] = [
+    "quorate/raft/v1/peer.proto",
+    "quorate/raft/v1/store.proto",
+    "quorate/vouch/v1/vouch.proto",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={PROTOCOL}");

@@ -42,6 +42,12 @@ pub mod raft {
     tonic::include_proto!("quorate.raft.v1");
 }
 
+/// `quorate.vouch.v1`: between watchdogs.
+#[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]
+pub mod vouch {
+    tonic::include_proto!("quorate.vouch.v1");
+}
+
 /// Lets people read an enum value as programs do: `VERDICT_UP` is `up`.
 macro_rules! display_as_in_json {
     ($($name:ident),*) => {
@@ -58,6 +64,7 @@ display_as_in_json!(
     AuditOutcome,
     MemberHealth,
     MemberRole,
+    WatchdogRole,
     Opinion,
     Phase,
     RolloutStatus,

@@ -84,6 +84,7 @@ pub(super) async fn follow(session: &Session, service: &Service) -> Result<(), F
         service: service.name.to_string(),
         to: String::new(),
         consistency: v1::Consistency::Stale.into(),
+        outage: false,
     };
     let (mut states, mut were_up, mut said) = (BTreeMap::new(), BTreeSet::new(), None);
     loop {

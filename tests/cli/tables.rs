@@ -103,6 +103,7 @@ async fn the_exit_code_is_11_with_drift_during_a_switch_and_without_a_leader() {
         by: "ada".into(),
         reason: String::new(),
         overrides,
+        is_outage: false,
     };
     world.fake.apply(Action::Authorise(Intent {
         service,

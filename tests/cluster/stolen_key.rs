@@ -331,6 +331,7 @@ async fn on_the_leaders_machine_one_can_act_in_any_name() {
         by: by.clone(),
         reason: reason.clone(),
         overrides: BTreeSet::new(),
+        is_outage: false,
     };
     let switch = Intent {
         service: "app".parse().unwrap(),

@@ -47,6 +47,7 @@ fn switch_manually(world: &mut World, to: &str) {
         by: "ada".into(),
         reason: "back".into(),
         overrides: [].into(),
+        is_outage: false,
     };
     let (name, epoch) = (service.config().name.clone(), service.epoch().next());
     world.apply(Action::Authorise(Intent {
@@ -318,6 +319,7 @@ fn a_switch_that_was_aborted_is_aborted_in_the_replay() {
                 by: by(),
                 reason: String::new(),
                 overrides: [].into(),
+                is_outage: false,
             };
             let intent = Intent {
                 service: name.clone(),

@@ -378,6 +378,7 @@ impl World {
                         by,
                         reason,
                         overrides,
+                        is_outage: false,
                     },
                 )?;
             }

@@ -434,6 +434,7 @@ impl Tables {
                         by: "ada".into(),
                         reason: "wants it".into(),
                         overrides,
+                        is_outage: false,
                     },
                 )
             }

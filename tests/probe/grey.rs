@@ -207,6 +207,7 @@ fn a_person_who_insists_on_a_degraded_region_freezes_the_service() {
             by: "ann".into(),
             reason: String::new(),
             overrides: overrides.into_iter().collect(),
+            is_outage: false,
         };
         let intent = Intent {
             service: "app".parse().unwrap(),

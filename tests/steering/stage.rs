@@ -199,6 +199,7 @@ impl Stage {
                 by: "ada".into(),
                 reason: String::new(),
                 overrides: [].into(),
+                is_outage: false,
             },
         )
     }

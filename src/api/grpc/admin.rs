@@ -11,7 +11,9 @@ use super::cluster::{Cluster, ClusterError, VersionChange};
 use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
-use super::{audit, confirmation, convert, drill, preview, provider_test, providers, regions};
+use super::{
+    audit, confirmation, convert, drill, preview, provider_test, providers, regions, steps,
+};
 use crate::reads::compute;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
@@ -259,6 +261,7 @@ impl AdminService for Admin {
             overrides,
             expected_epoch,
             reason,
+            outage,
         } = request.into_inner();
         let service: ServiceName = convert::name("service", &service)?;
         let to: RegionName = convert::name("to", &to)?;
@@ -272,18 +275,22 @@ impl AdminService for Admin {
             by: by.name.clone(),
             reason,
             overrides,
+            is_outage: outage,
         };
         let look = |state: &State| {
-            let current = state.services().get(&service)?;
-            Some((current.newest_epoch(), current.next_epoch(&cause)))
+            steps::check_start(state, &service, &to, outage)?;
+            let current = state.services().get(&service);
+            Ok::<_, Status>(
+                current.map(|current| (current.newest_epoch(), current.next_epoch(&cause))),
+            )
         };
         let (epochs, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, look)
             .await?;
-        // `apply` refuses the switch if another one came first. All other checks are left to it too, so that the audit log has
+        // `apply` refuses the switch if another one came first. The rules are left to it too, so that the audit log has
         // them.
-        let (current, next) = epochs.unwrap_or((Epoch(0), Epoch(1)));
+        let (current, next) = epochs?.unwrap_or((Epoch(0), Epoch(1)));
         let expected = expected_epoch.map_or(current, Epoch);
         let intent = Intent {
             service: service.clone(),

@@ -73,6 +73,10 @@ pub fn access(path: &str) -> Option<Access> {
         ("quorate.v1.LeaseService", "GetLease" | "WaitForLeaseChange") => {
             &[Role::Viewer, Role::Watchdog]
         }
+        ("quorate.v1.WatchdogService", "ListWatchdogs") => &[Role::Viewer],
+        ("quorate.v1.WatchdogService", "PauseFence" | "ResumeFence" | "ForgetWatchdog") => {
+            &[Role::Operator]
+        }
         ("quorate.raft.v1.PeerService", _) => return Some(Access::Peer),
         _ => return None,
     };

@@ -213,6 +213,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// The members as this node sees them, without the hash of the state.
     fn membership(&self) -> v1::ListMembersResponse;
 
+    /// Where the members answer gRPC.
+    fn member_addresses(&self) -> Vec<String> {
+        vec![]
+    }
+
     /// The index of the last applied entry, and the hash of the state after it. This reads the whole state.
     fn state_hash(&self) -> (u64, String);
 

@@ -133,6 +133,8 @@ pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerd
         recent_automatic_switches: service.recent().in_last_hour(state.log_time()),
         rollout: service.rollout().map(|it| rollout(state, service, it)),
         step_progress: steps::under_way(state, service),
+        no_writes: status.no_writes.map(|why| why.to_string()),
+        watchdog_warnings: state.watchdog_warnings(service),
     }
 }
 
@@ -363,6 +365,7 @@ pub fn switch(service: &ServiceName, switch: &Switch) -> v1::Switch {
             .map_or(0, |share| share.percent.into()),
         steps: steps::list(switch.procedure.as_deref(), switch.status()),
         approval: steps::approval(switch.procedure.as_deref()),
+        warnings: steps::warnings(switch.procedure.as_deref()),
         without_effect: switch.is_without_effect(),
     }
 }

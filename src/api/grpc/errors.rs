@@ -7,7 +7,7 @@ pub use quorate_proto::errors::{
 use tonic::{Code, Status};
 
 use super::cluster::ClusterError;
-use quorate_core::Refusal;
+use quorate_core::{Refusal, UpkeepRefusal};
 
 impl From<ClusterError> for Status {
     fn from(error: ClusterError) -> Self {
@@ -94,6 +94,10 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::ActiveActive(_) => forbidden("ACTIVE_ACTIVE"),
         Refusal::RestoreUnconfirmed => forbidden("RESTORE_UNCONFIRMED"),
         Refusal::Steps(_) => forbidden("STEPS"),
+        Refusal::Upkeep(UpkeepRefusal::NotListed(..)) => {
+            status(Code::NotFound, "NO_WATCHDOG", message, [])
+        }
+        Refusal::Upkeep(_) => forbidden("WATCHDOG"),
         Refusal::NotDue => forbidden("NOT_DUE"),
     }
 }

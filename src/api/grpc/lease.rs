@@ -1,8 +1,7 @@
-//! `LeaseService`: leases for `quoratectl lease run`, and the log entries that say where a watchdog runs.
+//! `LeaseService`: leases for jobs and for watchdogs.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -10,65 +9,102 @@ use tonic::{Code, Request, Response, Status};
 
 use super::cluster::{Cluster, ClusterError};
 use super::errors::{invalid_field, status};
+use super::signs::{Sign, Signs};
+use super::{briefing, convert};
 use crate::activity::{LeaseReading, Refusal, confirm_lease, refuse_if_retired};
-use quorate_base::tls::{Identity, Role};
-use quorate_core::{Action, LeaseKind, RegionName, ServiceName, millis};
+use quorate_base::tls::{Identity, Role, caller_expiry};
+use quorate_core::{LeaseKind, WatchdogCertificate, WatchdogId, WatchdogReport, millis};
 use quorate_proto::v1::lease_service_server::LeaseService;
 use quorate_proto::{Reply, v1};
 
 /// The path of the call that stays open.
 pub(super) const WAIT_PATH: &str = "/quorate.v1.LeaseService/WaitForLeaseChange";
 /// The longest request, in bytes.
-pub(super) const MESSAGE_LIMIT: usize = 8 << 10;
+pub(super) const MESSAGE_LIMIT: usize = 64 << 10;
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) struct Leases {
     cluster: Arc<dyn Cluster>,
     shutdown: CancellationToken,
-    /// The watchdogs whose entries are on their way into the log.
-    proposed: Arc<Mutex<BTreeSet<(ServiceName, RegionName)>>>,
+    signs: Arc<Signs>,
+}
+
+/// A request that its caller may make.
+struct Question {
+    names: (String, String),
+    kind: LeaseKind,
+    watchdog: Option<WatchdogId>,
+    report: Option<WatchdogReport>,
+    certificate: WatchdogCertificate,
+}
+
+impl Question {
+    fn read<T>(request: &Request<T>, lease: v1::GetLeaseRequest) -> Result<Self, Status> {
+        let kind = permitted_kind(&lease, request.extensions().get())?;
+        // The state names the regions that exist, which helps more than the rules for names.
+        let watchdog = match (
+            lease.region.parse(),
+            convert::optional_name("watchdog_name", &lease.watchdog_name)?,
+        ) {
+            (Ok(region), Some(name)) if lease.watchdog => Some(WatchdogId { region, name }),
+            _ => None,
+        };
+        let report = watchdog
+            .clone()
+            .zip(lease.report)
+            .map(|(id, report)| briefing::read_report(id, report));
+        let expires = caller_expiry(request).and_then(|end| end.duration_since(UNIX_EPOCH).ok());
+        Ok(Self {
+            names: (lease.service, lease.region),
+            kind,
+            watchdog,
+            report: report.transpose()?,
+            certificate: WatchdogCertificate {
+                holder: super::auth::caller(request)?.name,
+                expires: expires.map(millis),
+            },
+        })
+    }
 }
 
 impl Leases {
     pub(super) fn new(cluster: Arc<dyn Cluster>, shutdown: CancellationToken) -> Self {
         Self {
+            signs: Signs::new(cluster.clone()),
             cluster,
             shutdown,
-            proposed: Arc::default(),
         }
     }
 
     /// Logs a watchdog if that is due. If another node leads, it returns that node's address instead.
-    fn log_watchdog(&self, reading: &LeaseReading) -> Option<String> {
+    fn log_watchdog(&self, question: &Question, reading: &LeaseReading) -> Option<String> {
+        if question.kind != LeaseKind::Writer {
+            return None;
+        }
         if let Err(ClusterError::Unavailable { leader, .. }) = self.cluster.redirect_to_leader() {
             return leader.map(|(_, address)| address);
         }
-
-        let key = (reading.service.clone(), reading.region.clone());
-        let mut proposed = self.proposed.lock().unwrap_or_else(PoisonError::into_inner);
-        if reading.should_log_watchdog && proposed.insert(key.clone()) {
-            let cluster = self.cluster.clone();
-            let proposed = self.proposed.clone();
-            // A slow disk must not delay the lease. If the entry is lost, the watchdog's next call proposes another.
-            tokio::spawn(async move {
-                let (service, region) = key.clone();
-                let _ = cluster.propose(Action::Watchdog { service, region }).await;
-                let mut proposed = proposed.lock().unwrap_or_else(PoisonError::into_inner);
-                proposed.remove(&key);
-            });
-        }
+        self.signs.log(Sign {
+            service: reading.service.clone(),
+            region: reading.region.clone(),
+            name: question.watchdog.as_ref().map(|id| id.name.clone()),
+            report: question.report.clone(),
+            certificate: question.certificate.clone(),
+        });
         None
     }
 
-    fn read_unconfirmed(
-        &self,
-        names: &(String, String),
-        kind: LeaseKind,
-    ) -> Result<LeaseReading, Refusal> {
+    fn read_unconfirmed(&self, question: &Question) -> Result<LeaseReading, Refusal> {
         refuse_if_retired(&*self.cluster)?;
         let mut reading = Err(Refusal::Unknown("the state was not shown".into()));
-        self.cluster
-            .with_state(&mut |state, _| reading = LeaseReading::of(state, names, kind));
+        self.cluster.with_state(&mut |state, _| {
+            reading = LeaseReading::of(
+                state,
+                &question.names,
+                question.kind,
+                question.watchdog.as_ref(),
+            )
+        });
         reading
     }
 }
@@ -79,38 +115,41 @@ impl LeaseService for Leases {
         &self,
         request: Request<v1::GetLeaseRequest>,
     ) -> Reply<v1::GetLeaseResponse> {
-        let (_, extensions, lease) = request.into_parts();
-        let kind = permitted_kind(&lease, extensions.get())?;
-        let reading = confirm_lease(&*self.cluster, &(lease.service, lease.region), kind).await?;
-
-        let mut answer = answer(&reading);
-        if lease.watchdog {
-            answer.leader_address = self.log_watchdog(&reading);
-        }
-        Ok(Response::new(answer))
+        let question = Question::read(&request, request.get_ref().clone())?;
+        let reading = confirm_lease(
+            &*self.cluster,
+            &question.names,
+            question.kind,
+            question.watchdog.as_ref(),
+        )
+        .await?;
+        Ok(Response::new(v1::GetLeaseResponse {
+            leader_address: self.log_watchdog(&question, &reading),
+            node_addresses: self.cluster.member_addresses(),
+            ..answer(reading)
+        }))
     }
 
     async fn wait_for_lease_change(
         &self,
-        request: Request<v1::WaitForLeaseChangeRequest>,
+        mut request: Request<v1::WaitForLeaseChangeRequest>,
     ) -> Reply<v1::WaitForLeaseChangeResponse> {
-        let (_, extensions, request) = request.into_parts();
+        let v1::WaitForLeaseChangeRequest { lease, known } = std::mem::take(request.get_mut());
         let missing = |field| invalid_field(field, "it is missing");
-        let lease = request.lease.ok_or_else(|| missing("lease"))?;
-        let known = request.known.ok_or_else(|| missing("known"))?;
-        let kind = permitted_kind(&lease, extensions.get())?;
-        let names = (lease.service, lease.region);
+        let lease = lease.ok_or_else(|| missing("lease"))?;
+        let known = known.ok_or_else(|| missing("known"))?;
+        let question = Question::read(&request, lease)?;
 
         // Only the start of the call shows that the watchdog lives. A paused one leaves its call open.
-        if lease.watchdog {
-            self.log_watchdog(&self.read_unconfirmed(&names, kind)?);
-        }
+        self.log_watchdog(&question, &self.read_unconfirmed(&question)?);
 
         let mut applied = self.cluster.applied();
         let change = async {
             loop {
-                let now = answer(&self.read_unconfirmed(&names, kind)?);
-                let differs = now.epoch != known.epoch || now.length_ms != known.length_ms;
+                let now = answer(self.read_unconfirmed(&question)?);
+                let differs = now.epoch != known.epoch
+                    || now.length_ms != known.length_ms
+                    || now.briefing != known.briefing;
                 // A node that is behind differs too, but has no news.
                 if differs && now.applied_index >= known.applied_index {
                     return Ok::<_, Refusal>(true);
@@ -146,7 +185,7 @@ fn permitted_kind(
     }
 }
 
-fn answer(reading: &LeaseReading) -> v1::GetLeaseResponse {
+fn answer(reading: LeaseReading) -> v1::GetLeaseResponse {
     v1::GetLeaseResponse {
         epoch: reading.epoch.as_ref().ok().map(|epoch| epoch.0),
         length_ms: millis(reading.length),
@@ -157,7 +196,8 @@ fn answer(reading: &LeaseReading) -> v1::GetLeaseResponse {
             .map(ToString::to_string)
             .unwrap_or_default(),
         applied_index: reading.applied_index,
-        leader_address: None,
+        briefing: reading.briefing.map(briefing::write),
+        ..Default::default()
     }
 }
 

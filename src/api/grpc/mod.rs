@@ -11,6 +11,7 @@
 pub mod admin;
 mod audit;
 pub mod auth;
+mod briefing;
 pub mod cluster;
 mod confirmation;
 pub(super) mod convert;
@@ -29,9 +30,11 @@ mod providers;
 mod regions;
 mod removal;
 mod replication;
+mod signs;
 mod standing;
 pub(super) mod steps;
 pub mod verdict;
+mod watchdogs;
 mod without_records;
 
 use std::{future::Future, sync::Arc, time::Duration};
@@ -57,6 +60,7 @@ use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::history_service_server::HistoryServiceServer;
 use quorate_proto::v1::lease_service_server::LeaseServiceServer;
 use quorate_proto::v1::verdict_service_server::VerdictServiceServer;
+use quorate_proto::v1::watchdog_service_server::WatchdogServiceServer;
 use quorate_proto::v1::{self, FILE_DESCRIPTOR_SET};
 use quorate_stored::upgrade::names::json::OutdatedKeys;
 
@@ -119,6 +123,10 @@ async fn assemble(
         .add_service(
             HistoryServiceServer::new(history::Histories::new(cluster.clone(), shutdown, exports))
                 .max_decoding_message_size(MESSAGE_LIMIT),
+        )
+        .add_service(
+            WatchdogServiceServer::new(admin::Admin::new(cluster.clone()))
+                .max_decoding_message_size(lease::MESSAGE_LIMIT),
         )
         .add_service(
             AdminServiceServer::new(admin::Admin::new(cluster))

@@ -1,9 +1,14 @@
 //! The steps of switches as messages.
 
+use tonic::{Code, Status};
+
 use super::convert;
+use super::errors::status;
+use super::watchdogs::require_version;
 use quorate_core::{
-    InOutage, NextMove, Procedure, RegionName, RuleResult, Sentence, ServiceState, State, StepHold,
-    StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work, millis,
+    InOutage, NextMove, Preflight, Procedure, RegionName, RuleResult, Sentence, ServiceName,
+    ServiceState, State, StepHold, StepRun, StepStatus, StepWait, Switch, SwitchStatus, Work,
+    WriterObstacle, millis,
 };
 use quorate_proto::v1;
 
@@ -51,13 +56,22 @@ pub fn hold_word(hold: &StepHold) -> &'static str {
     match hold {
         StepHold::Approval { .. } => "approval",
         StepHold::Rule { .. } => "rule",
-        StepHold::Failed { .. } => "step",
+        StepHold::Failed { .. }
+        | StepHold::Check { .. }
+        | StepHold::BeforeFence { .. }
+        | StepHold::BeforePromotion { .. }
+        | StepHold::NoCommit { .. } => "step",
     }
 }
 
 /// What a person's switch to `to` would run.
-pub(super) fn plan(state: &State, service: &ServiceState, to: &RegionName) -> Option<v1::StepPlan> {
-    let (mut procedure, stakes) = state.plan_steps(service, to)?;
+pub(super) fn plan(
+    state: &State,
+    service: &ServiceState,
+    to: &RegionName,
+    is_outage: bool,
+) -> Option<v1::StepPlan> {
+    let (mut procedure, stakes) = state.plan_steps(service, to, is_outage)?;
     for run in &mut procedure.steps {
         if !procedure.is_planned && run.step.in_outage == InOutage::Skip {
             run.status = StepStatus::Skipped;
@@ -86,6 +100,50 @@ pub(super) fn approval(procedure: Option<&Procedure>) -> Option<v1::Approval> {
         by: approval.by.clone(),
         at: convert::timestamp(approval.at.wall),
     })
+}
+
+pub(super) fn warnings(procedure: Option<&Procedure>) -> Vec<String> {
+    match procedure.and_then(|procedure| procedure.preflight.as_ref()) {
+        Some(Preflight::Passed { warnings, .. }) => warnings.clone(),
+        Some(Preflight::Skipped { by, reason }) => vec![format!(
+            "{by} has skipped the checks before the fence: {reason}"
+        )],
+        Some(Preflight::Failed { .. }) | None => vec![],
+    }
+}
+
+/// Refuses a person's switch that the watchdogs would hold. At cluster version 0 nothing would hold it.
+pub(super) fn check_start(
+    state: &State,
+    name: &ServiceName,
+    to: &RegionName,
+    is_outage: bool,
+) -> Result<(), Status> {
+    if is_outage {
+        require_version(state)?;
+    }
+    let Some(service) = state
+        .services()
+        .get(name)
+        .filter(|service| service.config().region(to).is_some())
+    else {
+        return Ok(());
+    };
+    let is_planned = !is_outage
+        && service
+            .writer()
+            .is_some_and(|writer| service.is_live(writer));
+    match service.obstacle_to_fence(to, state.log_time()) {
+        Some(obstacle) if is_planned || matches!(obstacle, WriterObstacle::Paused { .. }) => {
+            Err(status(
+                Code::FailedPrecondition,
+                "WATCHDOG",
+                obstacle.to_string(),
+                [],
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The steps of a switch with this status.

@@ -182,6 +182,7 @@ impl VerdictService for Verdicts {
             service,
             to,
             consistency,
+            outage,
         } = request.into_inner();
         let to: Option<RegionName> = convert::optional_name("to", &to)?;
         let look = |state: &State, service: &ServiceState| {
@@ -201,7 +202,9 @@ impl VerdictService for Verdicts {
                 Box::new(status(Code::NotFound, "NO_CANDIDATE", message, []))
             })?;
             Ok(v1::ExplainResponse {
-                step_plan: to.as_ref().and_then(|to| steps::plan(state, service, to)),
+                step_plan: to
+                    .as_ref()
+                    .and_then(|to| steps::plan(state, service, to, outage)),
                 ..convert::explanation(state, service, explanation)
             })
         };

@@ -21,6 +21,7 @@ pub(super) enum Condition {
     Failing,
     /// The steps of a switch need a person.
     Held,
+    NoWrites,
     /// A record is stalled, or was changed outside Quorate.
     Stuck,
     Switching,
@@ -59,6 +60,7 @@ impl Condition {
                 "has a switch that needs a person",
                 "have switches that need a person",
             ),
+            Self::NoWrites => ("no-writes", Urgent, "takes no writes", "take no writes"),
             Self::Stuck => ("stuck", Urgent, "has a stuck record", "have stuck records"),
             Self::Switching => ("switching", Warning, "is switching", "are switching"),
             Self::FailedOver => (

@@ -314,6 +314,9 @@ impl Facts<'_> {
         if let Some(hold) = self.state.step_hold(self.service) {
             return Some((Condition::Held, hold.to_string()));
         }
+        if let Some(why) = &self.status.no_writes {
+            return Some((Condition::NoWrites, why.to_string()));
+        }
         let stalled = self.status.stalled.as_ref().map(ToString::to_string);
         if let Some(why) = stalled.or_else(|| self.status.drift.clone()) {
             return Some((Condition::Stuck, why));

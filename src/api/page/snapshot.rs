@@ -536,6 +536,12 @@ fn protection(
 fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem> {
     let mut problems = vec![];
     let mut add = |is_urgent, text| problems.push(Problem { is_urgent, text });
+    if let Some(why) = &verdict.no_writes {
+        add(true, format!("No test commit arrives, so {why}."));
+    }
+    for warning in &verdict.watchdog_warnings {
+        add(false, format!("Writes are at risk: {warning}."));
+    }
     if let Some(why) = &verdict.stalled {
         let what = if service.open().or(service.pending()).is_some() {
             "The switch does not finish"
@@ -629,6 +635,10 @@ fn step_commands(state: &State, service: &ServiceState) -> Vec<Command> {
                 format!("quoratectl switch approve {name} {options}"),
             )]
         }
+        Some(NextMove::Hold(StepHold::Check { step, .. })) => vec![command(
+            &format!("Check {step} again"),
+            format!("quoratectl switch retry {name} {options}"),
+        )],
         Some(NextMove::Hold(StepHold::Failed { step, .. })) => vec![
             command(
                 &format!("Run {step} again"),

@@ -47,9 +47,12 @@ pub fn caller_identity<T>(request: &Request<T>) -> Result<Identity, Status> {
         .map_err(|error| Status::unauthenticated(error.to_string()))
 }
 
+/// When the caller's certificate expires.
+pub fn caller_expiry<T>(request: &Request<T>) -> Option<SystemTime> {
+    read(request, |parsed| parsed.expires).flatten()
+}
+
 /// Whether the caller's certificate has expired since the connection was made.
 pub fn is_expired<T>(request: &Request<T>) -> bool {
-    read(request, |parsed| parsed.expires)
-        .flatten()
-        .is_some_and(|expires| expires < SystemTime::now())
+    caller_expiry(request).is_some_and(|expires| expires < SystemTime::now())
 }

@@ -7,6 +7,7 @@
 //! the second. Peers verify the first, so that no node can pretend to be another. Every listener but the HTTP port
 //! requires a client certificate.
 
+mod among_watchdogs;
 mod caller;
 pub mod pem;
 pub mod pki;
@@ -28,7 +29,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Identity as TlsIdentity};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-pub use self::caller::{caller_identity, is_expired};
+pub use self::caller::{caller_expiry, caller_identity, is_expired};
 use quorate_core::{ClusterId, NameError, NodeId, clip};
 
 /// The DNS name in every node's certificate.

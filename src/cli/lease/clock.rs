@@ -21,6 +21,10 @@ impl Uptime {
         Self(CLOCK.now().expect("Linux has this clock").into())
     }
 
+    pub fn since_boot(self) -> Duration {
+        self.0
+    }
+
     pub fn as_millis(self) -> u128 {
         self.0.as_millis()
     }

@@ -15,16 +15,7 @@ pub struct DeadlineFile(TempDir);
 
 impl DeadlineFile {
     pub fn new() -> io::Result<Self> {
-        let mut builder = tempfile::Builder::new();
-        // The command may become another user.
-        builder
-            .prefix("quorate-lease-")
-            .permissions(Permissions::from_mode(0o755));
-        // In memory, a renewal waits for no disk.
-        builder
-            .tempdir_in("/dev/shm")
-            .or_else(|_| builder.tempdir())
-            .map(Self)
+        directory_in_memory("quorate-lease-").map(Self)
     }
 
     pub fn path(&self) -> PathBuf {
@@ -36,4 +27,16 @@ impl DeadlineFile {
         fs::write(&next, format!("{}\n", deadline.as_millis()))?;
         fs::rename(next, self.path())
     }
+}
+
+pub fn directory_in_memory(prefix: &str) -> io::Result<TempDir> {
+    let mut builder = tempfile::Builder::new();
+    // The command may become another user.
+    builder
+        .prefix(prefix)
+        .permissions(Permissions::from_mode(0o755));
+    // In memory, a renewal waits for no disk.
+    builder
+        .tempdir_in("/dev/shm")
+        .or_else(|_| builder.tempdir())
 }

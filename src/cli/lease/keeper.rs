@@ -149,7 +149,7 @@ impl Keeper {
             sentinel: Sentinel::start(&job, &deadline_file)?,
             deadline_file,
             kill_timer: SignalTimer::new(Signal::SIGKILL)?,
-            notes: Notes::start(),
+            notes: Notes::start("lease"),
             job,
         })
     }
@@ -317,11 +317,9 @@ impl Keeper {
 
     fn start_on_loss(&mut self, now: Uptime) -> io::Result<Phase> {
         self.command = None;
-        let started = self
-            .job
-            .on_loss
-            .as_ref()
-            .map(|script| on_loss::start(script, &self.job, self.notes.clone()));
+        let started = self.job.on_loss.as_ref().map(|script| {
+            on_loss::start(script, &self.job, self.lease.is_none(), self.notes.clone())
+        });
         self.kill_timer.cancel()?;
         Ok(match started {
             None => Phase::Idle,

@@ -12,17 +12,18 @@
 //! | the keeper is killed, or hangs until a second timer kills it | the parent-death signal; the sentinel does the rest |
 //! | nobody reads the output | the keeper: only a thread of its own writes there |
 
-mod clock;
+pub(crate) mod clock;
 mod deadline_file;
 mod keeper;
-mod launch;
-mod nodes;
-mod notes;
+pub(crate) mod launch;
+pub(crate) mod nodes;
+pub(crate) mod notes;
 mod on_loss;
 mod orders;
 mod renewal;
 mod sentinel;
 mod tree;
+mod witness;
 
 use std::ffi::OsString;
 use std::time::Duration;

@@ -1,17 +1,17 @@
 //! Asks the nodes for the lease over connections that stay open. No single node can delay an answer for long.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::StreamExt as _;
+use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 use super::clock::Uptime;
-use super::orders::Job;
 use crate::connect::{Options, Session};
 use crate::failure::{Attempt, Exit, Failure};
 use quorate_core::human_duration;
@@ -23,6 +23,29 @@ const HEAD_START: Duration = Duration::from_millis(200);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause before a node that could not tell is asked again.
 pub const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Frequent renewals leave most of the lease for an election.
+const RENEWALS_PER_LEASE: u32 = 10;
+/// Also with a long lease, the cluster must hear from a watchdog.
+const LONGEST_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
+/// A node that always reports a change must not cause a busy loop.
+pub const LEAST_RENEWAL_INTERVAL: Duration = Duration::from_millis(50);
+/// For how long new certificates may delay a renewal.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub fn renewal_interval(length: Duration) -> Duration {
+    LONGEST_RENEWAL_INTERVAL.min(length / RENEWALS_PER_LEASE)
+}
+
+/// When the files of the certificates were written.
+fn dates_of_files(options: &Options) -> Vec<SystemTime> {
+    let files = options
+        .context()
+        .into_iter()
+        .flat_map(|context| [context.ca, context.cert, context.key]);
+    files
+        .filter_map(|file| file?.metadata().ok()?.modified().ok())
+        .collect()
+}
 
 type Client = LeaseServiceClient<Channel>;
 
@@ -35,6 +58,7 @@ pub struct Answer {
 pub struct Nodes {
     options: Options,
     session: Session,
+    dates: Vec<SystemTime>,
     request: v1::GetLeaseRequest,
     /// The node that answered last comes first.
     addresses: Vec<String>,
@@ -42,19 +66,59 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(job: &Job, options: Options) -> Result<Self, Failure> {
+    pub fn new(request: v1::GetLeaseRequest, options: Options) -> Result<Self, Failure> {
         let session = Session::new(options.context()?)?;
         Ok(Self {
             addresses: session.nodes().to_vec(),
+            dates: dates_of_files(&options),
             options,
             session,
-            request: v1::GetLeaseRequest {
-                service: job.service.clone(),
-                region: job.region.clone(),
-                watchdog: job.watchdog,
-            },
+            request,
             clients: RefCell::default(),
         })
+    }
+
+    pub fn set_report(&mut self, report: Option<v1::WatchdogReport>) {
+        self.request.report = report;
+    }
+
+    /// Also asks these members from now on, so that the lease outlasts the nodes of the command line.
+    pub fn learn(&mut self, members: &[String]) {
+        let known = [self.session.nodes(), members].concat();
+        self.addresses.retain(|address| known.contains(address));
+        for address in known {
+            if !self.addresses.contains(&address) {
+                self.addresses.push(address);
+            }
+        }
+    }
+
+    /// Shows new certificates to the nodes. A connection stays if they refuse those.
+    async fn follow_files(&mut self) {
+        let dates = dates_of_files(&self.options);
+        if dates == self.dates {
+            return;
+        }
+        let Ok(session) = self.options.context().and_then(Session::new) else {
+            return;
+        };
+        self.session = session;
+        self.dates = dates;
+
+        let open: Vec<_> = self.clients.borrow().keys().cloned().collect();
+        let _ = timeout(
+            RECONNECT_TIMEOUT,
+            join_all(open.iter().map(|address| self.connect(address))),
+        )
+        .await;
+    }
+
+    async fn connect(&self, address: &str) -> Result<Client, Failure> {
+        let client = Client::new(self.session.lasting_connection(address).await?);
+        self.clients
+            .borrow_mut()
+            .insert(address.to_owned(), client.clone());
+        Ok(client)
     }
 
     /// `--timeout`.
@@ -64,9 +128,11 @@ impl Nodes {
 
     /// The first answer. Fails when each node has failed, or one knows that there is no such service or region.
     pub async fn ask(&mut self) -> Result<Answer, Failure> {
+        self.follow_files().await;
         match self.race().await {
             Ok((index, answer)) => {
                 self.addresses.rotate_left(index);
+                self.learn(&answer.lease.node_addresses);
                 Ok(answer)
             }
             Err(failure) => {
@@ -133,12 +199,19 @@ impl Nodes {
 
     /// Returns when any node knows that this answer is outdated. The call also shows a watchdog to the leader.
     pub async fn wait_for_change(&self, known: &v1::GetLeaseResponse) {
-        let unlisted_leader = known
-            .leader_address
-            .iter()
-            .filter(|leader| !self.addresses.contains(leader));
+        let others = self
+            .addresses
+            .first()
+            .into_iter()
+            .chain(&known.leader_address);
         let mut waits = FuturesUnordered::new();
-        for address in self.addresses.iter().chain(unlisted_leader) {
+        for address in self
+            .session
+            .nodes()
+            .iter()
+            .chain(others)
+            .collect::<BTreeSet<_>>()
+        {
             let request = v1::WaitForLeaseChangeRequest {
                 lease: Some(self.request.clone()),
                 known: Some(known.clone()),
@@ -163,13 +236,7 @@ impl Nodes {
         let open = self.clients.borrow().get(address).cloned();
         let mut client = match open {
             Some(client) => client,
-            None => {
-                let client = Client::new(self.session.lasting_connection(address).await?);
-                self.clients
-                    .borrow_mut()
-                    .insert(address.to_owned(), client.clone());
-                client
-            }
+            None => self.connect(address).await?,
         };
 
         let failure = match method(&mut client).await {

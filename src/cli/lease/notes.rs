@@ -22,12 +22,13 @@ enum Entry {
 pub struct Notes(mpsc::Sender<Entry>);
 
 impl Notes {
-    pub fn start() -> Self {
+    /// Each line begins with the speaker.
+    pub fn start(speaker: &'static str) -> Self {
         let (queue, mut entries) = mpsc::channel(QUEUE_LENGTH);
         thread::spawn(move || {
             while let Some(entry) = entries.blocking_recv() {
                 match entry {
-                    Entry::Line(line) => terminal::note(line),
+                    Entry::Line(line) => terminal::note(format!("{speaker}: {line}")),
                     Entry::Flush(waiter) => drop(waiter),
                 }
             }
@@ -36,7 +37,7 @@ impl Notes {
     }
 
     pub fn say(&self, text: impl Display) {
-        let line = format!("lease: {}", printable(&text.to_string()));
+        let line = printable(&text.to_string());
         let _ = self.0.try_send(Entry::Line(line));
     }
 

@@ -14,7 +14,7 @@ use super::orders::Job;
 /// A longer line of its output is split, in bytes.
 const LINE_LIMIT: u64 = 4_096;
 
-pub fn start(script: &OsStr, job: &Job, notes: Notes) -> io::Result<Pid> {
+pub fn start(script: &OsStr, job: &Job, is_refused: bool, notes: Notes) -> io::Result<Pid> {
     let (lines, output) = io::pipe()?;
     thread::Builder::new().spawn(move || relay(lines, &notes))?;
     spawn_group(
@@ -22,6 +22,10 @@ pub fn start(script: &OsStr, job: &Job, notes: Notes) -> io::Result<Pid> {
             .arg("-c")
             .arg(script)
             .envs(job.environment())
+            .env(
+                "QUORATE_LOSS",
+                if is_refused { "refused" } else { "unrenewed" },
+            )
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output),

@@ -7,6 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::clock::Uptime;
+use quorate_core::WatchdogName;
 
 /// In less time, no process can be stopped reliably.
 pub const LEAST_MARGIN: Duration = Duration::from_millis(200);
@@ -21,6 +22,9 @@ pub struct Job {
     /// Guards a database: takes the writer's lease, and restarts a command that ends
     #[arg(long)]
     pub watchdog: bool,
+    /// Unique among the watchdogs of the region [default: the host's name]
+    #[arg(long, value_name = "NAME", requires = "watchdog")]
+    pub name: Option<WatchdogName>,
     /// Runs after the command has stopped, and at a start without a lease. It is repeated if it fails
     #[arg(long, value_name = "SHELL_COMMAND")]
     pub on_loss: Option<OsString>,
@@ -49,6 +53,15 @@ pub struct Lease {
 }
 
 impl Lease {
+    /// For a start at which no node answers. That is no refusal.
+    pub fn expired() -> Self {
+        Self {
+            epoch: 0,
+            ends: Uptime::now(),
+            margin: LEAST_MARGIN,
+        }
+    }
+
     /// When the command gets SIGTERM.
     pub fn terminate_at(self) -> Uptime {
         self.ends.before(self.margin)

@@ -13,30 +13,34 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::clock::Uptime;
-use super::nodes::{Answer, Nodes, RETRY_DELAY};
+use super::nodes::{Answer, LEAST_RENEWAL_INTERVAL, Nodes, RETRY_DELAY, renewal_interval};
 use super::notes::Notes;
 use super::orders::{Job, Lease, fit_margin};
+use super::witness::{self, Witness};
 use super::{keeper, launch};
 use crate::connect::Options;
 use crate::failure::{Exit, Failure, usage};
+use crate::watchdog::default_name;
 use quorate_core::human_duration;
-
-/// Frequent renewals leave most of the lease for an election.
-const RENEWALS_PER_LEASE: u32 = 10;
-/// Also with a long lease, the cluster must hear from a watchdog.
-const LONGEST_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
-/// A node that always reports a change must not cause a busy loop.
-const LEAST_RENEWAL_INTERVAL: Duration = Duration::from_millis(50);
+use quorate_proto::v1;
 
 /// Runs the job until it ends or a signal arrives. Returns the exit code.
 pub async fn run(job: &Job, margin: Option<Duration>, options: Options) -> Result<u8, Failure> {
+    let request = v1::GetLeaseRequest {
+        service: job.service.clone(),
+        region: job.region.clone(),
+        watchdog: job.watchdog,
+        watchdog_name: job.name.clone().unwrap_or_else(default_name).into(),
+        report: None,
+    };
     let mut renewal = Renewal {
         job,
         margin,
-        nodes: Nodes::new(job, options)?,
+        nodes: Nodes::new(request, options)?,
         was_answered: false,
         last_report: String::new(),
-        notes: Notes::start(),
+        notes: Notes::start("lease"),
+        witness: job.watchdog.then(Witness::new).transpose()?,
     };
     let ended = renewal.supervise().await;
     renewal.notes.flush().await;
@@ -51,6 +55,8 @@ struct Renewal<'a> {
     was_answered: bool,
     last_report: String,
     notes: Notes,
+    /// `None` for jobs.
+    witness: Option<Witness>,
 }
 
 impl Renewal<'_> {
@@ -64,7 +70,7 @@ impl Renewal<'_> {
         let mut terminate = signal(SignalKind::terminate()).map_err(broken)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(broken)?;
         loop {
-            let (mut keeper, mut orders) = start_keeper().map_err(broken)?;
+            let (mut keeper, mut orders) = start_keeper(self.witness.as_ref()).map_err(broken)?;
             send(&mut orders, self.job).await;
             let may_go_on = tokio::select! {
                 Err(failure) = self.renew(&mut orders) => Err(failure),
@@ -96,18 +102,25 @@ impl Renewal<'_> {
     async fn renew(&mut self, orders: &mut UnixStream) -> Result<Infallible, Failure> {
         let began = Instant::now();
         loop {
-            match self.nodes.ask().await {
+            match self.ask(orders).await {
                 Ok(answer) => {
                     let length = Duration::from_millis(answer.lease.length_ms);
                     let lease = self.accept(&answer, length)?;
+                    if let Some(witness) = &mut self.witness {
+                        witness.hear(&answer, lease);
+                    }
                     // An answer that came too late adds nothing to the lease before it.
                     if lease.is_none_or(|lease| Uptime::now() < lease.terminate_at()) {
                         send(orders, &lease).await;
                     }
 
                     sleep(LEAST_RENEWAL_INTERVAL).await;
-                    let interval = LONGEST_RENEWAL_INTERVAL.min(length / RENEWALS_PER_LEASE);
-                    let _ = timeout(interval, self.nodes.wait_for_change(&answer.lease)).await;
+                    self.update_report();
+                    let _ = timeout(
+                        renewal_interval(length),
+                        self.nodes.wait_for_change(&answer.lease),
+                    )
+                    .await;
                 }
                 Err(failure) => {
                     let is_time_up = self.job.no_wait && began.elapsed() >= self.nodes.timeout();
@@ -115,15 +128,36 @@ impl Renewal<'_> {
                         return Err(failure);
                     }
                     // Silence takes no lease away: the keeper lets it run out.
-                    let starts_without = !self.was_answered && !self.job.no_wait;
-                    if starts_without || failure.exit == Exit::NotFound {
+                    if failure.exit == Exit::NotFound {
+                        self.witness.iter_mut().for_each(Witness::hear_of_removal);
                         send(orders, &None::<Lease>).await;
+                    } else if !self.was_answered && !self.job.no_wait {
+                        send(orders, &Lease::expired()).await;
+                    } else {
+                        extend_pause(self.witness.as_mut(), orders).await;
                     }
                     self.report_failure(&failure);
                     sleep(RETRY_DELAY).await;
                 }
             }
         }
+    }
+
+    /// Nodes that hang must not end a pause either.
+    async fn ask(&mut self, orders: &mut UnixStream) -> Result<Answer, Failure> {
+        self.update_report();
+        let mut asking = std::pin::pin!(self.nodes.ask());
+        loop {
+            match timeout(RETRY_DELAY * 2, &mut asking).await {
+                Ok(answer) => return answer,
+                Err(_) => extend_pause(self.witness.as_mut(), orders).await,
+            }
+        }
+    }
+
+    fn update_report(&mut self) {
+        self.nodes
+            .set_report(self.witness.as_ref().and_then(Witness::report));
     }
 
     /// Reports an answer, and returns the lease in it.
@@ -191,9 +225,16 @@ impl Renewal<'_> {
     }
 }
 
-fn start_keeper() -> io::Result<(Child, UnixStream)> {
+async fn extend_pause(witness: Option<&mut Witness>, orders: &mut UnixStream) {
+    if let Some(lease) = witness.and_then(Witness::extend) {
+        send(orders, &lease).await;
+    }
+}
+
+fn start_keeper(witness: Option<&Witness>) -> io::Result<(Child, UnixStream)> {
     let (orders, input) = UnixStream::pair()?;
     let keeper = Command::from(launch::own_program(keeper::NAME))
+        .envs(witness.map(|witness| (witness::VARIABLE, witness.commit_file())))
         .stdin(OwnedFd::from(input.into_std()?))
         .spawn()?;
     Ok((keeper, orders))

@@ -82,6 +82,12 @@ impl Seen {
 
     /// What goes wrong if nobody has done the work of a step.
     fn risk_of_skipping(&self, name: &str) -> Option<String> {
+        if name == quorate_core::PREFLIGHT && !self.progress.is_fenced {
+            return Some(
+                "if a step then fails, no region takes writes until you mend it or abort"
+                    .to_owned(),
+            );
+        }
         let step = self
             .switch
             .steps
@@ -207,6 +213,7 @@ pub(super) async fn skip(
 pub(super) async fn confirm_start(
     service: &str,
     to: &str,
+    outage: bool,
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Option<u64>, Failure> {
@@ -214,6 +221,7 @@ pub(super) async fn confirm_start(
         service: service.to_owned(),
         to: to.to_owned(),
         consistency: v1::Consistency::Linearizable.into(),
+        outage,
     };
     let Some(plan) = session
         .call(Kind::Read, request, Verdicts::explain)

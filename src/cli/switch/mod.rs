@@ -87,6 +87,9 @@ pub struct Start {
     /// A rule to override, named as in `explain`. A switch to a region that is down, degraded or drained freezes the service
     #[arg(long = "override", value_name = "RULE")]
     overrides: Vec<String>,
+    /// The old region's database is dead, whatever the probes find. Gates and steps work as in an outage, so writes may be lost
+    #[arg(long)]
+    outage: bool,
     /// Do not ask before a switch with steps. Only a terminal is asked
     #[arg(long, short)]
     yes: bool,
@@ -246,6 +249,7 @@ async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Resu
         service,
         to,
         overrides,
+        outage,
         yes,
         common:
             Common {
@@ -258,7 +262,7 @@ async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Resu
         screen.warn(warning);
     }
     if intervene::should_ask(yes, screen) {
-        let seen = intervene::confirm_start(&service, &to, session, screen).await?;
+        let seen = intervene::confirm_start(&service, &to, outage, session, screen).await?;
         expected_epoch = expected_epoch.or(seen);
     }
     let request = v1::StartSwitchRequest {
@@ -267,6 +271,7 @@ async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Resu
         overrides,
         expected_epoch,
         reason,
+        outage,
     };
     let v1::StartSwitchResponse {
         epoch,

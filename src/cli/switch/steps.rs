@@ -25,6 +25,12 @@ pub fn describe(switch: &Switch) -> String {
         ["PHASE", "STEP", "STATUS", "STARTED", "TOOK", "DETAIL"],
         switch.steps.iter().map(row),
     );
+    text.extend(
+        switch
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {}\n", printable(warning))),
+    );
     if let Some(approval) = &switch.approval {
         let at = approval.at.as_ref().and_then(rfc3339).unwrap_or_default();
         text += &format!("approved by {} at {at}\n", printable(&approval.by));

@@ -72,6 +72,9 @@ impl Waiter<'_, '_> {
         let epoch = self.started.epoch;
         let answer = list(self.session, self.started.service.clone(), 0).await?;
         if let Some(switch) = answer.switches.iter().find(|switch| switch.epoch == epoch) {
+            for warning in &switch.warnings {
+                self.screen.warn(warning.clone());
+            }
             self.note_steps(&switch.steps)?;
             if switch.status() != self.started.status {
                 self.started.status = switch.status();

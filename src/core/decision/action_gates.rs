@@ -41,7 +41,7 @@ impl State {
             Err(why) => return RuleResult::unknown(Rule::GateAction, named(why)),
         };
 
-        let lag = service.lag_of(reading);
+        let lag = service.lag_of(reading, cause);
         let last_lag = lag.or(reading.measured.map(|it| it.lag));
         // A standby neither heals nor catches up by falling silent.
         let outcome = if reading.known_outcome == RuleOutcome::Fail
@@ -123,11 +123,14 @@ impl ServiceState {
     }
 
     /// How far the standby is behind the writer, or was when that one's outage began.
-    pub(crate) fn lag_of(&self, reading: &GateReading) -> Option<Duration> {
+    pub(crate) fn lag_of(&self, reading: &GateReading, cause: &Cause) -> Option<Duration> {
         let measured = reading.measured?;
         let writer = self.writer()?;
         let Some(down) = self.down_since(writer) else {
-            return reading.unmeasured_since.is_none().then_some(measured.lag);
+            return match reading.unmeasured_since {
+                None => Some(measured.lag),
+                Some(since) => cause.declares_outage().then(|| measured.grown_until(since)),
+            };
         };
         let last = reading.unmeasured_since.unwrap_or(measured.began);
         // Measurements that ended with the outage date its beginning. Otherwise the region may have served until the verdict.

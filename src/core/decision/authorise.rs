@@ -291,6 +291,9 @@ impl ServiceState {
         if was_unsent {
             self.delivery.mark_unsent();
         }
+        if switch.from.as_ref() != Some(&switch.to) {
+            self.roster.depose_writer(stamp, switch.epoch);
+        }
         self.take_effect(&switch, stamp.at);
         if !self.config.has_records() {
             self.end_without_records(switch);

@@ -28,6 +28,9 @@ pub enum Cause {
         by: String,
         reason: String,
         overrides: BTreeSet<Rule>,
+        /// The operator says that the old region's database is dead, whatever the probes find. From version 1 on.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_outage: bool,
     },
     /// A new service file changed the values of the active region.
     Revise {
@@ -312,6 +315,17 @@ impl Cause {
         matches!(self, Self::Abort { .. }) && rule != Rule::Drift
     }
 
+    /// Whether gates and steps treat the old region as dead on a person's word.
+    pub fn declares_outage(&self) -> bool {
+        matches!(
+            self,
+            Self::Manual {
+                is_outage: true,
+                ..
+            }
+        )
+    }
+
     /// For how long after the verdict the policy lets a gate hold such a decision, if there is a limit.
     pub(crate) fn gate_limit(&self, policy: &Policy) -> Option<Duration> {
         if *self == Self::Failover {
@@ -351,6 +365,9 @@ impl Cause {
                 is_return: true, ..
             } => ("practice", "the way back".into()),
             Self::Practice { by, .. } => ("practice", format!("{by} chose this window for it")),
+            Self::Manual {
+                is_outage: true, ..
+            } => ("switch", format!("as in an outage, {requested}")),
             Self::Manual { .. } => ("switch", requested),
             Self::Abort { .. } => ("abort", requested),
             Self::Revise { by } => ("revise", format!("{by} changed the service file")),

@@ -213,7 +213,7 @@ impl ServiceState {
     }
 
     /// The decision that the leases follow.
-    fn epoch_of_leases(&self) -> Epoch {
+    pub(crate) fn epoch_of_leases(&self) -> Epoch {
         if self.is_fenced() {
             self.newest_epoch()
         } else {

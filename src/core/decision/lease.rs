@@ -118,6 +118,12 @@ impl JobLease {
         });
     }
 
+    /// Some region has got what amounts to a lease since the wait began.
+    pub(crate) fn wait_again(&mut self) {
+        self.previous = None;
+        self.first = None;
+    }
+
     pub(crate) fn end_wait(&mut self, now: LogTime) {
         self.first = Some(now);
     }

@@ -118,6 +118,8 @@ name!(/// The name under which a node's configuration holds a program or an HTTP
     ActionName, "name of an action");
 name!(/// The name of a step, unique in its service.
     StepName, "step name");
+name!(/// The name of a watchdog, unique in its region.
+    WatchdogName, "name of a watchdog");
 name!(/// The name under which a node's configuration holds a secret, an authority, a client certificate or a proxy of probes.
     AccessName, "name");
 name!(/// The cluster's name, written into every fence.
@@ -180,6 +182,11 @@ impl Epoch {
 }
 
 impl LogTime {
+    #[must_use]
+    pub fn before(self, span: Duration) -> Self {
+        Self(self.0.saturating_sub(millis(span)))
+    }
+
     /// The instant `span` later; saturates.
     #[must_use]
     pub fn after(self, span: Duration) -> Self {

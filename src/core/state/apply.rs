@@ -194,8 +194,24 @@ impl State {
                 self.update(service, |state| state.take_gate_sample(stamp, sample))
             }
             Action::Watchdog { service, region } => {
-                self.update(service, |state| state.note_watchdog(region, stamp.at))
+                let watches_writers = self.watches_writers();
+                self.update(service, |state| {
+                    state.note_watchdog(region, stamp.at);
+                    if watches_writers {
+                        state.presume_commit(region, stamp.at);
+                    }
+                })
             }
+            Action::WatchdogReport {
+                service,
+                report,
+                certificate,
+            } => self.update(service, |state| {
+                state.take_watchdog_report(stamp, report, certificate)
+            }),
+            Action::Upkeep { service, upkeep } => self
+                .service_mut(service)
+                .and_then(|state| Ok(state.keep_up(stamp, upkeep)?)),
             Action::LeaseShortened { service, revision } => self.update(service, |state| {
                 state.date_longer_leases(*revision, stamp.at)
             }),

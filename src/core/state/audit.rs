@@ -21,6 +21,8 @@ use crate::rollout::plan::{RolloutChange, RolloutPlan};
 use crate::state::refusal::Refusal;
 use crate::state::revocation::Holder;
 use crate::steps::intervention::Intervention;
+use crate::writer::roster::FencePause;
+use crate::writer::upkeep::Upkeep;
 
 /// How many entries are kept; the oldest go first.
 pub const AUDIT_LIMIT: usize = 1000;
@@ -97,6 +99,8 @@ pub enum AuditAction {
         /// The names that the rules had then.
         overrides: Vec<String>,
         reason: String,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_outage: bool,
     },
     /// Abort the open switch.
     Abort {
@@ -156,6 +160,11 @@ pub enum AuditAction {
     },
     /// Apply the rules of this cluster version from now on.
     TakeVersion(Version),
+    /// Pause or resume the fence, or forget a watchdog.
+    Upkeep {
+        service: ServiceName,
+        upkeep: Upkeep,
+    },
 }
 
 /// How an action ended.
@@ -331,6 +340,11 @@ impl AuditAction {
                 Intervention::Retry => "retry-step",
                 Intervention::Skip(_) => "skip-step",
             },
+            Self::Upkeep { upkeep, .. } => match upkeep {
+                Upkeep::Pause(_) => "pause-fence",
+                Upkeep::Resume => "resume-fence",
+                Upkeep::Forget(_) => "forget-watchdog",
+            },
             Self::TakeVersion(_) => "take-version",
             Self::Revoke { holder, .. } if holder.is_next_version() => "hold-version",
             Self::Revoke { .. } => "revoke",
@@ -354,6 +368,7 @@ impl AuditAction {
             | Self::Switch { service, .. }
             | Self::Abort { service, .. }
             | Self::Intervene { service, .. }
+            | Self::Upkeep { service, .. }
             | Self::Rollout { service, .. } => Some(service),
             Self::Freeze { service, .. } | Self::Unfreeze { service } => service.as_ref(),
             Self::Membership(_)
@@ -378,6 +393,10 @@ impl AuditAction {
                 ..
             }
             | Self::Freeze { reason, .. }
+            | Self::Upkeep {
+                upkeep: Upkeep::Pause(FencePause { reason, .. }),
+                ..
+            }
             | Self::Drain { reason, .. }
             | Self::RestoreCluster { reason, .. }
             | Self::Revoke { reason, .. } => reason,
@@ -390,6 +409,7 @@ impl AuditAction {
             | Self::TestProvider(_)
             | Self::TakeVersion(_)
             | Self::Undrain { .. }
+            | Self::Upkeep { .. }
             | Self::Reinstate { .. } => "",
         }
     }
@@ -401,14 +421,22 @@ impl fmt::Display for AuditAction {
         match self {
             Self::ApplyService { changes, .. } => f.write_str(changes),
             Self::Rollout { change, .. } => change.fmt(f),
-            Self::RemoveService { .. } => Ok(()),
+            Self::Upkeep {
+                upkeep: Upkeep::Forget(id),
+                ..
+            } => id.fmt(f),
+            Self::RemoveService { .. } | Self::Upkeep { .. } => Ok(()),
             Self::Switch {
                 to,
                 epoch,
                 overrides,
+                is_outage,
                 ..
             } => {
                 write!(f, "to {to} under epoch {epoch}")?;
+                if *is_outage {
+                    f.write_str(", declaring an outage")?;
+                }
                 for (i, rule) in overrides.iter().enumerate() {
                     write!(f, "{}{rule}", if i == 0 { ", overriding " } else { ", " })?;
                 }

@@ -29,6 +29,8 @@ use crate::status::notice::NoticeChange;
 use crate::status::topic::Topic;
 use crate::steps::intervention::Intervention;
 use crate::steps::procedure::StepReport;
+use crate::writer::messages::{WatchdogCertificate, WatchdogReport};
+use crate::writer::upkeep::Upkeep;
 
 /// The place of an entry in the log.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -232,6 +234,17 @@ pub enum Action {
     },
     /// The leader has applied the file of `revision`. So no lease after this entry is longer than that file says.
     LeaseShortened { service: ServiceName, revision: u64 },
+    /// As [`Action::Watchdog`], with what it says about itself. From version 1 on.
+    WatchdogReport {
+        service: ServiceName,
+        report: Box<WatchdogReport>,
+        certificate: WatchdogCertificate,
+    },
+    /// From version 1 on.
+    Upkeep {
+        service: ServiceName,
+        upkeep: Upkeep,
+    },
 }
 
 impl Action {
@@ -293,6 +306,7 @@ impl Action {
                         epoch: *epoch,
                         overrides,
                         reason,
+                        is_outage: cause.declares_outage(),
                     }
                 } else {
                     AuditAction::Abort {
@@ -338,6 +352,10 @@ impl Action {
                 epoch: *epoch,
                 intervention: intervention.clone(),
                 reason: reason.clone(),
+            },
+            Self::Upkeep { service, upkeep } => AuditAction::Upkeep {
+                service: service.clone(),
+                upkeep: upkeep.clone(),
             },
             Self::Undrain { region } => AuditAction::Undrain {
                 region: region.clone(),

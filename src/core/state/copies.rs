@@ -4,7 +4,7 @@ use crate::decision::placement::Placement;
 use crate::decision::switch::{Inherited, Switch};
 use crate::model::names::{Epoch, ServiceName};
 use crate::model::service::Policy;
-use crate::state::State;
+use crate::state::{ServiceState, State};
 
 /// A replay runs the log on a state of its own.
 impl State {
@@ -22,6 +22,14 @@ impl State {
     /// Puts the switch of `epoch` into effect without its steps, if it is pending.
     pub fn suppose_steps_done(&mut self, name: &ServiceName, epoch: Epoch) {
         let stamp = self.present_stamp();
+        // The recorded commits may have other epochs.
+        if let Some(procedure) = self
+            .services
+            .get_mut(name)
+            .and_then(ServiceState::procedure_mut)
+        {
+            procedure.awaits_commit = false;
+        }
         if let Some(service) = self.services.get_mut(name)
             && let Some(mut pending) = service.pending.take_if(|it| it.switch.epoch == epoch)
         {

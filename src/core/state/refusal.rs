@@ -13,6 +13,7 @@ use crate::model::record::Record;
 use crate::model::text::human_duration;
 use crate::state::revocation::REVOCATIONS_LIMIT;
 use crate::steps::intervention::StepRefusal;
+use crate::writer::upkeep::UpkeepRefusal;
 
 /// Why the state refuses a command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -146,4 +147,6 @@ pub enum Refusal {
     WayBackDrained(RegionName),
     #[error(transparent)]
     Steps(#[from] StepRefusal),
+    #[error(transparent)]
+    Upkeep(#[from] UpkeepRefusal),
 }

@@ -33,6 +33,7 @@ impl State {
             service.adopt_again();
             service.lease = None;
             service.writer_lease = None;
+            service.roster.restore(stamp, service.epoch);
             // The lost nodes need that long to notice the restore, whatever the policy says.
             service.note_given_leases(LEASE.max(service.longest_lease(stamp.at)));
         }

@@ -22,6 +22,7 @@ use crate::rollout::plan::{Excursion, Rollout};
 use crate::state::command::Freeze;
 use crate::state::refusal::Refusal;
 use crate::steps::pending::Pending;
+use crate::writer::roster::Roster;
 
 /// A service and its switches.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +53,8 @@ pub struct ServiceState {
     /// When each region's watchdog was last logged.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) watchdogs: BTreeMap<RegionName, LogTime>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) roster: Roster,
     /// By gate and standby.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) gate_readings: BTreeMap<ActionName, BTreeMap<RegionName, GateReading>>,
@@ -140,6 +143,10 @@ impl ServiceState {
         self.lease.as_ref()
     }
 
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
     pub fn open(&self) -> Option<&Switch> {
         self.open.as_ref()
     }
@@ -202,6 +209,7 @@ impl ServiceState {
             writer_lease: None,
             longer_leases: None,
             watchdogs: BTreeMap::new(),
+            roster: Roster::default(),
             gate_readings: BTreeMap::new(),
             open: None,
             pending: None,

@@ -229,6 +229,9 @@ fn revise(
     state.note_given_leases(before.longest_lease(stamp.at));
     state.trim_gate_readings();
     state
+        .roster
+        .forget(stamp, |id| service.region(&id.region).is_none());
+    state
         .verdicts
         .retain(|region, _| service.region(region).is_some());
     // Samples of a replaced table say nothing about the new one.

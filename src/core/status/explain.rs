@@ -439,6 +439,7 @@ impl State {
             by: String::new(),
             reason: String::new(),
             overrides: BTreeSet::new(),
+            is_outage: false,
         };
         if service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, &cause) {
             return None;

@@ -84,6 +84,20 @@ impl State {
                 (Topic::NotProtected(name.clone()), unprotected),
                 (Topic::AtRisk(name.clone()), at_risk),
                 (Topic::Rollout(name.clone()), self.late_step(service)),
+                (
+                    Topic::NoWrites(name.clone()),
+                    status
+                        .no_writes
+                        .map(|why| format!("{why}; see `quoratectl watchdog list {name}`")),
+                ),
+                (
+                    Topic::Watchdog(name.clone()),
+                    self.watchdog_warning(service),
+                ),
+                (
+                    Topic::WatchdogCertificate(name.clone()),
+                    self.expiring_watchdogs(service),
+                ),
             ];
             news.extend(
                 conditions
@@ -111,7 +125,11 @@ impl State {
             | Topic::Frozen(_)
             | Topic::Drain(_)
             | &Topic::VERSION
+            | Topic::WatchdogCertificate(_)
             | Topic::Certificate(_) => 0,
+            // A leader that regains its quorum must first hear from the watchdogs.
+            Topic::NoWrites(_) => 2,
+            Topic::Watchdog(_) => 60,
             Topic::Stuck(_)
             | Topic::Blocked(_)
             | Topic::Drift(_)
@@ -268,6 +286,12 @@ impl State {
             (Topic::Switch { epoch, .. }, Some(service)) => {
                 service.open().is_none_or(|open| open.epoch != *epoch)
             }
+            // A region that is down only hides its watchdogs.
+            (Topic::Watchdog(_), Some(service)) => service
+                .roster
+                .members()
+                .iter()
+                .all(|member| service.is_live(&member.id().region)),
             // It rests on what the sites report.
             (Topic::Rollout(_), Some(_)) => {
                 self.voters.keys().filter(|node| has_reported(node)).count() * 2 > self.voters.len()
@@ -284,6 +308,9 @@ impl State {
                 | Topic::Blocked(_)
                 | Topic::NotProtected(_)
                 | Topic::AtRisk(_)
+                | Topic::NoWrites(_)
+                | Topic::Watchdog(_)
+                | Topic::WatchdogCertificate(_)
                 | Topic::Drain(_)
                 | Topic::Rollout(_),
                 _,
@@ -404,6 +431,14 @@ impl State {
                 Some(why) => format!("protected again, but at risk: {why}"),
                 None => "protected again".to_owned(),
             },
+            Topic::NoWrites(_) if service.has_database() => {
+                "the database takes writes again".to_owned()
+            }
+            Topic::NoWrites(_) => "Quorate does not watch the database any more".to_owned(),
+            Topic::Watchdog(_) => "the watchdogs are healthy again".to_owned(),
+            Topic::WatchdogCertificate(_) => {
+                "no watchdog's certificate expires soon any more".to_owned()
+            }
             Topic::Rollout(_) => "the rollout does not wait any more".to_owned(),
             Topic::Node(_) | Topic::Certificate(_) | Topic::Channel(_) | Topic::Drain(_) => {
                 String::new()

@@ -343,7 +343,9 @@ impl Defect {
             | Self::WindowOpen
             | Self::Stalled
             | Self::Drift
-            | Self::Steps(StepDefect::Pending(_) | StepDefect::NeedsApproval) => false,
+            | Self::Steps(
+                StepDefect::Pending(_) | StepDefect::NeedsApproval | StepDefect::NoWrites(_),
+            ) => false,
             Self::FenceAhead { .. }
             | Self::Unproven { .. }
             | Self::Disputed { .. }
@@ -375,7 +377,7 @@ impl Defect {
                 Self::FenceAhead { .. }
                     | Self::Disputed { .. }
                     | Self::MinActive(_)
-                    | Self::Steps(StepDefect::NoWatchdog { .. })
+                    | Self::Steps(StepDefect::Watchdog(_) | StepDefect::NoWrites(_))
                     | Self::Nodes(Gap::NoMajority)
             )
     }

@@ -12,6 +12,7 @@ use crate::model::text::{clip, human_duration};
 use crate::state::{ServiceState, State};
 use crate::status::readiness::Readiness;
 use crate::steps::next::StepHold;
+use crate::writer::alarms::NoWrites;
 
 /// The longest note about a service's records, in characters. A service may have 64 records.
 const NOTE_LIMIT: usize = 1_000;
@@ -29,6 +30,7 @@ pub struct ServiceStatus {
     pub drift: Option<String>,
     /// Why users may not get what was decided.
     pub stalled: Option<Stalled>,
+    pub no_writes: Option<NoWrites>,
     /// Whether traffic would move if the active region died now.
     pub readiness: Readiness,
 }
@@ -188,6 +190,7 @@ impl State {
             frozen: self.why_frozen(service),
             drift: self.drift(service),
             stalled: self.stalled(service),
+            no_writes: self.no_writes(service),
             readiness: self.readiness(service),
         }
     }

@@ -25,11 +25,13 @@ impl State {
         &self,
         service: &ServiceState,
         to: &RegionName,
+        is_outage: bool,
     ) -> Option<(Procedure, Stakes)> {
         let cause = Cause::Manual {
             by: String::new(),
             reason: String::new(),
             overrides: BTreeSet::new(),
+            is_outage,
         };
         let intent = service.next_intent(to, cause);
         Some((

@@ -320,6 +320,11 @@ fn word_hold(hold: &StepHold) -> &'static str {
         StepHold::Approval { .. } => "the switch waits for APPROVAL",
         StepHold::Rule { .. } => "a rule holds the switch",
         StepHold::Failed { .. } => "a failed step holds the switch",
+        StepHold::Check { .. } => "a failed check holds the switch",
+        StepHold::BeforeFence { .. } | StepHold::BeforePromotion { .. } => {
+            "a watchdog holds the switch"
+        }
+        StepHold::NoCommit { .. } => "the new primary takes no writes",
     }
 }
 

@@ -48,6 +48,12 @@ pub enum Topic {
     },
     /// An operator wants no traffic in this region.
     Drain(RegionName),
+    /// No test commit of the database arrives. This and the next two exist from version 1 on.
+    NoWrites(ServiceName),
+    /// A watchdog is silent, has a fault, or would get no promises.
+    Watchdog(ServiceName),
+    /// A watchdog's certificate expires soon.
+    WatchdogCertificate(ServiceName),
 }
 
 impl Topic {
@@ -68,7 +74,9 @@ impl Topic {
             Self::Rollout(_) => "rollout",
             &Self::VERSION => "version",
             Self::Node(_) => "node",
-            Self::Certificate(_) => "certificate",
+            Self::Certificate(_) | Self::WatchdogCertificate(_) => "certificate",
+            Self::NoWrites(_) => "no-writes",
+            Self::Watchdog(_) => "watchdog",
             Self::Channel(_) => "channel",
             Self::Degraded { .. } => "degraded",
             Self::Warning { .. } => "warning",
@@ -77,7 +85,7 @@ impl Topic {
     }
 
     /// The words of all topics.
-    pub const WORDS: [&str; 16] = [
+    pub const WORDS: [&str; 18] = [
         "region-down",
         "switch",
         "stuck",
@@ -94,6 +102,8 @@ impl Topic {
         "warning",
         "drain",
         "version",
+        "no-writes",
+        "watchdog",
     ];
 
     /// The service that it is about.
@@ -108,6 +118,9 @@ impl Topic {
             | Self::Drift(service)
             | Self::NotProtected(service)
             | Self::AtRisk(service)
+            | Self::NoWrites(service)
+            | Self::Watchdog(service)
+            | Self::WatchdogCertificate(service)
             | Self::Rollout(service) => Some(service),
             Self::Frozen(service) => service.as_ref(),
             Self::Node(_) | Self::Certificate(_) | Self::Channel(_) | Self::Drain(_) => None,

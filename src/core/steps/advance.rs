@@ -11,8 +11,9 @@ use crate::state::command::Response;
 use crate::state::refusal::Refusal;
 use crate::state::{ServiceState, State};
 use crate::steps::intervention::{Intervention, StepRefusal};
-use crate::steps::next::{Advance, NextMove};
+use crate::steps::next::{Advance, NextMove, StepHold};
 use crate::steps::pending::Writer;
+use crate::steps::preflight::{PREFLIGHT, Preflight};
 use crate::steps::procedure::{Approval, Procedure, StepReport, StepRun, StepStatus};
 
 impl State {
@@ -47,7 +48,13 @@ impl State {
                 self.service_mut(name)?
                     .take_answer(stamp, *attempt, answer)?;
             }
-            (StepReport::Started(_) | StepReport::Ended { .. }, _) => return Err(Refusal::NotDue),
+            (StepReport::Checked(answers), Some(NextMove::Check(_))) => {
+                self.service_mut(name)?.current_procedure()?.preflight =
+                    Some(Preflight::of(stamp, answers));
+            }
+            (StepReport::Started(_) | StepReport::Ended { .. } | StepReport::Checked(_), _) => {
+                return Err(Refusal::NotDue);
+            }
         }
         self.advance_steps(stamp, name)?;
         Ok(Response::Done)
@@ -63,6 +70,10 @@ impl State {
         by: &str,
         reason: &str,
     ) -> Result<Response, Refusal> {
+        let is_held_before_fence = matches!(
+            self.step_hold(self.known_service(name)?),
+            Some(StepHold::Check { .. } | StepHold::BeforeFence { .. })
+        );
         let service = self.service_mut(name)?;
         let newest = service.newest_epoch();
         let procedure = service.current_procedure()?;
@@ -83,6 +94,13 @@ impl State {
                     by: by.to_owned(),
                     at: stamp,
                 })
+            }
+            Intervention::Retry if is_held_before_fence => procedure.preflight = None,
+            Intervention::Skip(step) if is_held_before_fence && step.as_str() == PREFLIGHT => {
+                procedure.preflight = Some(Preflight::Skipped {
+                    by: by.to_owned(),
+                    reason: reason.to_owned(),
+                });
             }
             Intervention::Retry => service.retry_step()?,
             Intervention::Skip(step) => service.skip_step(
@@ -110,6 +128,7 @@ impl State {
                 Advance::Release => service.release(stamp)?,
                 Advance::BeginLeaseWait => service.current_step()?.start(stamp),
                 Advance::EndStep(status, why) => service.current_step()?.end(stamp, status, *why),
+                Advance::AcceptCommit => service.current_procedure()?.awaits_commit = false,
                 Advance::TakeEffect => {
                     self.note_promotion(stamp, name)?;
                     self.service_mut(name)?.put_into_effect(stamp)?;
@@ -159,9 +178,15 @@ impl ServiceState {
 
     fn release(&mut self, stamp: Stamp) -> Result<(), Refusal> {
         // A person's switch is not withdrawn when the old region returns. Then it can keep that region's data after all.
-        let is_manual = self
-            .pending()
-            .is_some_and(|it| matches!(it.cause, Cause::Manual { .. }));
+        let is_manual = self.pending().is_some_and(|it| {
+            matches!(
+                it.cause,
+                Cause::Manual {
+                    is_outage: false,
+                    ..
+                }
+            )
+        });
         let has_returned = is_manual
             && self
                 .procedure()
@@ -173,8 +198,16 @@ impl ServiceState {
         }
 
         procedure.released = Some(stamp);
-        if procedure.moves_writer()
-            && let Some(pending) = &mut self.pending
+        if !procedure.moves_writer() {
+            return Ok(());
+        }
+        self.roster.depose_writer(stamp, self.newest_epoch());
+        if self.leaves_open_successor()
+            && let Some(lease) = &mut self.writer_lease
+        {
+            lease.wait_again();
+        }
+        if let Some(pending) = &mut self.pending
             && pending.writer == Writer::Untouched
         {
             pending.writer = Writer::Fenced;
@@ -183,8 +216,24 @@ impl ServiceState {
         Ok(())
     }
 
+    /// Whether the pending switch leaves a region whose promotion has begun behind an open port. That stays open for one lease.
+    fn leaves_open_successor(&self) -> bool {
+        let (Some(promoted), Some(pending)) = (self.promoted(), self.pending()) else {
+            return false;
+        };
+        *promoted != pending.to
+            && self
+                .roster
+                .members_of(promoted)
+                .any(|member| member.report.guards_port)
+    }
+
     fn put_into_effect(&mut self, stamp: Stamp) -> Result<(), Refusal> {
+        let can_prove_commit = self
+            .pending()
+            .is_some_and(|switch| self.roster.covers(&switch.to));
         let procedure = self.current_procedure()?;
+        procedure.awaits_commit = can_prove_commit && procedure.moves_writer();
         procedure.took_effect = Some(stamp);
         // The old writer has stopped: by its lease, by a fence, or on a person's word. Until now another switch could have lifted
         // that fence, and the old lease would have counted again.

@@ -7,6 +7,8 @@ use crate::model::action::ActionCall;
 use crate::model::names::{ActionName, NodeId, RegionName, ServiceName};
 use crate::model::step::{Gate, Step, Work};
 use crate::state::{ServiceState, State};
+use crate::writer::alarms::NoWrites;
+use crate::writer::clearance::WriterObstacle;
 
 /// A step may take an hour, but its check only looks.
 const LONGEST_CHECK: Duration = Duration::from_secs(10);
@@ -20,13 +22,10 @@ pub enum StepDefect {
         "a failover waits for a person's approval, unless the policy has promotion = \"automatic\""
     )]
     NeedsApproval,
-    #[error(
-        "{region} has no watchdog: run `quoratectl lease run {service} {region} --watchdog …` beside its database"
-    )]
-    NoWatchdog {
-        service: ServiceName,
-        region: RegionName,
-    },
+    #[error(transparent)]
+    Watchdog(WriterObstacle),
+    #[error(transparent)]
+    NoWrites(NoWrites),
     #[error("the nodes have not checked the gates and steps yet")]
     Unchecked,
     #[error(
@@ -61,7 +60,7 @@ impl ServiceState {
         self.check(&gate.action, "gate", gate.action.as_str(), gate.timeout, to)
     }
 
-    fn step_check(&self, step: &Step, to: &RegionName) -> Option<ActionCall> {
+    pub(super) fn step_check(&self, step: &Step, to: &RegionName) -> Option<ActionCall> {
         let Work::Action { action, timeout } = &step.work else {
             return None;
         };
@@ -110,19 +109,25 @@ impl State {
         if service.pending.is_some() {
             return vec![StepDefect::Pending(file.name.clone())];
         }
+        let mut defects = Vec::from_iter(self.no_writes(service).map(StepDefect::NoWrites));
         if !file.has_steps() && file.gates.is_empty() || service.is_only_observed() {
-            return vec![];
+            return defects;
         }
 
-        let mut defects = vec![];
-        for region in service.target().into_iter().chain(standbys.iter().copied()) {
-            if file.needs_watchdog() && !service.has_watchdog(region, self.log_time) {
-                defects.push(StepDefect::NoWatchdog {
-                    service: file.name.clone(),
-                    region: region.clone(),
-                });
-            }
-        }
+        let now = self.log_time;
+        let unwatched = service
+            .target()
+            .filter(|primary| file.needs_watchdog() && !service.has_watchdog(primary, now));
+        let of_primary = unwatched.map(|primary| service.no_watchdog(primary));
+        let of_standbys = standbys
+            .iter()
+            .filter_map(|to| service.obstacle_to_fence(to, now));
+        defects.extend(
+            of_primary
+                .into_iter()
+                .chain(of_standbys)
+                .map(StepDefect::Watchdog),
+        );
         let of_nodes = self
             .voters
             .keys()

@@ -42,7 +42,7 @@ impl State {
                 }
             } else {
                 LagBound {
-                    bound: service.lag_of(reading),
+                    bound: service.lag_of(reading, &intent.cause),
                     text: Sentence::OfAction(action, Box::new(Sentence::from(&reading.detail))),
                 }
             })
@@ -58,17 +58,30 @@ impl State {
     ) -> Option<LagBound> {
         let intent = service.next_intent(&procedure.to, service.pending()?.cause.clone());
         let of_table = self.lost_writes(service, &intent);
-        LagBound::worst(
-            of_table
-                .into_iter()
-                .chain([service.loss_of_databases(procedure, now)]),
-        )
+        LagBound::worst(of_table.into_iter().chain([service.loss_of_databases(
+            procedure,
+            now,
+            self.watches_writers(),
+        )]))
     }
 }
 
 impl ServiceState {
-    fn loss_of_databases(&self, procedure: &Procedure, now: Stamp) -> LagBound {
-        let fence: Vec<&StepRun> = procedure.steps_in(StepPhase::Fence).collect();
+    fn loss_of_databases(
+        &self,
+        procedure: &Procedure,
+        now: Stamp,
+        moves_spared_wait: bool,
+    ) -> LagBound {
+        let mut fence: Vec<&StepRun> = procedure.steps_in(StepPhase::Fence).collect();
+        // A wait at the end lets the attempts at a dead server overlap the lease. If a step has spared it, writes ended there.
+        if moves_spared_wait
+            && let Some(Sentence::SparedBy(step)) = fence.last().and_then(|run| run.detail.as_ref())
+            && let Some(place) = fence.iter().position(|run| run.step.name == *step)
+        {
+            fence[place + 1..].rotate_right(1);
+        }
+
         let is_done = |run: &&StepRun| run.status == StepStatus::Done;
         let needed = || fence.iter().copied().filter(|run| !run.step.is_optional);
 

@@ -7,7 +7,7 @@
 //!   ├─── may be withdrawn ──┤
 //!   ├────────────── may be aborted ────────────┤
 //! ```
-//! A switch is *released* when it has the approval that the policy asks for, and its rules still pass.
+//! A switch is *released* when it has the approval that the policy asks for, its rules still pass, and so do the checks before a fence.
 //!
 //! [`State::next_move`](crate::State::next_move) is the one function that says what comes next. The leader runs what it names, `apply`
 //! refuses anything else, and the status words it. The log has the start and the end of each step, so any leader can continue.
@@ -19,7 +19,7 @@
 //! | `next`, `advance` | what comes next, and how the state takes it |
 //! | `intervention` | what a person can do: approve, retry, skip |
 //! | `loss` | which writes a switch may lose |
-//! | `checks`, `watchdog` | whether the steps would work, before an outage |
+//! | `checks`, `preflight` | whether the steps would work: before an outage, and just before a fence |
 
 mod advance;
 pub(crate) mod checks;
@@ -28,5 +28,5 @@ mod loss;
 pub(crate) mod next;
 pub(crate) mod pending;
 mod plan;
+pub(crate) mod preflight;
 pub(crate) mod procedure;
-mod watchdog;

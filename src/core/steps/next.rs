@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::decision::cause::{Author, Cause};
 use crate::decision::grants::LeaseKind;
+use crate::decision::lease::with_margin;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
@@ -12,15 +13,22 @@ use crate::model::names::{RegionName, ServiceName, StepName};
 use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::model::text::human_duration;
 use crate::state::{ServiceState, State};
+use crate::steps::preflight::PREFLIGHT;
 use crate::steps::procedure::{Procedure, StepRun, StepStatus};
+use crate::writer::alarms::{COMMIT_TTL, NoWrites};
+use crate::writer::clearance::WriterObstacle;
 
 /// For this long, a rule that holds a prepared switch may be the effect of an election.
 const ELECTION_DOUBT: Duration = Duration::from_secs(10);
+/// How long a watchdog may take to confirm a switch, beside the time of its promises.
+const WATCHDOG_PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NextMove {
     /// The leader logs the start, runs the action, and logs the end.
     Run(StepName, Box<ActionCall>),
+    /// The leader runs these checks, and logs their answers.
+    Check(Vec<(StepName, ActionCall)>),
     /// The state needs only an entry for it.
     Proceed(Advance),
     /// It goes on by itself.
@@ -36,6 +44,8 @@ pub enum Advance {
     /// Ends the current step without an action.
     EndStep(StepStatus, Box<Sentence>),
     TakeEffect,
+    /// The new primary has taken a write.
+    AcceptCommit,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +61,12 @@ pub enum StepWait {
     Lease(Duration),
     #[error("the last steps wait until DNS answers")]
     Delivery,
+    #[error("it waits to hear from the watchdog of {0}")]
+    Sign(RegionName),
+    #[error("the promotion waits, because {0}")]
+    Watchdog(WriterObstacle),
+    #[error("it waits for a test commit in {0}")]
+    Commit(RegionName),
 }
 
 /// Its words have no running time, except those of a rule.
@@ -77,6 +93,32 @@ pub enum StepHold {
         step: StepName,
         why: String,
     },
+    #[error(
+        "nothing is fenced yet, because {why}; the switch goes on once that is mended, and `quoratectl switch abort {service}` calls it off"
+    )]
+    BeforeFence {
+        service: ServiceName,
+        why: WriterObstacle,
+    },
+    #[error(
+        "nothing is fenced, because the check of step `{step}` fails: {why}; `quoratectl switch retry {service}` checks again, `quoratectl switch abort {service}` calls the switch off, and `quoratectl switch skip {service} {PREFLIGHT} --reason …` takes the risk"
+    )]
+    Check {
+        service: ServiceName,
+        step: StepName,
+        why: String,
+    },
+    #[error(
+        "the promotion waits, because {why}; if you are sure that {from} takes no writes, `quoratectl switch skip {service} {step} --reason …` goes on"
+    )]
+    BeforePromotion {
+        service: ServiceName,
+        step: StepName,
+        from: RegionName,
+        why: WriterObstacle,
+    },
+    #[error("traffic has moved, but {why}; see `quoratectl watchdog list {service}`")]
+    NoCommit { service: ServiceName, why: NoWrites },
 }
 
 impl NextMove {
@@ -84,6 +126,7 @@ impl NextMove {
     pub fn describe(&self) -> String {
         match self {
             Self::Run(step, call) => format!("step `{step}` runs, in the phase {}", call.phase),
+            Self::Check(_) => "the steps are checked before the fence".to_owned(),
             Self::Proceed(_) => "it is about to go on".to_owned(),
             Self::Wait(wait) => wait.to_string(),
             Self::Hold(hold) => hold.to_string(),
@@ -106,21 +149,47 @@ impl State {
             if procedure.released.is_none() && is_past(StepPhase::Prepare) {
                 let obstacle = self
                     .missing_consent(service, pending, procedure)
-                    .or_else(|| self.outdated_rule(service, pending, procedure));
+                    .or_else(|| self.outdated_rule(service, pending, procedure))
+                    .or_else(|| self.move_before_fence(service, &pending.cause, procedure));
                 return Some(obstacle.unwrap_or(NextMove::Proceed(Advance::Release)));
             }
             if is_past(StepPhase::Promote) {
                 return Some(NextMove::Proceed(Advance::TakeEffect));
             }
         }
-        Some(self.move_of_step(service, procedure, current?))
+        match current {
+            Some(run) => Some(self.move_of_step(service, procedure, run)),
+            None => procedure
+                .awaits_commit
+                .then(|| self.move_of_commit(service, procedure)),
+        }
+    }
+
+    fn move_of_commit(&self, service: &ServiceState, procedure: &Procedure) -> NextMove {
+        let roster = &service.roster;
+        if roster.has_committed_since(procedure.epoch) || !roster.covers(&procedure.to) {
+            return NextMove::Proceed(Advance::AcceptCommit);
+        }
+        let has_had_lease = service
+            .lease_wait(LeaseKind::Writer, self.log_time.before(COMMIT_TTL))
+            .is_zero();
+        if has_had_lease {
+            NextMove::Hold(StepHold::NoCommit {
+                service: service.config.name.clone(),
+                why: self.why_no_commit(service),
+            })
+        } else {
+            NextMove::Wait(StepWait::Commit(procedure.to.clone()))
+        }
     }
 
     /// Why the steps need a person.
     pub fn step_hold(&self, service: &ServiceState) -> Option<StepHold> {
         match self.next_move(service)? {
             NextMove::Hold(hold) => Some(hold),
-            NextMove::Run(..) | NextMove::Proceed(_) | NextMove::Wait(_) => None,
+            NextMove::Run(..) | NextMove::Check(_) | NextMove::Proceed(_) | NextMove::Wait(_) => {
+                None
+            }
         }
     }
 
@@ -229,7 +298,12 @@ impl State {
                 NextMove::Proceed(Advance::BeginLeaseWait)
             }
             Work::LeaseWait { unless } => {
-                self.move_of_lease_wait(service, procedure, unless.as_ref())
+                match self.move_of_lease_wait(service, procedure, unless.as_ref()) {
+                    done @ NextMove::Proceed(Advance::EndStep(StepStatus::Done, _)) => self
+                        .wait_for_watchdogs(service, procedure, &step.name)
+                        .unwrap_or(done),
+                    other => other,
+                }
             }
             Work::Action { action, timeout } => {
                 let call = ActionCall {
@@ -248,6 +322,28 @@ impl State {
                 NextMove::Run(step.name.clone(), Box::new(call))
             }
         }
+    }
+
+    /// Promises and a pause outlast the lease. No step spares this wait.
+    fn wait_for_watchdogs(
+        &self,
+        service: &ServiceState,
+        procedure: &Procedure,
+        step: &StepName,
+    ) -> Option<NextMove> {
+        let why = service.obstacle_to_promotion(&procedure.from, &procedure.to, procedure.epoch)?;
+        let released = procedure.released.map_or(self.log_time, |stamp| stamp.at);
+        let patience = with_margin(service.longest_lease(released)) + WATCHDOG_PATIENCE;
+        Some(if self.log_time.since(released) < patience {
+            NextMove::Wait(StepWait::Watchdog(why))
+        } else {
+            NextMove::Hold(StepHold::BeforePromotion {
+                service: service.config.name.clone(),
+                step: step.clone(),
+                from: procedure.from.clone(),
+                why,
+            })
+        })
     }
 
     fn move_of_lease_wait(

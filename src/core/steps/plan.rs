@@ -28,7 +28,7 @@ impl ServiceState {
         self.pending().or(self.open.as_ref())?.procedure.as_deref()
     }
 
-    pub(super) fn procedure_mut(&mut self) -> Option<&mut Procedure> {
+    pub(crate) fn procedure_mut(&mut self) -> Option<&mut Procedure> {
         let pending = self.pending.as_mut().map(|pending| &mut pending.switch);
         pending.or(self.open.as_mut())?.procedure.as_deref_mut()
     }
@@ -51,7 +51,7 @@ impl ServiceState {
             .is_some_and(|pending| pending.writer != Writer::Untouched)
     }
 
-    fn promoted(&self) -> Option<&RegionName> {
+    pub(super) fn promoted(&self) -> Option<&RegionName> {
         match &self.pending.as_ref()?.writer {
             Writer::Promoted(region) => Some(region),
             Writer::Untouched | Writer::Fenced => None,
@@ -105,17 +105,20 @@ impl ServiceState {
             .filter(|step| !only_lifts_fence || step.phase == StepPhase::Promote);
         // A region may look down only because it was fenced. That must not excuse the steps that keep its data.
         let was_planned = interrupted.is_some_and(|it| it.is_planned && it.from == *from);
+        let looks_healthy = was_planned || self.is_live(from) && intent.cause != Cause::Degraded;
         Some(Procedure {
             epoch: intent.epoch,
             cause: intent.cause.word().to_owned(),
             from: from.clone(),
             to: to.clone(),
-            is_planned: was_planned || self.is_live(from) && intent.cause != Cause::Degraded,
+            is_planned: looks_healthy && !intent.cause.declares_outage(),
             steps: steps.map(StepRun::new).collect(),
             approval: None,
             released: None,
             took_effect: None,
             answered: None,
+            preflight: None,
+            awaits_commit: false,
         })
     }
 
@@ -149,7 +152,7 @@ impl ServiceState {
                 }));
             }
             // It has only lifted a fence. The steps that are left are still about the region that had the traffic before.
-            Some(own) if own.is_finished() => {
+            Some(own) if own.current().is_none() && left.current().is_some() => {
                 let unfinished = left
                     .steps
                     .iter()

@@ -10,6 +10,7 @@ use crate::model::names::{Epoch, RegionName, StepName};
 use crate::model::stamp::Stamp;
 use crate::model::step::{Step, StepPhase};
 use crate::sabotage::Sabotage;
+use crate::steps::preflight::Preflight;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Procedure {
@@ -29,6 +30,11 @@ pub struct Procedure {
     pub took_effect: Option<Stamp>,
     /// When every nameserver answered the new region.
     pub answered: Option<Stamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preflight: Option<Preflight>,
+    /// The new primary has not proved yet that it takes writes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_commit: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +79,8 @@ pub enum StepReport {
         attempt: u32,
         answer: ActionAnswer,
     },
+    /// What the checks before the fence have answered. From version 1 on.
+    Checked(Vec<(StepName, ActionAnswer)>),
 }
 
 impl Procedure {
@@ -88,7 +96,7 @@ impl Procedure {
     }
 
     pub fn is_finished(&self) -> bool {
-        self.current().is_none()
+        self.current().is_none() && !self.awaits_commit
     }
 
     pub fn moves_writer(&self) -> bool {

@@ -378,6 +378,7 @@ impl Cluster {
             by: "ann".into(),
             reason: String::new(),
             overrides: overrides.iter().map(|rule| rule.parse().unwrap()).collect(),
+            is_outage: false,
         };
         let epoch = self.service(name).newest_epoch().next();
         Action::Authorise(Intent {

@@ -198,7 +198,11 @@ impl<'a> StepJudge<'a> {
             .get(&procedure.from)
             .is_some_and(|it| it.tally.up >= it.tally.needed);
         self.expect(
-            procedure.is_planned || !was_up || switch.cause == Cause::Degraded || continues_earlier,
+            procedure.is_planned
+                || !was_up
+                || switch.cause == Cause::Degraded
+                || switch.cause.declares_outage()
+                || continues_earlier,
             "/procedure/is_planned",
             "the old region was up, so there was no outage",
         );

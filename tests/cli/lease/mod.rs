@@ -159,6 +159,7 @@ fn a_wait_ends_with_a_change_and_shows_no_viewer_as_a_watchdog() {
             service: "app".into(),
             region: EAST.into(),
             watchdog,
+            ..Default::default()
         };
         let known = client
             .clone()

@@ -98,6 +98,7 @@ fn requests() -> Vec<Vec<u8>> {
         overrides: vec!["steady".to_owned(), "gate:dynamodb-lag".to_owned()],
         expected_epoch: Some(u64::MAX),
         reason: "works".to_owned(),
+        outage: false,
     };
     vec![
         with_kind(

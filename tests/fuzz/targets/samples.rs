@@ -65,6 +65,7 @@ pub fn log() -> Vec<Vec<Action>> {
         by: "ann".to_owned(),
         reason: "drill".to_owned(),
         overrides: [].into(),
+        is_outage: false,
     };
     vec![
         vec![

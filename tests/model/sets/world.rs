@@ -443,6 +443,7 @@ impl World {
                         by,
                         reason,
                         overrides,
+                        is_outage: false,
                     },
                 ))?;
             }

@@ -84,7 +84,7 @@ impl World {
             {
                 Event::Skip
             }
-            (StepHold::Failed { .. }, None) => Event::Retry,
+            (_, None) => Event::Retry,
         }
     }
 

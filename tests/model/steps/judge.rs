@@ -191,7 +191,7 @@ impl Judge {
 
     fn take_report(&mut self, service: &ServiceState, report: &StepReport) -> Judgement {
         match report {
-            StepReport::Proceed => Ok(()),
+            StepReport::Proceed | StepReport::Checked(_) => Ok(()),
             StepReport::Started(step) => self.take_start(service, place(service, step.as_str())),
             StepReport::Ended { step, answer, .. } => {
                 let place = place(service, step.as_str());

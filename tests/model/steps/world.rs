@@ -456,6 +456,7 @@ impl World {
             by: "ann".into(),
             reason: String::new(),
             overrides,
+            is_outage: false,
         };
         self.note(
             self.app().writer() != self.app().target(),

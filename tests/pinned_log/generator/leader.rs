@@ -234,7 +234,9 @@ fn next_step(cluster: &Cluster, name: &ServiceName) -> Option<Action> {
         }
         NextMove::Proceed(_) => StepReport::Proceed,
         // Too early: the wait or the hold must stay.
-        NextMove::Wait(_) | NextMove::Hold(_) => dice.maybe(25, StepReport::Proceed)?,
+        NextMove::Check(_) | NextMove::Wait(_) | NextMove::Hold(_) => {
+            dice.maybe(25, StepReport::Proceed)?
+        }
     };
     Some(Action::Step {
         service: name.clone(),

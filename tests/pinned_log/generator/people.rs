@@ -58,6 +58,7 @@ pub fn switch(cluster: &mut Cluster) {
         by: "ann".into(),
         reason: "planned".into(),
         overrides,
+        is_outage: false,
     };
     cluster.propose_as_person(Action::Authorise(intent(
         &service,

@@ -83,6 +83,7 @@ pub fn approve_late(down_at_approval: &[&str]) -> Cluster {
             by: "ann".into(),
             reason: String::new(),
             overrides: BTreeSet::new(),
+            is_outage: false,
         },
     );
 

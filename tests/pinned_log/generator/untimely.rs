@@ -89,6 +89,7 @@ fn switch_to_degraded() -> Cluster {
                 by: "ann".into(),
                 reason: String::new(),
                 overrides,
+                is_outage: false,
             },
         );
     }

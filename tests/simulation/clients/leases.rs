@@ -36,6 +36,7 @@ impl Clients {
             service: app.to_string(),
             region: region.to_string(),
             watchdog: is_for_writes,
+            ..Default::default()
         };
         // It stays with a node for as long as that one answers, also with a leader that is cut off.
         let mut node = self.any_node();

@@ -323,6 +323,7 @@ impl Attempt<'_> {
             overrides: rules.split_terminator(',').map(str::to_owned).collect(),
             expected_epoch: None,
             reason: self.reason,
+            outage: false,
         };
         let epoch = self.admin.start_switch(request).await?.into_inner().epoch;
         Ok(Answer::Switched {

@@ -90,6 +90,7 @@ impl World {
             by: "ann".into(),
             reason: String::new(),
             overrides: [].into(),
+            is_outage: false,
         };
         self.decide(&name(number), to, cause);
     }

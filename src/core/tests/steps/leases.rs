@@ -48,10 +48,10 @@ fn a_writer_that_was_spared_the_wait_is_waited_for_itself() {
 #[test]
 fn without_a_watchdog_the_service_is_not_protected_and_the_wait_fails() {
     let mut cluster = ready(database());
-    let missing = Defect::Steps(StepDefect::NoWatchdog {
+    let missing = Defect::Steps(StepDefect::Watchdog(WriterObstacle::NoWatchdog {
         service: name(),
         region: region("eu"),
-    });
+    }));
     assert!(!cluster.app_status().readiness.defects.contains(&missing));
     assert!(
         cluster

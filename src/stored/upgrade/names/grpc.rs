@@ -38,6 +38,7 @@ pub async fn switch(
                 overrides: r#override,
                 expected_epoch,
                 reason,
+                outage: false,
             }
         },
     );

@@ -8,13 +8,14 @@ use crate::state::ServiceState;
 /// How often the leader logs that a watchdog asks.
 const SIGN_INTERVAL: Duration = Duration::from_secs(5);
 /// For how long a watchdog counts as running after that.
-const SIGN_TTL: Duration = Duration::from_secs(15);
+pub(super) const SIGN_TTL: Duration = Duration::from_secs(15);
 /// Writes stop when a watchdog dies. If a region has served for this long without one, somebody has allowed them another way.
 const LONGEST_ABSENCE: Duration = Duration::from_mins(5);
 
 impl ServiceState {
     pub fn should_log_watchdog(&self, region: &RegionName, now: LogTime) -> bool {
-        self.config.region(region).is_some() && !self.saw_watchdog(region, SIGN_INTERVAL, now)
+        let is_due = !self.saw_watchdog(region, SIGN_INTERVAL, now) || self.awaits_sign_of(region);
+        self.config.region(region).is_some() && is_due
     }
 
     pub fn has_watchdog(&self, region: &RegionName, now: LogTime) -> bool {
@@ -22,7 +23,7 @@ impl ServiceState {
     }
 
     /// Whether the region's writes depended on its lease when that was suspended, or when its outage began.
-    pub(super) fn had_watchdog(&self, region: &RegionName, suspended: LogTime) -> bool {
+    pub(crate) fn had_watchdog(&self, region: &RegionName, suspended: LogTime) -> bool {
         self.saw_watchdog(
             region,
             LONGEST_ABSENCE,
@@ -36,7 +37,12 @@ impl ServiceState {
             .retain(|region, _| self.config.region(region).is_some());
     }
 
-    fn saw_watchdog(&self, region: &RegionName, within: Duration, before: LogTime) -> bool {
+    pub(super) fn saw_watchdog(
+        &self,
+        region: &RegionName,
+        within: Duration,
+        before: LogTime,
+    ) -> bool {
         self.watchdogs
             .get(region)
             .is_some_and(|seen| before.since(*seen) < within)

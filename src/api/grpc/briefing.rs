@@ -1,0 +1,68 @@
+//! A watchdog's report and its briefing as messages: the node's side.
+
+use std::time::Duration;
+
+use tonic::Status;
+
+use super::errors::invalid_field;
+use quorate_core::{
+    Briefing, Epoch, RosterRevision, TestCommit, Voucher, WatchdogId, WatchdogReport, WatchdogRole,
+    clip, is_host_and_port,
+};
+use quorate_proto::v1;
+
+/// The longest text of a watchdog that the log keeps, in characters.
+const TEXT_LIMIT: usize = 300;
+
+pub(super) fn read_report(
+    id: WatchdogId,
+    report: v1::WatchdogReport,
+) -> Result<WatchdogReport, Status> {
+    if let Some(address) = &report.address
+        && (address.len() > TEXT_LIMIT || !is_host_and_port(address))
+    {
+        return Err(invalid_field("report.address", "it is not HOST:PORT"));
+    }
+    let v1::RosterRevision { term, index } = report.obeys.unwrap_or_default();
+    Ok(WatchdogReport {
+        id,
+        guards_port: report.guards_port,
+        address: report.address,
+        obeys: RosterRevision { term, index },
+        settled: Epoch(report.settled),
+        commit: report.commit_epoch.map(|epoch| TestCommit {
+            epoch: Epoch(epoch),
+            age: Duration::from_millis(report.commit_age_ms),
+        }),
+        fault: report.fault.map(|text| clip(&text, TEXT_LIMIT)),
+        unvouched: report.unvouched.map(|text| clip(&text, TEXT_LIMIT)),
+    })
+}
+
+pub(super) fn write(briefing: Briefing) -> v1::WatchdogBriefing {
+    let RosterRevision { term, index } = briefing.revision;
+    let voucher = |Voucher { id, address }| v1::Voucher {
+        region: id.region.into(),
+        name: id.name.into(),
+        address,
+    };
+    v1::WatchdogBriefing {
+        role: role(briefing.role).into(),
+        epoch: briefing.epoch.0,
+        floor: briefing.floor.0,
+        revision: Some(v1::RosterRevision { term, index }),
+        is_listed: briefing.is_listed,
+        vouchers: briefing.vouchers.into_iter().map(voucher).collect(),
+    }
+}
+
+pub(super) fn role(role: WatchdogRole) -> v1::WatchdogRole {
+    match role {
+        WatchdogRole::Writer => v1::WatchdogRole::Writer,
+        WatchdogRole::Paused => v1::WatchdogRole::Paused,
+        WatchdogRole::Waiting => v1::WatchdogRole::Waiting,
+        WatchdogRole::Standby => v1::WatchdogRole::Standby,
+        WatchdogRole::Successor => v1::WatchdogRole::Successor,
+        WatchdogRole::Fenced => v1::WatchdogRole::Fenced,
+    }
+}

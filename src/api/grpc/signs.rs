@@ -1,0 +1,103 @@
+//! Puts into the log that a watchdog has called. A slow disk must not delay its lease, so nobody waits for the entry.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::cluster::Cluster;
+use quorate_core::{
+    Action, RegionName, ServiceName, State, WatchdogCertificate, WatchdogName, WatchdogReport,
+};
+
+/// For how many watchdogs entries may be on their way. The others call again.
+const UNDER_WAY_LIMIT: usize = 4_096;
+
+type Key = (ServiceName, RegionName, Option<WatchdogName>);
+
+/// One call of a watchdog.
+#[derive(Clone)]
+pub(super) struct Sign {
+    pub service: ServiceName,
+    pub region: RegionName,
+    /// `None` for a watchdog of Quorate 0.2.0.
+    pub name: Option<WatchdogName>,
+    pub report: Option<WatchdogReport>,
+    pub certificate: WatchdogCertificate,
+}
+
+impl Sign {
+    fn due_entry(&self, state: &State) -> Option<Action> {
+        let service = state.services().get(&self.service)?;
+        let now = state.log_time();
+        if self.name.is_none() || !state.watches_writers() {
+            return service
+                .should_log_watchdog(&self.region, now)
+                .then(|| Action::Watchdog {
+                    service: self.service.clone(),
+                    region: self.region.clone(),
+                });
+        }
+        // Without a report, its fence is not in force yet.
+        let report = self.report.as_ref()?;
+        service
+            .should_log_report(report, now)
+            .then(|| Action::WatchdogReport {
+                service: self.service.clone(),
+                report: Box::new(report.clone()),
+                certificate: self.certificate.clone(),
+            })
+    }
+}
+
+pub(super) struct Signs {
+    cluster: Arc<dyn Cluster>,
+    /// The watchdogs whose entries are on their way, each with its newest call since.
+    under_way: Mutex<BTreeMap<Key, Option<Sign>>>,
+}
+
+impl Signs {
+    pub fn new(cluster: Arc<dyn Cluster>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster,
+            under_way: Mutex::default(),
+        })
+    }
+
+    pub fn log(self: &Arc<Self>, sign: Sign) {
+        let key = (sign.service.clone(), sign.region.clone(), sign.name.clone());
+        let mut under_way = self.under_way();
+        if under_way.len() < UNDER_WAY_LIMIT && under_way.insert(key.clone(), Some(sign)).is_none()
+        {
+            tokio::spawn(self.clone().propose_all(key));
+        }
+    }
+
+    async fn propose_all(self: Arc<Self>, key: Key) {
+        while let Some(sign) = self.take_next(&key) {
+            let mut entry = None;
+            self.cluster
+                .with_state(&mut |state, _| entry = sign.due_entry(state));
+            if let Some(entry) = entry
+                && self.cluster.propose(entry).await.is_err()
+            {
+                // What has waited meanwhile may be old. The watchdog's next call proposes another.
+                self.under_way().remove(&key);
+                return;
+            }
+        }
+    }
+
+    fn take_next(&self, key: &Key) -> Option<Sign> {
+        let mut under_way = self.under_way();
+        let Entry::Occupied(mut waiting) = under_way.entry(key.clone()) else {
+            return None;
+        };
+        waiting.get_mut().take().or_else(|| waiting.remove())
+    }
+
+    fn under_way(&self) -> MutexGuard<'_, BTreeMap<Key, Option<Sign>>> {
+        self.under_way
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}

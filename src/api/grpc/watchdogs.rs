@@ -1,0 +1,136 @@
+//! `WatchdogService`: shows the watchdogs of a service, and pauses their fence.
+
+use tonic::{Code, Request, Response, Status};
+
+use super::admin::{Admin, required};
+use super::auth::caller;
+use super::errors::{refused, status};
+use super::{briefing, convert};
+use quorate_core::{
+    Action, Actor, FencePause, LogTime, Refusal, Response as Applied, RosterMember, ServiceName,
+    ServiceState, State, Upkeep, WatchdogId, millis,
+};
+use quorate_proto::v1::watchdog_service_server::WatchdogService;
+use quorate_proto::{Reply, v1};
+
+/// Keeps out of the log what a node of Quorate 0.2.0 could not read.
+pub(super) fn require_version(state: &State) -> Result<(), Status> {
+    if state.watches_writers() {
+        return Ok(());
+    }
+    let why = "this needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`";
+    Err(status(Code::FailedPrecondition, "VERSION", why, []))
+}
+
+impl Admin {
+    /// Returns whether there was nothing to change.
+    async fn keep_up(&self, by: Actor, service: &str, upkeep: Upkeep) -> Result<bool, Status> {
+        let service = convert::name("service", service)?;
+        let (known, _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, require_version)
+            .await?;
+        known?;
+        Ok(self.propose(by, Action::Upkeep { service, upkeep }).await? == Applied::Unchanged)
+    }
+}
+
+#[tonic::async_trait]
+impl WatchdogService for Admin {
+    async fn list_watchdogs(
+        &self,
+        request: Request<v1::ListWatchdogsRequest>,
+    ) -> Reply<v1::ListWatchdogsResponse> {
+        let name = convert::name("service", &request.into_inner().service)?;
+        let (answer, _) = self
+            .cluster
+            .read(v1::Consistency::Linearizable, |state| list(state, &name))
+            .await?;
+        answer.map(Response::new)
+    }
+
+    async fn pause_fence(
+        &self,
+        request: Request<v1::PauseFenceRequest>,
+    ) -> Reply<v1::PauseFenceResponse> {
+        let by = caller(&request)?;
+        let v1::PauseFenceRequest { service, reason } = request.into_inner();
+        let pause = FencePause {
+            by: by.name.clone(),
+            reason: required(reason)?,
+        };
+        let unchanged = self.keep_up(by, &service, Upkeep::Pause(pause)).await?;
+        Ok(Response::new(v1::PauseFenceResponse { unchanged }))
+    }
+
+    async fn resume_fence(
+        &self,
+        request: Request<v1::ResumeFenceRequest>,
+    ) -> Reply<v1::ResumeFenceResponse> {
+        let by = caller(&request)?;
+        let unchanged = self
+            .keep_up(by, &request.into_inner().service, Upkeep::Resume)
+            .await?;
+        Ok(Response::new(v1::ResumeFenceResponse { unchanged }))
+    }
+
+    async fn forget_watchdog(
+        &self,
+        request: Request<v1::ForgetWatchdogRequest>,
+    ) -> Reply<v1::ForgetWatchdogResponse> {
+        let by = caller(&request)?;
+        let v1::ForgetWatchdogRequest {
+            service,
+            region,
+            name,
+        } = request.into_inner();
+        let id = WatchdogId {
+            region: convert::name("region", &region)?,
+            name: convert::name("name", &name)?,
+        };
+        self.keep_up(by, &service, Upkeep::Forget(id)).await?;
+        Ok(Response::new(v1::ForgetWatchdogResponse {}))
+    }
+}
+
+fn list(state: &State, name: &ServiceName) -> Result<v1::ListWatchdogsResponse, Status> {
+    let service = state
+        .services()
+        .get(name)
+        .ok_or_else(|| refused(Refusal::NoService(name.clone())))?;
+    require_version(state)?;
+    let members = service.roster().members().iter();
+    Ok(v1::ListWatchdogsResponse {
+        watchdogs: members
+            .map(|member| describe(service, member, state.log_time()))
+            .collect(),
+        paused: service.paused().map(|pause| pause.to_string()),
+        no_writes: state.no_writes(service).map(|why| why.to_string()),
+    })
+}
+
+fn describe(service: &ServiceState, member: &RosterMember, now: LogTime) -> v1::WatchdogStatus {
+    let RosterMember {
+        report,
+        certificate,
+        ..
+    } = member;
+    let silence = now.since(member.seen);
+    v1::WatchdogStatus {
+        region: report.id.region.to_string(),
+        name: report.id.name.to_string(),
+        role: briefing::role(service.brief(&report.id, now).role).into(),
+        guards_port: report.guards_port,
+        address: report.address.clone(),
+        is_running: member.is_running(now),
+        is_up_to_date: report.obeys >= service.roster().revision(),
+        seen_ms_ago: millis(silence),
+        committed_ms_ago: report
+            .commit
+            .map(|commit| millis(commit.age.saturating_add(silence))),
+        fault: report.fault.clone(),
+        unvouched: report.unvouched.clone(),
+        certificate_holder: certificate.holder.clone(),
+        certificate_expires: certificate.expires.and_then(convert::timestamp),
+    }
+}

@@ -1,0 +1,211 @@
+//! The loop that brings the kernel to the watchdog's opening, and then the disk to its memory.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::sleep;
+
+use super::daemon::{Daemon, Status, now};
+use super::firewall::Firewall;
+use super::rules::Rules;
+use super::sockets;
+use super::store::{Store, Stored};
+use quorate_core::{Epoch, Opening};
+
+/// How often the rules are compared with those that were installed.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A renewal that adds less than this part of what is left is not worth three processes.
+const LEAST_GAIN: u32 = 10;
+const KERNEL_RETRY_DELAY: Duration = Duration::from_millis(100);
+const DISK_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A busy machine or a reload of the firewall makes single attempts fail.
+const FAILURES_OF_A_FAULT: u32 = 3;
+
+pub struct Enforcement {
+    daemon: Arc<Daemon>,
+    firewall: Firewall,
+    rules: Rules,
+    store: Arc<Store>,
+    /// `None` while the rules in the kernel are not known to be ours.
+    installed: Option<Opening>,
+    next_check: Duration,
+    /// While the floor is this one, no other region has written, so the answers that a closed port holds are still true.
+    floor: Option<Epoch>,
+    storing: Option<JoinHandle<()>>,
+    stored_nodes: Vec<String>,
+}
+
+fn floor_of(status: &Status) -> Option<Epoch> {
+    status.watchdog.briefing().map(|briefing| briefing.floor)
+}
+
+impl Enforcement {
+    pub fn new(daemon: &Arc<Daemon>, firewall: Firewall, rules: Rules, store: Store) -> Self {
+        Self {
+            daemon: daemon.clone(),
+            firewall,
+            rules,
+            store: Arc::new(store),
+            installed: None,
+            next_check: Duration::ZERO,
+            floor: daemon.read(floor_of),
+            storing: None,
+            stored_nodes: vec![],
+        }
+    }
+
+    pub async fn run(mut self) -> Infallible {
+        self.arm().await;
+        self.daemon.wait_until(|status| !status.hesitates()).await;
+
+        let mut failures = 0_u32;
+        loop {
+            // All three are of one moment, so the disk never confirms what the kernel lacks.
+            let memory = self.memory_to_store();
+            let wanted = self.daemon.read(|status| status.watchdog.opening(now()));
+            let floor = self.daemon.read(floor_of);
+
+            match self.enforce(wanted, floor).await {
+                Ok(()) => {
+                    failures = 0;
+                    self.daemon.update(|status| status.kernel_fault = None);
+                    self.daemon.say("port", describe(wanted));
+                    if let Some(memory) = memory {
+                        self.begin_storing(memory);
+                    }
+                    self.daemon.next_look().await;
+                }
+                Err(error) => {
+                    self.installed = None;
+                    failures = failures.saturating_add(1);
+                    if failures >= FAILURES_OF_A_FAULT {
+                        let fault = format!("the fence cannot be kept in force: {error:#}");
+                        self.daemon.say("port", &fault);
+                        self.daemon
+                            .update(|status| status.kernel_fault = Some(fault));
+                    }
+                    sleep(KERNEL_RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+
+    /// At the first start on a machine, waits until the fence would let its clients pass.
+    async fn arm(&mut self) {
+        if self.daemon.read(|status| status.is_armed) {
+            return;
+        }
+        self.daemon.say(
+            "port",
+            "nothing is fenced until this region has the lease, or the server is a replica",
+        );
+        self.daemon
+            .wait_until(|status| status.is_armed || status.watchdog.opening(now()).is_open(now()))
+            .await;
+        self.daemon.update(|status| status.is_armed = true);
+        self.floor = self.daemon.read(floor_of);
+    }
+
+    async fn enforce(&mut self, wanted: Opening, floor: Option<Epoch>) -> Result<()> {
+        if self.installed.is_none() || now() >= self.next_check {
+            self.next_check = now() + CHECK_INTERVAL;
+            if !self.firewall.is_unchanged().await? && self.installed.take().is_some() {
+                self.daemon.say(
+                    "port",
+                    "the rules in the kernel have changed: installing them again",
+                );
+            }
+        }
+
+        let is_open = self.daemon.read(|status| status.in_force.is_open(now()));
+        if !is_open && floor != self.floor && self.installed != Some(Opening::Closed) {
+            self.install(Opening::Closed).await?;
+        }
+        self.floor = floor;
+        if self
+            .installed
+            .is_none_or(|installed| differs(installed, wanted))
+        {
+            self.install(wanted).await?;
+        }
+        Ok(())
+    }
+
+    async fn install(&mut self, opening: Opening) -> Result<()> {
+        self.firewall.install(opening).await?;
+        self.daemon.update(|status| status.in_force = opening);
+        if opening == Opening::Closed {
+            sockets::destroy(&self.rules).await?;
+        }
+        self.installed = Some(opening);
+        Ok(())
+    }
+
+    fn memory_to_store(&self) -> Option<Stored> {
+        if self
+            .storing
+            .as_ref()
+            .is_some_and(|task| !task.is_finished())
+        {
+            return None;
+        }
+        self.daemon.update(|status| {
+            let memory = match status.watchdog.memory_to_store(now()) {
+                None if status.nodes != self.stored_nodes => status.watchdog.stored().cloned(),
+                memory => memory,
+            };
+            Some(Stored {
+                id: self.daemon.id.clone(),
+                memory: memory?,
+                nodes: status.nodes.clone(),
+            })
+        })
+    }
+
+    /// A disk that hangs must not delay a renewal.
+    fn begin_storing(&mut self, stored: Stored) {
+        self.stored_nodes.clone_from(&stored.nodes);
+        let daemon = self.daemon.clone();
+        let store = self.store.clone();
+        let rules = self.rules.clone();
+        self.storing = Some(spawn_blocking(move || match store.write(&stored, &rules) {
+            Ok(()) => daemon.update(|status| {
+                status.disk_fault = None;
+                status.watchdog.note_stored(stored.memory);
+            }),
+            Err(failure) => {
+                // The name of a temporary file would make each attempt news.
+                if daemon
+                    .update(|status| status.disk_fault.replace(failure.message.clone()))
+                    .is_none()
+                {
+                    daemon.say("disk", failure.message);
+                }
+                daemon.update(|status| status.watchdog.note_not_stored());
+                std::thread::sleep(DISK_RETRY_DELAY);
+            }
+        }));
+    }
+}
+
+fn differs(installed: Opening, wanted: Opening) -> bool {
+    match (installed, wanted) {
+        (Opening::ToRead { until: old }, Opening::ToRead { until: new })
+        | (Opening::ToWrite { until: old }, Opening::ToWrite { until: new }) => {
+            new < old || new > old + old.saturating_sub(now()) / LEAST_GAIN
+        }
+        _ => installed != wanted,
+    }
+}
+
+fn describe(opening: Opening) -> &'static str {
+    match opening {
+        Opening::Closed => "the port is CLOSED",
+        Opening::ToRead { .. } => "the port is open for reads",
+        Opening::ToWrite { .. } => "the port is open for writes",
+        Opening::Paused => "the port is open without a time limit",
+    }
+}

@@ -1,0 +1,144 @@
+//! The texts for nftables. Each is one transaction.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ipnet::IpNet;
+
+use quorate_core::{ServiceName, join};
+
+/// What becomes of the clients' packets.
+#[derive(Clone, Copy)]
+pub enum Passage<'a> {
+    /// They pass while this set has the port, and until this second since 1970. Then they are dropped.
+    Leased { set: &'a str, wall: Option<u64> },
+    /// They are dropped, which only delays a client.
+    Held,
+    /// Their connection is reset.
+    Refused,
+}
+
+#[derive(Clone)]
+pub struct Rules {
+    table: String,
+    ports: Vec<u16>,
+    exempt: Vec<IpNet>,
+}
+
+pub fn table_of(service: &ServiceName) -> String {
+    format!("inet quorate_{service}")
+}
+
+/// It succeeds also without such a table.
+pub fn removal(table: &str) -> String {
+    format!("add table {table}\ndelete table {table}\n")
+}
+
+impl Rules {
+    pub fn new(service: &ServiceName, mut ports: Vec<u16>, exempt: Vec<IpNet>) -> Self {
+        ports.sort_unstable();
+        ports.dedup();
+        Self {
+            table: table_of(service),
+            ports,
+            exempt,
+        }
+    }
+
+    pub fn table(&self) -> &str {
+        &self.table
+    }
+
+    pub fn ports(&self) -> &[u16] {
+        &self.ports
+    }
+
+    /// All servers can have the same list, because a machine's own address exempts none of its programs.
+    pub fn is_exempt(&self, local: IpAddr, peer: IpAddr) -> bool {
+        (peer != local || peer.is_loopback())
+            && self.exempt.iter().any(|network| network.contains(&peer))
+    }
+
+    /// Makes a set that no rule uses yet. Its timeout begins at once.
+    pub fn new_set(&self, name: &str, lasts: Option<Duration>) -> String {
+        let table = &self.table;
+        // nftables takes 0 for no limit.
+        let timeout = lasts
+            .map(|span| format!(" timeout {}ms", span.as_millis().max(1)))
+            .unwrap_or_default();
+        let elements = join(
+            self.ports.iter().map(|port| format!("{port}{timeout}")),
+            ", ",
+        );
+        format!(
+            "add table {table}\ncreate set {table} {name} {{ type inet_service; flags timeout; }}\nadd element {table} {name} {{ {elements} }}\n"
+        )
+    }
+
+    /// Replaces all rules, and deletes these sets.
+    pub fn replacement<'s>(
+        &self,
+        passage: Passage<'_>,
+        old_sets: impl Iterator<Item = &'s str>,
+    ) -> String {
+        let table = &self.table;
+        let mut text = format!("add table {table}\nflush table {table}\n");
+        text.extend(old_sets.map(|set| format!("delete set {table} {set}\n")));
+        text + &self.chains(passage)
+    }
+
+    /// For a boot, and for a reload of the firewall.
+    pub fn at_rest(&self, is_paused: bool) -> String {
+        let chains = if is_paused {
+            String::new()
+        } else {
+            self.chains(Passage::Held)
+        };
+        format!(
+            "# Written by `quoratectl watchdog run`.\n{}{chains}",
+            removal(&self.table)
+        )
+    }
+
+    fn chains(&self, passage: Passage<'_>) -> String {
+        let ports = join(&self.ports, ", ");
+        let mut text = format!("table {} {{\n", self.table);
+        for (hook, port, peer, interface) in [
+            ("input", "dport", "saddr", "iif"),
+            ("output", "sport", "daddr", "oif"),
+        ] {
+            let is_guarded = format!("tcp {port} {{ {ports} }}");
+            let mut rules = vec![format!(
+                "type filter hook {hook} priority -10; policy accept;"
+            )];
+            if let Passage::Leased { set, wall } = passage {
+                let in_time = wall
+                    .map(|end| format!(" meta time < {end}"))
+                    .unwrap_or_default();
+                rules.push(format!("tcp {port} @{set}{in_time} accept"));
+            }
+            for network in &self.exempt {
+                let family = if network.addr().is_ipv4() {
+                    "ip"
+                } else {
+                    "ip6"
+                };
+                let relation = if network.addr().is_loopback() {
+                    "=="
+                } else {
+                    "!="
+                };
+                rules.push(format!(
+                    "{is_guarded} {interface} {relation} lo {family} {peer} {network} accept"
+                ));
+            }
+            rules.push(format!("{is_guarded} tcp flags & rst == rst accept"));
+            rules.push(match passage {
+                Passage::Refused => format!("{is_guarded} reject with tcp reset"),
+                Passage::Leased { .. } | Passage::Held => format!("{is_guarded} drop"),
+            });
+            text += &format!("  chain {hook} {{\n    {}\n  }}\n", rules.join("\n    "));
+        }
+        text + "}\n"
+    }
+}

@@ -1,0 +1,91 @@
+//! The files of one watchdog: what it remembers, the rules for a boot, and a lock.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::Home;
+use super::rules::Rules;
+use crate::failure::{Exit, Failure};
+use crate::files::{self, cannot};
+use quorate_core::{WatchdogId, WatchdogMemory, WatchdogRole};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stored {
+    pub id: WatchdogId,
+    pub memory: WatchdogMemory,
+    /// The members of the cluster. Those of the command line may all have been replaced.
+    pub nodes: Vec<String>,
+}
+
+pub struct Store {
+    directory: PathBuf,
+    memory: PathBuf,
+    rules: PathBuf,
+    _lock: File,
+}
+
+impl Store {
+    /// Fails while another process has it open.
+    pub fn open(Home { service, state_dir }: &Home) -> Result<Self, Failure> {
+        fs::create_dir_all(state_dir).map_err(|error| cannot("create", state_dir, error))?;
+        let file = |extension: &str| state_dir.join(format!("{service}.{extension}"));
+        let path = file("lock");
+        // A disk that has become read-only must not keep the watchdog from starting.
+        let lock = File::open(&path)
+            .or_else(|_| File::create(&path))
+            .map_err(|error| cannot("create", &path, error))?;
+        lock.try_lock().map_err(|_| {
+            Failure::new(
+                Exit::Refused,
+                format!("a watchdog of {service} runs on this machine"),
+            )
+            .hint("`systemctl stop quorate-watchdog` stops it")
+        })?;
+        Ok(Self {
+            directory: state_dir.clone(),
+            memory: file("json"),
+            rules: file("nft"),
+            _lock: lock,
+        })
+    }
+
+    /// Whether a watchdog has put its fence in force on this machine.
+    pub fn is_armed(&self) -> bool {
+        self.rules.exists()
+    }
+
+    /// A watchdog is safe without its memory, so a damaged one counts as none.
+    pub fn read(&self) -> Option<Stored> {
+        serde_json::from_slice(&fs::read(&self.memory).ok()?).ok()
+    }
+
+    pub fn write(&self, stored: &Stored, rules: &Rules) -> Result<(), Failure> {
+        let is_paused = stored.memory.briefing.role == WatchdogRole::Paused;
+        files::replace(&self.rules, &rules.at_rest(is_paused))?;
+        files::replace(
+            &self.memory,
+            &serde_json::to_string(stored).expect("it is plain data"),
+        )?;
+        self.sync()
+    }
+
+    pub fn remove(&self) -> Result<(), Failure> {
+        for path in [&self.memory, &self.rules] {
+            match fs::remove_file(path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(cannot("remove", path, error));
+                }
+                _ => {}
+            }
+        }
+        self.sync()
+    }
+
+    fn sync(&self) -> Result<(), Failure> {
+        let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
+        synced.map_err(|error| cannot("write", &self.directory, error))
+    }
+}
