@@ -93,9 +93,9 @@ pub use self::model::record::{
     RecordType, RecordValue, RrSet,
 };
 pub use self::model::service::{
-    Access, Check, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family, GateUnknown, GrpcCheck,
-    HttpCheck, LEASE, LONGEST_TIME, Policy, Practice, Probe, Quorum, RecordConflict, Region,
-    Scalar, Service, Table, Target, TcpCheck, Tls,
+    Access, Check, DatabaseCheck, DnsCheck, DriftPolicy, DynamodbCheck, Failback, Family,
+    GateUnknown, GrpcCheck, HttpCheck, LEASE, LONGEST_TIME, Policy, Practice, Probe, Quorum,
+    RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
 };
 pub use self::model::stamp::Stamp;
 pub use self::model::step::{Gate, InOutage, Promotion, Step, StepPhase, Work};

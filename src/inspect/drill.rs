@@ -217,10 +217,17 @@ impl Rehearsal<'_> {
         let votes = self.state.site_votes(service, to);
         let placement = service.placement_on(to, &self.intent.cause);
         let mut findings = vec![];
+        let listed = service
+            .config()
+            .region(to)
+            .map(quorate_core::Region::listed_probes);
         let mut reaching: BTreeMap<&Site, bool> = BTreeMap::new();
         for (answer, found) in self.found() {
             let opinions = found.probes.iter().map(|probe| {
-                if probe.failure.is_some() {
+                // A database that the node cannot ask holds no switch.
+                let is_left_out =
+                    probe.is_unknown && listed.is_some_and(|listed| probe.probe >= listed);
+                if probe.failure.is_some() && !is_left_out {
                     Opinion::Down
                 } else {
                     Opinion::Up

@@ -1,5 +1,7 @@
 //! The actions of this node's file, as it was read last.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 
 use super::Reloads;
@@ -28,4 +30,11 @@ impl Actions for FileActions {
     async fn call(&self, call: &ActionCall) -> ActionAnswer {
         self.current().call(&self.cluster, call).await
     }
+}
+
+pub(super) fn lend_to_probes(actions: Arc<dyn Actions>, client: &quorate_probe::Client) {
+    client.set_actions(move |call| {
+        let actions = actions.clone();
+        Box::pin(async move { actions.call(&call).await })
+    });
 }

@@ -303,6 +303,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     });
     let file_actions = deps.actions.is_none().then(|| of_file.clone());
     let actions = deps.actions.unwrap_or(of_file);
+    actions::lend_to_probes(actions.clone(), &probe_client);
     let (leader_sender, local_leader) = watch::channel(None);
     let node = Arc::new(Node {
         prober,
@@ -473,6 +474,7 @@ fn controls(config: &Config, peers: watch::Receiver<bool>) -> Vec<Control> {
         Check::Dynamodb(check) => {
             format!("dynamodb {} in {}", check.table.table, check.table.region)
         }
+        Check::Database(_) => check.to_string(),
     };
     let configured = config.controls.iter().map(|probe| Control::Probe {
         name: name(&probe.check),

@@ -101,6 +101,8 @@ pub(super) enum Failure {
     Grpc(String),
     #[error("DynamoDB: {0}")]
     Dynamodb(String),
+    #[error("{0}")]
+    Database(String),
     /// This node lacks what it needs. It says nothing about the endpoint.
     #[error("{0}")]
     NodeAtFault(String),

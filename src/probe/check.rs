@@ -12,7 +12,7 @@ use super::client::Client;
 use super::http::ParseJson;
 use super::own_trouble::missing_route;
 use super::route::{self, Route};
-use super::{dns, dynamodb, grpc, http, tcp};
+use super::{database, dns, dynamodb, grpc, http, tcp};
 use quorate_core::{
     Check, Family, HttpCheck, Observation, Probe, RegionName, WarningKind, human_duration,
 };
@@ -119,6 +119,7 @@ async fn ask(
             // Boxed, or every probe would need as much memory as these.
             Check::Grpc(check) => Box::pin(grpc::check(&route, check, progress)).await,
             Check::Dynamodb(check) => Box::pin(dynamodb::check(client, check, progress)).await,
+            Check::Database(check) => Box::pin(database::check(client, check, probe.timeout)).await,
         }
     };
     let ended = AssertUnwindSafe(timeout_at(began + probe.timeout, check))
@@ -127,7 +128,7 @@ async fn ask(
     let ended = ended
         .map_err(|_| Failure::NodeAtFault("the code that reads answers panicked".to_owned()))?;
     let took = began.elapsed();
-    let answer = ended.unwrap_or_else(|_| Err(timeout(&route, probe.timeout, progress)));
+    let answer = ended.unwrap_or_else(|_| Err(timeout(&route, probe, progress)));
 
     let is_good =
         answer.as_ref().is_ok_and(|it| it.mismatch.is_none()) && probe.max_latency.is_none();
@@ -144,7 +145,11 @@ async fn ask(
     Ok((answer?, took))
 }
 
-fn timeout(route: &Route, limit: Duration, progress: &Progress) -> Failure {
+fn timeout(route: &Route, probe: &Probe, progress: &Progress) -> Failure {
+    let limit = probe.timeout;
+    if probe.is_of_database() {
+        return Failure::NodeAtFault(format!("no answer within {}", human_duration(limit)));
+    }
     let stage = progress.stage();
     if let (Stage::ReachingProxy, Some(proxy)) = (stage, &route.proxy) {
         return proxy.trouble("it accepts no connection");

@@ -1,16 +1,18 @@
 //! The client that all probes of a node share.
 
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
+use futures::future::BoxFuture;
 use rustls::RootCertStore;
 
+use super::database::ActionCaller;
 use super::resolver::Resolver;
 use super::tls::TlsClients;
 use crate::access::ProbeAccess;
 use crate::networks::Networks;
 use quorate_aws::dynamodb::DynamoDb;
-use quorate_core::Probe;
+use quorate_core::{ActionAnswer, ActionCall, Probe};
 
 /// The resolver, the credentials and the `DynamoDB` client of all probes.
 #[derive(Debug)]
@@ -18,6 +20,7 @@ pub struct Client {
     pub(super) networks: Networks,
     pub(super) resolver: Arc<Resolver>,
     pub(super) dynamodb: DynamoDb,
+    pub(super) actions: OnceLock<ActionCaller>,
     roots: Arc<RootCertStore>,
     keys: RwLock<Arc<Keys>>,
 }
@@ -41,6 +44,7 @@ impl Client {
             networks,
             resolver: Resolver::new(),
             dynamodb,
+            actions: OnceLock::new(),
             roots,
             keys: RwLock::new(Arc::new(keys)),
         })
@@ -50,6 +54,14 @@ impl Client {
     pub fn set_access(&self, access: ProbeAccess) {
         let tls = TlsClients::new(Arc::clone(&self.roots));
         *self.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(Keys { access, tls });
+    }
+
+    /// Lets it probe databases. Only the first `call` is kept, so it must follow reloads by itself.
+    pub fn set_actions(
+        &self,
+        call: impl Fn(ActionCall) -> BoxFuture<'static, ActionAnswer> + Send + Sync + 'static,
+    ) {
+        self.actions.get_or_init(|| ActionCaller(Box::new(call)));
     }
 
     /// The names of these probes show whether the resolver works.

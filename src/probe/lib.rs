@@ -15,6 +15,7 @@ mod check;
 mod client;
 mod connect;
 mod controls;
+mod database;
 mod dns;
 mod dynamodb;
 mod flights;

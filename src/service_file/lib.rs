@@ -379,6 +379,7 @@ fn policy(table: &Table<'_, '_>) -> PolicyDraft {
         lease: table.duration("lease"),
         promotion: table.word("promotion"),
         promote_after: table.duration("promote_after"),
+        database_probe: table.text("database_probe"),
         opinion_ttl: table.duration("opinion_ttl"),
         max_replication_lag: table.duration("max_replication_lag"),
         gate_unknown: table.word("gate_unknown"),

@@ -66,6 +66,11 @@ impl Subject {
             file.insert("mode".to_owned(), "observe".into());
         }
         if let Some(Value::Table(policy)) = file.get_mut("policy") {
+            if policy.remove("database_probe").is_some() {
+                remarks.push(
+                    "`database_probe` is left out: only a node file has its action.".to_owned(),
+                );
+            }
             policy.retain(|key, _| {
                 !["practice", "max_replication_lag", "max_gate_hold"].contains(&key)
             });
@@ -229,4 +234,18 @@ async fn skip_verification_of_addresses(starter: &mut Starter, urls: &[Url]) -> 
         starter.remarks.push(remark.to_owned());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trial_says_that_it_leaves_out_the_database_probe() {
+        let file = "name = 'app'\nmode = 'answer'\npolicy = { database_probe = 'alive' }\n\
+            region = [{ name = 'eu', probe = { tcp = '192.0.2.1:80' } }, { name = 'us', probe = { tcp = '192.0.2.2:80' } }]";
+        let subject = Subject::observing(file).unwrap();
+        assert_eq!(subject.service.database_probe(), None);
+        assert!(subject.remarks[0].contains("`database_probe` is left out"));
+    }
 }

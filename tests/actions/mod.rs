@@ -1,5 +1,6 @@
 //! Actions of the node file: programs, HTTP calls, what a node makes of their checks, and the examples.
 
+mod database_probe;
 mod file;
 mod http;
 mod node;

@@ -13,7 +13,7 @@ use crate::common::dns_server::DnsServer;
 const STEPS: &str = "[[gate]]\naction = 'lag'\n[[step]]\naction = 'scale'\nphase = 'prepare'\n\
                      [[step]]\naction = 'purge'\nphase = 'after'\noptional = true\n";
 
-fn add_actions(cluster: &Cluster, actions: &str) {
+pub(super) fn add_actions(cluster: &Cluster, actions: &str) {
     let file = cluster.nodes[0].home().join("node.toml");
     fs::write(&file, fs::read_to_string(&file).unwrap() + "\n" + actions).unwrap();
     cluster.nodes[0].reload();

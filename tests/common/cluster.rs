@@ -156,7 +156,7 @@ pub struct Node {
     pub http: SocketAddr,
     /// `quorated`. It may be one of an earlier commit.
     pub program: &'static str,
-    place: Place,
+    pub place: Place,
     /// How its peers reach it, if that takes long.
     link: Option<Link>,
     home: PathBuf,

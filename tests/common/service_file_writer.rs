@@ -98,6 +98,7 @@ fn region(region: &Region) -> Table {
 fn probe(probe: &Probe) -> Table {
     let check = match &*probe.check {
         Check::Http(check) => http(check),
+        Check::Database(_) => panic!("`database_probe` is a key of the policy"),
         Check::Tcp(check) => Table::new()
             .with("tcp", authority(&check.target))
             .with_some("send", check.send.clone())

@@ -106,3 +106,37 @@ fn what_would_surprise_in_an_outage_has_a_warning() {
         );
     }
 }
+
+#[test]
+fn a_database_probe_goes_to_each_region_and_confirm_does_not_hasten_it() {
+    let (service, _) = parse(&format!(
+        "{SERVICE}database_probe = 'alive'\nconfirm = '1s'"
+    ))
+    .unwrap();
+    for region in &service.regions {
+        let probe = &region.probes[1];
+        assert_eq!(probe.check.to_string(), "database, action alive");
+        assert_eq!(service.policy.confirm_interval(probe), probe.interval);
+    }
+}
+
+#[test]
+fn a_database_probe_that_could_never_count_is_refused() {
+    for (policy, why) in [
+        ("database_probe = '/bin/sh'", "not a name of an action"),
+        (
+            "database_probe = 'alive'\nopinion_ttl = '8s'",
+            "would expire",
+        ),
+    ] {
+        let problems = parse(&format!("{SERVICE}{policy}")).unwrap_err();
+        assert!(problems.to_string().contains(why), "{problems}");
+    }
+
+    let (recorded, _) = parse(SERVICE).unwrap();
+    let replayed = quorate::service_file::parse_policy(
+        "[policy]\ndatabase_probe = 'alive'",
+        &recorded.regions,
+    );
+    assert!(replayed.unwrap_err().to_string().contains("did not run"));
+}

@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 use super::drill::inspect_all;
 use super::errors::{UNCONFIRMED, forbidden};
 use super::preview::Plan;
-use quorate_core::{Hash, ProviderName, Record, Refusal};
+use quorate_core::{Hash, ProviderName, Record, Refusal, Service, Version};
 use quorate_inspect::InspectionRequest;
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
@@ -64,6 +64,8 @@ pub(super) async fn check(
     plan: Result<Plan, Refusal>,
     request: &v1::ApplyServiceRequest,
 ) -> Result<Hash, Status> {
+    require_version(cluster.as_ref(), &super::admin::parse(&request.toml)?.0)?;
+
     // What the state refuses is still proposed, so that the audit log has it. It was not checked here, so it must not pass even
     // if the state changes meanwhile.
     let Ok(plan) = plan else {
@@ -79,6 +81,17 @@ pub(super) async fn check(
         check_findings(cluster, &plan, confirms_unread_records(request)).await?;
     }
     Ok(given.effect)
+}
+
+/// Refuses a file that a node of the last release could not read, in the log or in a request for a preview.
+pub(super) fn require_version(cluster: &dyn Cluster, service: &Service) -> Result<(), Status> {
+    let mut version = Version::V0;
+    cluster.with_state(&mut |state, _| version = state.version().number);
+    if version >= Version::V1 || service.database_probe().is_none() {
+        return Ok(());
+    }
+    let message = "`database_probe` needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`";
+    Err(forbidden("VERSION_NOT_TAKEN", message, vec![]))
 }
 
 /// Refuses records whose provider no node has. No confirmation helps, because no leader could ever write them.

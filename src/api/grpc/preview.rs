@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::admin::{apply_result, describe_warning, parse};
 use super::cluster::Cluster;
-use super::confirmation::Confirmation;
+use super::confirmation::{Confirmation, require_version};
 use super::convert::text;
 use super::drill::inspect_all;
 use super::errors::refused;
@@ -48,6 +48,7 @@ pub async fn preview(
         .read(v1::Consistency::Linearizable, make_plan)
         .await?;
     let plan = plan.map_err(refused)?;
+    require_version(cluster.as_ref(), plan.service.config())?;
     let (answers, unmoved, blindness) = tokio::join!(
         plan.ask_nodes(cluster.clone()),
         cluster.unmoved_records(plan.service.config()),
@@ -732,18 +733,24 @@ impl Plan {
                 .take_while(|other| *other != probe)
                 .count()
                 + 1;
-            let detail = if failures.is_empty() {
-                format!("too few nodes have tried new probe {number} of {region}")
-            } else if is_unknown {
-                format!("new probe {number} of {region} has no result: {failures}")
+            let which = if probe.is_of_database() {
+                "`database_probe`".to_owned()
             } else {
-                format!("new probe {number} of {region} fails: {failures}")
+                format!("new probe {number}")
+            };
+            let detail = if failures.is_empty() {
+                format!("too few nodes have tried {which} of {region}")
+            } else if is_unknown {
+                format!("{which} of {region} has no result: {failures}")
+            } else {
+                format!("{which} of {region} fails: {failures}")
             };
             let consequence = if is_only_slow && !failures.is_empty() {
                 "slow answers make a region degraded"
-            } else if self
-                .old_region(region)
-                .is_some_and(|old| old.values != new.values)
+            } else if !probe.is_of_database()
+                && self
+                    .old_region(region)
+                    .is_some_and(|old| old.values != new.values)
             {
                 "its `values` change too, so this probe can cause a failover"
             } else {

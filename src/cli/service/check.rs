@@ -42,9 +42,13 @@ pub(super) fn run(files: &[PathBuf], screen: &mut Screen<'_>) -> Result<Exit, Fa
             Ok((service, warnings)) => {
                 checked.service = Some(service.name.to_string());
                 checked.warnings = warnings.clone();
+                let skipped = service.database_probe().map(|action| {
+format!("{name}: `database_probe` was not tried: only the nodes have the action `{action}`, and `service apply` asks them\n")
+});
                 warnings
                     .iter()
                     .map(|warning| warning.as_warning(name).to_string())
+                    .chain(skipped)
                     .collect()
             }
             Err(problems) => {

@@ -131,11 +131,15 @@ impl State {
             .get(&node)
             .map_or(0, |observations| observations.term);
         let mut runs = vec![];
-        for (probe, ProbeRun { run, .. }) in self
+        for (probe, probe_run) in self
             .probe_runs(node, service, region)
             .into_iter()
             .enumerate()
         {
+            // The opinion does not rest on it, and the evidence could not show why.
+            if probe_run.probe.is_of_database() && !probe_run.is_proven {
+                continue;
+            }
             if let Some(LoggedRun {
                 outcome,
                 count,
@@ -143,7 +147,7 @@ impl State {
                 reason,
                 recent,
                 ..
-            }) = run
+            }) = probe_run.run
             {
                 let (outcome, count, index, reason) = (*outcome, *count, *index, reason.clone());
                 runs.push(RunEvidence {

@@ -79,6 +79,18 @@ impl Region {
     /// A node's opinion on it, from one opinion for each probe, while the records leave out `dropped`.
     pub fn opinion(
         &self,
+        mut probes: impl Iterator<Item = Opinion>,
+        dropped: &BTreeSet<IpAddr>,
+    ) -> Opinion {
+        let listed = self.opinion_of_listed(probes.by_ref().take(self.listed_probes()), dropped);
+        match self.database_probe() {
+            Some(_) => both(listed, probes.next().unwrap_or_default()),
+            None => listed,
+        }
+    }
+
+    fn opinion_of_listed(
+        &self,
         probes: impl Iterator<Item = Opinion>,
         dropped: &BTreeSet<IpAddr>,
     ) -> Opinion {

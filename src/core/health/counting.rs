@@ -122,10 +122,13 @@ impl State {
         opinion: impl Fn(&LoggedRun) -> Opinion,
     ) -> impl Iterator<Item = Opinion> {
         let reporter = self.current_observations(node).zip(self.voters.get(&node));
-        service.probes(region).map(move |(_, id)| {
+        service.probes(region).map(move |(probe, id)| {
             let Some((observations, site)) = reporter else {
                 return Opinion::Unknown;
             };
+            if probe.is_of_database() {
+                return self.database_opinion(site, observations, service, *id, &opinion);
+            }
             self.endpoint_opinion(site, *id, |id: EndpointId, probe: &Probe| {
                 let is_fresh = self.is_fresh(observations, service, probe)
                     || Sabotage::ExpiredOpinions.active();

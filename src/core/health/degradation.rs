@@ -87,6 +87,7 @@ impl State {
             .probes(&region.name)
             .enumerate()
             .find_map(|(i, (probe, id))| {
+                let is_spared = |run: &LoggedRun| !probe.is_of_database() && is_spared(run);
                 let troubled = || {
                     let runs = self.counted_runs(service, *id);
                     runs.filter(|(_, run)| policy.is_degraded(run.recent) || is_spared(run))
@@ -118,7 +119,10 @@ impl State {
     /// so a rate near the limit raises one notice, not many.
     pub(crate) fn has_recovered(&self, service: &ServiceState, region: &RegionName) -> bool {
         let harmless = service.config.policy.counted_tolerance().harmless();
-        service.probes(region).all(|(_, id)| {
+        service.probes(region).all(|(probe, id)| {
+            if probe.is_of_database() && self.counted_runs(service, *id).next().is_none() {
+                return true;
+            }
             let good = self.counted_runs(service, *id).filter(|(_, run)| {
                 run.opinion == Opinion::Up && u32::from(run.recent.lapses) <= harmless
             });

@@ -135,18 +135,22 @@ impl State {
                 .and_then(|before| before.config.region(&region.name))
                 .is_some_and(|old| old.values != region.values);
             // The rest was edited or added. An added probe follows one that the region had.
+            // The probe of a database tests something else, so it follows none, and none follows it.
+            old.retain(|(probe, _)| !probe.is_of_database());
             let mut edited = old.into_iter().map(|(_, id)| id);
             let mut new_ids = Vec::with_capacity(ids.len());
             for (id, probe) in ids.into_iter().zip(&region.probes) {
                 let id = id.unwrap_or_else(|| {
-                    let old = edited.next().or(first).filter(|_| !has_moved);
+                    let is_listed = !probe.is_of_database();
+                    let old = edited.next().or(first).filter(|_| is_listed && !has_moved);
                     let old = old.filter(|_| !Sabotage::UnprovenProbes.active());
                     let replaces = old.and_then(|old| self.proven_ancestor(old, &sites));
                     let id = EndpointId(self.next_endpoint);
                     self.next_endpoint += 1;
                     let (service, region, probe) =
                         (service.name.clone(), region.name.clone(), probe.clone());
-                    let counts_at_once = has_moved || Sabotage::UnprovenProbes.active();
+                    let counts_at_once =
+                        is_listed && has_moved || Sabotage::UnprovenProbes.active();
                     let unproven = if counts_at_once {
                         BTreeSet::new()
                     } else {

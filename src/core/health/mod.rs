@@ -8,6 +8,7 @@
 
 mod addresses;
 pub(crate) mod counting;
+pub(crate) mod database;
 pub(crate) mod degradation;
 pub(crate) mod endpoints;
 pub(crate) mod gate;

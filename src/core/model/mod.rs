@@ -2,6 +2,7 @@
 
 pub(crate) mod action;
 pub(crate) mod bounds;
+pub(crate) mod database_probe;
 pub(crate) mod effect;
 pub(crate) mod guard;
 pub(crate) mod names;

@@ -76,7 +76,7 @@ impl Service {
             .any(|step| matches!(step.work, Work::LeaseWait { .. }))
     }
 
-    /// The actions that its gates, steps and guards name.
+    /// The actions that its gates, steps, guards and policy name.
     pub fn actions(&self) -> BTreeSet<&ActionName> {
         let of_gates = self.gates.iter().map(|gate| &gate.action);
         let of_steps = self.steps.iter().filter_map(Step::action);
@@ -84,7 +84,11 @@ impl Service {
             GuardSource::Action(action) => Some(action),
             GuardSource::Json { .. } | GuardSource::Program => None,
         });
-        of_gates.chain(of_steps).chain(of_guards).collect()
+        of_gates
+            .chain(of_steps)
+            .chain(of_guards)
+            .chain(self.database_probe())
+            .collect()
     }
 
     /// The region of that name.
@@ -155,7 +159,7 @@ pub struct Region {
     pub values: BTreeMap<RecordType, BTreeSet<RecordValue>>,
     /// The checks of the region, at least one.
     pub probes: Vec<Probe>,
-    /// How many of them must pass; `None`: all.
+    /// How many of them must pass, besides that of the database; `None`: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub need: Option<usize>,
     /// Dead addresses leave the records one by one, as long as so many stay. `None`: the region fails as a whole.
@@ -196,10 +200,10 @@ impl Region {
         }
     }
 
-    /// How many of its probes may fail while it is up.
+    /// How many of its listed probes may fail while it is up.
     pub fn spare_probes(&self) -> usize {
         self.need
-            .map_or(0, |need| self.probes.len().saturating_sub(need.max(1)))
+            .map_or(0, |need| self.listed_probes().saturating_sub(need.max(1)))
     }
 }
 
@@ -314,6 +318,8 @@ pub enum Check {
     Grpc(GrpcCheck),
     /// A consistent read of one item.
     Dynamodb(DynamodbCheck),
+    /// From cluster version 1 on.
+    Database(DatabaseCheck),
 }
 
 impl Check {
@@ -324,14 +330,14 @@ impl Check {
             Self::Tcp(check) => Some(&check.target),
             Self::Dns(check) => Some(&check.target),
             Self::Grpc(check) => Some(&check.target),
-            Self::Dynamodb(_) => None,
+            Self::Dynamodb(_) | Self::Database(_) => None,
         }
     }
 
     pub fn tls(&self) -> Option<&Tls> {
         match self {
             Self::Http(HttpCheck { tls, .. }) | Self::Grpc(GrpcCheck { tls, .. }) => tls.as_ref(),
-            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) => None,
+            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) | Self::Database(_) => None,
         }
     }
 
@@ -340,7 +346,7 @@ impl Check {
             Self::Http(HttpCheck { access, .. }) | Self::Grpc(GrpcCheck { access, .. }) => {
                 Some(access)
             }
-            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) => None,
+            Self::Tcp(_) | Self::Dns(_) | Self::Dynamodb(_) | Self::Database(_) => None,
         }
     }
 }
@@ -358,6 +364,7 @@ impl fmt::Display for Check {
             Self::Dns(check) => write!(f, "dns {}", check.target),
             Self::Grpc(check) => write!(f, "grpc {}", check.target),
             Self::Dynamodb(check) => write!(f, "dynamodb {}", check.table),
+            Self::Database(check) => write!(f, "database, action {}", check.action),
         }
     }
 }
@@ -521,6 +528,14 @@ pub struct DynamodbCheck {
     pub key: BTreeMap<String, Scalar>,
 }
 
+/// The `check` of an action, which passes while the region's database answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseCheck {
+    pub action: ActionName,
+    pub service: ServiceName,
+    pub region: RegionName,
+}
+
 /// When the cluster switches a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
@@ -612,6 +627,10 @@ impl Policy {
 
     /// The time between two probes while no site knows yet whether a failure lasts.
     pub fn confirm_interval(&self, probe: &Probe) -> Duration {
+        // A database that restarts must not be dead within a second, and each of its probes may start a program.
+        if probe.is_of_database() {
+            return probe.interval;
+        }
         let steps = self.fall.saturating_sub(1).max(1);
         self.confirm.map_or(probe.interval, |confirm| {
             probe.interval.min(confirm / steps)

@@ -124,7 +124,10 @@ impl State {
         let forecast = |ProbeRun { probe, run, .. }: &ProbeRun<'_>| {
             self.forecast_probe(service, probe, *run, wanted)
         };
-        let runs = self.probe_runs(id, service, region);
+        let mut runs = self.probe_runs(id, service, region);
+        let database = runs
+            .pop_if(|run| run.probe.is_of_database())
+            .filter(|run| run.is_proven);
         // A probe that never passed may need a person.
         let spare = service.spare_probes(region);
         let can_help =
@@ -135,7 +138,18 @@ impl State {
         };
         let mut instants: Vec<_> = runs.iter().filter(can_help).map(forecast).collect();
         instants.sort_unstable();
-        instants.get(needed.checked_sub(1)?).copied()
+        let listed = instants.get(needed.checked_sub(1)?).copied();
+
+        let Some(database) = database else {
+            return listed;
+        };
+        if wanted == Opinion::Down {
+            listed.into_iter().chain([forecast(&database)]).min()
+        } else if database.run.is_some_and(|run| run.opinion == Opinion::Down) {
+            Some(listed?.max(forecast(&database)))
+        } else {
+            listed
+        }
     }
 
     fn forecast_probe(

@@ -209,7 +209,9 @@ impl State {
     fn unproven_probes(&self, service: &ServiceState) -> Vec<Defect> {
         let mut defects = vec![];
         for region in &service.config.regions {
-            for (i, (_, id)) in service.probes(&region.name).enumerate() {
+            // That of the database is a gap of the nodes, because the other probes count without it.
+            let listed = service.probes(&region.name).take(region.listed_probes());
+            for (i, (_, id)) in listed.enumerate() {
                 let Some(endpoint) = self.endpoints.get(id) else {
                     continue;
                 };
@@ -365,7 +367,12 @@ impl Defect {
                 ..
             } | Self::Unproven { .. }
                 | Self::Steps(StepDefect::Unchecked)
-                | Self::Nodes(Gap::Unchecked | Gap::NoMajority | Gap::TooFewSites { .. })
+                | Self::Nodes(
+                    Gap::Unchecked
+                        | Gap::NoMajority
+                        | Gap::TooFewSites { .. }
+                        | Gap::DatabaseUnprobed { .. }
+                )
         )
     }
 
@@ -378,7 +385,7 @@ impl Defect {
                     | Self::Disputed { .. }
                     | Self::MinActive(_)
                     | Self::Steps(StepDefect::Watchdog(_) | StepDefect::NoWrites(_))
-                    | Self::Nodes(Gap::NoMajority)
+                    | Self::Nodes(Gap::NoMajority | Gap::DatabaseUnprobed { .. })
             )
     }
 

@@ -33,6 +33,12 @@ pub enum Gap {
         region: Option<RegionName>,
         sites: BTreeSet<Site>,
     },
+    /// Too few sites can probe this region's database. With the reason of one that cannot.
+    DatabaseUnprobed {
+        region: RegionName,
+        site: Site,
+        why: String,
+    },
     /// The standbys count as up, and fail too often to do so again after an election.
     ShakyStandby,
     /// The nodes have not checked their rights yet.
@@ -73,6 +79,9 @@ impl Gap {
                 "too few sites see a standby up, because {region} is not up from {}: see `quoratectl verdict get {service}`",
                 names(sites)
             ),
+            Self::DatabaseUnprobed { region, site, why } => format!(
+                "too few sites would notice a dead database in {region}, because `database_probe` does not count at {site}: {why}"
+            ),
             Self::ShakyStandby => format!(
                 "the sites must see a standby pass `rise` checks in a row again, and it fails too often for that: see `quoratectl verdict get {service}`"
             ),
@@ -89,7 +98,10 @@ impl Gap {
     pub(crate) fn is_about_regions(&self) -> bool {
         matches!(
             self,
-            Self::Unnoticed { .. } | Self::NoStandby { .. } | Self::ShakyStandby
+            Self::Unnoticed { .. }
+                | Self::NoStandby { .. }
+                | Self::DatabaseUnprobed { .. }
+                | Self::ShakyStandby
         )
     }
 }
@@ -120,6 +132,8 @@ struct Survivor<'a> {
     followers: BTreeSet<NodeId>,
     /// Whether it would report the active region down.
     would_notice: bool,
+    /// The regions whose database it cannot probe, and why.
+    database_troubles: BTreeMap<&'a RegionName, &'a str>,
     /// Its opinion on each standby.
     standbys: Vec<Opinion>,
     access: WriteAccess<'a>,
@@ -154,7 +168,8 @@ impl State {
             };
             let runs = self.probe_runs(*id, service, active);
             let in_outage = runs.iter().map(|it| {
-                if it.is_proven && it.run.is_some() {
+                // The database may outlive the rest of its region.
+                if it.is_proven && it.run.is_some() && !it.probe.is_of_database() {
                     Opinion::Down
                 } else {
                     Opinion::Unknown
@@ -170,6 +185,14 @@ impl State {
                 observations,
                 followers: self.followers(*id),
                 would_notice: in_outage == Some(Opinion::Down),
+                database_troubles: standbys
+                    .iter()
+                    .copied()
+                    .chain([active])
+                    .filter_map(|region| {
+                        Some((region, self.database_trouble(*id, service, region)?))
+                    })
+                    .collect(),
                 standbys: standbys
                     .iter()
                     .map(|region| self.node_opinion(*id, service, region))
@@ -339,13 +362,32 @@ impl Survivors<'_> {
             .map(|standby| sites_that_see_up(group, standby))
             .collect();
         let has_standby = seeing_up.iter().any(|sites| self.are_enough(sites));
-        (!has_standby).then(|| Gap::NoStandby {
+        if has_standby {
+            return self.unprobed_database(group);
+        }
+        Some(Gap::NoStandby {
             region: self.standbys.first().copied().cloned(),
             sites: seeing_up
                 .first()
                 .map(|up| other_sites(group, up))
                 .unwrap_or_default(),
         })
+    }
+
+    fn unprobed_database(&self, group: &[&Survivor<'_>]) -> Option<Gap> {
+        for node in group {
+            for (region, why) in &node.database_troubles {
+                let probing = sites(group, |other| !other.database_troubles.contains_key(region));
+                if !self.are_enough(&probing) && !probing.contains(node.site) {
+                    return Some(Gap::DatabaseUnprobed {
+                        region: (*region).clone(),
+                        site: node.site.clone(),
+                        why: (*why).to_owned(),
+                    });
+                }
+            }
+        }
+        None
     }
 
     fn too_few_sites(&self, group: &[&Survivor<'_>]) -> Option<Gap> {

@@ -4,6 +4,7 @@ mod active_set;
 mod addresses;
 mod audit;
 mod chaos;
+mod database_probe;
 mod delivery;
 mod drains;
 mod forecast;

@@ -288,6 +288,8 @@ pub struct PolicyDraft {
     pub promotion: Option<String>,
     /// Default: at once.
     pub promote_after: Option<Duration>,
+    /// The name of an action.
+    pub database_probe: Option<String>,
 }
 
 /// `practice = { window = …, by = … }`

@@ -5,6 +5,7 @@
 //! durations arrive as they were written, however absurd.
 
 mod access;
+mod database_probe;
 mod fields;
 mod gate;
 mod guard;
@@ -45,7 +46,8 @@ impl Draft {
             Mode::Switch | Mode::Observe => record::validate(&self.records, &mut findings),
             Mode::Answer => record::Records::none(),
         };
-        let regions = region::validate(&self.regions, &records, &mut findings);
+        let mut regions = region::validate(&self.regions, &records, &mut findings);
+        database_probe::add(&self.policy, name.as_ref(), &mut regions, &mut findings);
         let policy = policy::validate(
             &self.policy,
             &regions,
@@ -84,6 +86,7 @@ impl PolicyDraft {
     /// The policy that this draft describes for a service with these regions.
     pub fn validate(&self, regions: &[Region]) -> Result<(Policy, Vec<Warning>), Vec<Problem>> {
         let mut findings = Findings::default();
+        database_probe::check_unchanged(self, regions, &mut findings);
         let regions: Vec<_> = regions.iter().cloned().map(Some).collect();
         // The service may have gates, which a policy alone does not show.
         let policy = policy::validate(self, &regions, true, &mut findings);

@@ -314,6 +314,7 @@ fn confirm(
     let steps = fall.saturating_sub(1);
     let probes = regions.iter().flatten().flat_map(|region| &region.probes);
     let longest = probes
+        .filter(|probe| !probe.is_of_database())
         .map(|probe| probe.interval)
         .max()
         .unwrap_or(DAY)

@@ -232,7 +232,7 @@ impl Judge<'_> {
         }
         let spare = region.spare_probes();
         Some(match vote.opinion {
-            Opinion::Up if vote.runs.len() + spare < region.probes.len() => {
+            Opinion::Up if vote.runs.len() + spare < region.listed_probes() => {
                 "up without a run of each probe"
             }
             Opinion::Up => "up with enough failures to be down",
@@ -255,7 +255,13 @@ impl Judge<'_> {
         };
         (0..region.probes.len()).map(move |probe| {
             let run = vote.runs.iter().find(|run| run.probe == probe);
-            run.map_or(Opinion::Unknown, |run| {
+            // A node that cannot ask the database judges by the other probes.
+            let without_run = if region.probes[probe].is_of_database() {
+                Opinion::Up
+            } else {
+                Opinion::Unknown
+            };
+            run.map_or(without_run, |run| {
                 supposed.after(run.outcome, run.count, thresholds)
             })
         })

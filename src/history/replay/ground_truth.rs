@@ -254,6 +254,16 @@ impl GroundTruth {
         region: &Region,
         endpoints: &[EndpointId],
     ) -> Vec<(Option<IpAddr>, RegionHealth)> {
+        let (endpoints, database) = endpoints.split_at(region.listed_probes().min(endpoints.len()));
+        if self.majority(state, database, 0) == RegionHealth::Failing {
+            let parts = region
+                .tested_addresses()
+                .into_iter()
+                .map(Some)
+                .chain([None]);
+            return parts.map(|part| (part, RegionHealth::Failing)).collect();
+        }
+
         let mut whole = self.majority(state, endpoints, region.spare_probes());
         let mut healths = vec![];
         for address in region.tested_addresses() {

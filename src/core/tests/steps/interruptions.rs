@@ -111,3 +111,16 @@ fn a_switch_whose_old_region_returns_runs_the_steps_that_the_outage_excused() {
     cluster.kill(&[EU]).switches_to("us").revive(&[EU]);
     assert_eq!(cluster.leads(""), "scale quiesce fence catch-up promote");
 }
+
+#[test]
+fn promote_after_lets_a_failover_within_the_region_pass() {
+    const EU_DATABASE: u32 = 1;
+    let mut app = crate::tests::database_probe::probed(database());
+    app.policy.promotion = Promotion::Automatic { after: secs(60) };
+    let mut cluster = ready(app);
+    assert_eq!(cluster.kill(&[EU_DATABASE]).leads(""), "failover scale");
+    assert_eq!(cluster.after(secs(45)).leads(""), "");
+    assert_eq!(cluster.roles(), "eu eu eu");
+    assert_eq!(cluster.revive(&[EU_DATABASE]).leads(""), "withdraw");
+    assert_eq!(cluster.roles(), "eu eu eu");
+}

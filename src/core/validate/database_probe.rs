@@ -1,0 +1,39 @@
+//! The rules for `database_probe`. It is a key of the policy, and becomes a probe of each region.
+
+use super::fields::PolicyDraft;
+use super::problem::{Findings, Path};
+use crate::model::names::{ActionName, ServiceName};
+use crate::model::service::{Probe, Region};
+
+fn path() -> Path {
+    Path::default().key("policy").key("database_probe")
+}
+
+pub(super) fn add(
+    draft: &PolicyDraft,
+    service: Option<&ServiceName>,
+    regions: &mut [Option<Region>],
+    findings: &mut Findings,
+) {
+    let written = draft.database_probe.as_deref();
+    let action = written.and_then(|text| findings.parsed::<ActionName>(&path(), text));
+    if let Some((action, service)) = action.zip(service) {
+        for region in regions.iter_mut().flatten() {
+            region
+                .probes
+                .push(Probe::of_database(&action, service, &region.name));
+        }
+    }
+}
+
+/// A policy without its service cannot add a probe.
+pub(super) fn check_unchanged(draft: &PolicyDraft, regions: &[Region], findings: &mut Findings) {
+    let present = regions.iter().find_map(Region::database_probe);
+    let written = draft.database_probe.as_deref();
+    if written.is_some() && written != present.map(ActionName::as_str) {
+        findings.problem(
+            &path(),
+            "the nodes did not run this probe, and a replay cannot repeat probes",
+        );
+    }
+}
