@@ -59,6 +59,9 @@ def orders_tell_the_role_and_disturb_nobody(west: Server, east: Server) -> None:
     reader = east.begin("BEGIN")
     assert is_idle_when_repeated(west, "look 1", "primary") and is_idle_when_repeated(west, "write 1", "committed")
     assert is_idle_when_repeated(east, "write 1", "passive") and is_idle_when_repeated(east, "stop 1", "replica")
+    logged = west.log.read_text()
+    west.obeys("write 1", "committed")
+    assert west.log.read_text() == logged
     assert reader.communicate("SELECT 2;")[0] == "2\n" and can_write(writer)
     assert west.order("write").startswith("failed")
 

@@ -49,6 +49,9 @@ class Server:
         self.agent: Popen[str] | None = None
         self.watchdog: Popen[str] | None = None
         self.commit_file = self.home / "commit"
+        self.log = self.home / "server.log"
+        self.log.touch()
+        CLEANUP.callback(lambda: print(f"--- the log of {name}:", self.log.read_text(errors="replace")[-3000:], file=sys.stderr))
         if HAS_PORT_FENCE:
             (self.home / "port-fence").touch()
 
@@ -66,7 +69,8 @@ class Server:
         return process
 
     def launch(self) -> None:
-        self.process = Popen([*self.script, "run"])
+        with self.log.open("a") as log:
+            self.process = Popen([*self.script, "run"], stderr=log)
         CLEANUP.callback(self.crash)
 
     def start(self) -> None:

@@ -63,7 +63,9 @@ class PostgreSQL(Database):
                 EXCEPTION WHEN lock_not_available THEN RAISE '{NOT_YET}another step holds the lock'; END $$""")
         # The position is read last, so that it includes all writes of what had stopped by then.
         queries = reversed([REPLICATION_FACTS, FENCE_FACTS, postgresql_review.SURVEY_FACTS][: detail.value])
-        self.send(*batch, *(f"SELECT to_jsonb(answer) AS facts FROM ({query}) AS answer" for query in queries))
+        # Each look at pg_file_settings would log the files that include_if_exists does not find.
+        quietly = "BEGIN; SET LOCAL log_min_messages = fatal"
+        self.send(*batch, quietly, *(f"SELECT to_jsonb(answer) AS facts FROM ({query}) AS answer" for query in queries), "COMMIT")
 
     def await_state(self) -> State:
         parts = [json.loads(row["facts"]) for rows in self.receive() for row in rows]

@@ -151,6 +151,7 @@ def timer_statements(path: str, note: str, key: int, end: float, left: float) ->
             FROM pg_file_settings)"""
     return f"""
         SET client_connection_check_interval = 0; SET default_transaction_read_only = off; SET synchronous_commit = local;
+        SET log_min_messages = fatal;
         DO $timer$ BEGIN
             IF NOT pg_try_advisory_lock({TIMER_LOCKS}, {key}) THEN RETURN; END IF;
             FOR turn IN 1..{int(left / TIMER_INTERVAL)} LOOP
