@@ -55,6 +55,8 @@
 //! | What does a rollout wait for, and when does traffic return? | `core/rollout/steps.rs`; `leader/guards.rs` asks the guards |
 //! | How does only one region get the lease? | `core/decision/lease.rs`, `grants.rs`; what stops its holder in time: `cli/lease` |
 //! | Which step runs next, and what holds it? | `core/steps/next.rs` decides, `leader/steps.rs` runs it |
+//! | What lets a database write, and what proves that it has stopped? | `core/writer`; the kernel's part: `cli/watchdog/firewall.rs` |
+//! | What is checked before a healthy primary is fenced? | `core/steps/before_fence.rs` |
 //! | What may a promotion lose? | `core/health/gate.rs`, `core/steps/loss.rs` |
 //! | When is a node stale, removed or superseded, and what does it answer then? | `node/standing.rs` and `node/fences.rs` find out; `api/grpc/standing.rs` |
 //! | What does the cluster tell people, and how does nothing get lost? | `core/status/news.rs`, `node/notices.rs`; who sends: `node/sending.rs`; a refused message: `notify/queue.rs` |
@@ -132,6 +134,7 @@
 //! | step, procedure | work around a switch, in a phase; the steps of one switch |
 //! | pending | a decision that waits for its steps, and is not in effect yet |
 //! | writer, watchdog | the region whose database has the newest data; the process that ties its writes to the lease |
+//! | roster, promise | the watchdogs of a service; a standby's word that it is not promoted for a while, which lets the primary write without the nodes |
 //! | drift | the provider answers something other than the committed state |
 //! | evidence | everything that a switch was based on |
 //! | log time | the cluster's clock, see below |
@@ -167,7 +170,8 @@
 //! 11. One outage causes one switch. A region that came back takes over only after it was up for a while, longer after recent switches.
 //! 12. Live traffic: while the active region is down for a quorum and another one is up, traffic moves. Only a freeze, a maintenance
 //!     window, `min_active` or a configured gate holds a switch without a time limit. So does a tolerance, while the other region is unreliable and
-//!     the active one still passes once in each window. So do an approval and a failed step, with an alarm.
+//!     the active one still passes once in each window. So do, with an alarm, an approval, a failed step, a paused fence, and a
+//!     watchdog that has not confirmed the switch or the end of a pause.
 //! 13. No surprise: a configuration change moves no traffic unless a person confirmed that change.
 //! 14. Fresh decisions: an automatic decision whose reason is gone, or that a freeze has overtaken, is withdrawn before anything is
 //!     sent. A later leader cannot know what was sent, so it delivers it, unless that would lead from a live region to a dead one.
@@ -181,8 +185,8 @@
 //! 18. No two regions hold the lease for jobs at once. Outside a change of the primary, that region can get it from any majority.
 //! 19. If a service is protected, no fault is younger than a period of the checks, and its active region dies, traffic moves within the
 //!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region.
-//! 20. One writer: with a step that waits for the lease, no two regions accept writes at once, unless a person skipped that step. No
-//!     more is lost than the evidence says.
+//! 20. One writer: with a step that waits for the lease, no two regions accept writes at once, unless a person skipped that step, or
+//!     forgot or disarmed a watchdog. No more is lost than the evidence says.
 //! 21. Steps run in their order, each after its start is committed. Traffic moves only when each step before it is done, was allowed to
 //!     fail, or was skipped. The fence phase begins only with the consent that the policy asks for.
 //! 22. Once the fence phase has begun, nothing is withdrawn automatically. Once promotion has begun, the only way back is a new switch
@@ -191,6 +195,9 @@
 //!     addresses depend only on the file, the health, the holds and the primary.
 //! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
 //!     dead region.
+//! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun or a restore is
+//!     unconfirmed.
+//! 26. While a majority is connected and the active region takes no writes, an alarm is on.
 //!
 //! The product still breaks some of them. `tests/simulation/scripts/known_faults.txt` has the faults that are known.
 //!

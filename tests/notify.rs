@@ -318,3 +318,13 @@ async fn a_pager_rings_for_what_was_over_before_its_first_summary() {
         ["trigger many services", "resolve many services"]
     );
 }
+
+#[test]
+fn a_channel_for_stuck_switches_also_hears_of_a_database_without_writes() {
+    for (topic, hears) in [("stuck", true), ("no-writes", true), ("drift", false)] {
+        let file = format!("[notify.it]\ntype = 'slack'\nurl_env = 'URL'\ntopics = ['{topic}']\n");
+        let channel = &channels(&file, "http://127.0.0.1:1/")[0];
+        let alarm = Topic::NoWrites("app".parse().unwrap());
+        assert_eq!(channel.wants(&alarm), hears, "{topic}");
+    }
+}

@@ -47,8 +47,7 @@ impl Channel {
 
     /// A channel gets a summary if it wants any of the notices that this stands for.
     fn about_summary(&self, summary: &Summary) -> Option<Message> {
-        let config = self.config();
-        let wants = |word: &str| config.topics.as_ref().is_none_or(|it| it.contains(word));
+        let wants = |word: &str| self.lists(word);
         let knows_group = summary.earlier_topics.iter().any(|word| wants(word));
 
         let is_known = summary.occasion == Occasion::Consequence && wants("region-down");

@@ -265,12 +265,19 @@ impl Channel {
             Topic::Channel(failing) => *failing != self.name,
             // Nothing is wrong, so it wakes nobody who has not asked for it.
             &Topic::VERSION if self.is_plain_pager() => false,
-            _ => self
+            _ => self.lists(topic.word()),
+        }
+    }
+
+    fn lists(&self, word: &str) -> bool {
+        // A pager that was set up for the alarms of Quorate 0.2.0 must not miss this one.
+        let is_implied = word == "no-writes" && self.lists("stuck");
+        is_implied
+            || self
                 .config()
                 .topics
                 .as_ref()
-                .is_none_or(|topics| topics.contains(topic.word())),
-        }
+                .is_none_or(|topics| topics.contains(word))
     }
 
     /// The most messages in a batch. People get several messages as one; programs get each separately.

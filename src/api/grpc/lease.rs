@@ -33,6 +33,7 @@ pub(super) struct Leases {
 struct Question {
     names: (String, String),
     kind: LeaseKind,
+    is_in_force: bool,
     watchdog: Option<WatchdogId>,
     report: Option<WatchdogReport>,
     certificate: WatchdogCertificate,
@@ -46,7 +47,7 @@ impl Question {
             lease.region.parse(),
             convert::optional_name("watchdog_name", &lease.watchdog_name)?,
         ) {
-            (Ok(region), Some(name)) if lease.watchdog => Some(WatchdogId { region, name }),
+            (Ok(region), Some(name)) => Some(WatchdogId { region, name }),
             _ => None,
         };
         let report = watchdog
@@ -57,6 +58,7 @@ impl Question {
         Ok(Self {
             names: (lease.service, lease.region),
             kind,
+            is_in_force: lease.watchdog,
             watchdog,
             report: report.transpose()?,
             certificate: WatchdogCertificate {
@@ -88,6 +90,7 @@ impl Leases {
             service: reading.service.clone(),
             region: reading.region.clone(),
             name: question.watchdog.as_ref().map(|id| id.name.clone()),
+            is_in_force: question.is_in_force,
             report: question.report.clone(),
             certificate: question.certificate.clone(),
         });
@@ -174,7 +177,7 @@ fn permitted_kind(
     caller: Option<&Identity>,
 ) -> Result<LeaseKind, Status> {
     match caller {
-        _ if !lease.watchdog => Ok(LeaseKind::Jobs),
+        _ if !lease.watchdog && lease.watchdog_name.is_empty() => Ok(LeaseKind::Jobs),
         Some(Identity::Person { role, .. }) if role.includes(Role::Watchdog) => {
             Ok(LeaseKind::Writer)
         }

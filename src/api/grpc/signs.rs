@@ -21,6 +21,8 @@ pub(super) struct Sign {
     pub region: RegionName,
     /// `None` for a watchdog of Quorate 0.2.0.
     pub name: Option<WatchdogName>,
+    /// Whether it counts where a report cannot be logged.
+    pub is_in_force: bool,
     pub report: Option<WatchdogReport>,
     pub certificate: WatchdogCertificate,
 }
@@ -29,13 +31,13 @@ impl Sign {
     fn due_entry(&self, state: &State) -> Option<Action> {
         let service = state.services().get(&self.service)?;
         let now = state.log_time();
-        if self.name.is_none() || !state.watches_writers() {
-            return service
-                .should_log_watchdog(&self.region, now)
-                .then(|| Action::Watchdog {
-                    service: self.service.clone(),
-                    region: self.region.clone(),
-                });
+        let takes_reports = self.name.is_some() && state.watches_writers();
+        if !takes_reports {
+            let is_due = self.is_in_force && service.should_log_watchdog(&self.region, now);
+            return is_due.then(|| Action::Watchdog {
+                service: self.service.clone(),
+                region: self.region.clone(),
+            });
         }
         // Without a report, its fence is not in force yet.
         let report = self.report.as_ref()?;

@@ -30,7 +30,11 @@ pub async fn run(job: &Job, margin: Option<Duration>, options: Options) -> Resul
         service: job.service.clone(),
         region: job.region.clone(),
         watchdog: job.watchdog,
-        watchdog_name: job.name.clone().unwrap_or_else(default_name).into(),
+        watchdog_name: if job.watchdog {
+            job.name.clone().unwrap_or_else(default_name).into()
+        } else {
+            String::new()
+        },
         report: None,
     };
     let mut renewal = Renewal {

@@ -1,8 +1,8 @@
 //! What `lease run --watchdog` tells the cluster beside its request: its command's test commits, and that it knows of a pause.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, io};
 
 use tempfile::TempDir;
 
@@ -83,7 +83,7 @@ impl Witness {
             return Some(report);
         };
         // Of a command that makes no test commits, only its lease is known.
-        let Ok(line) = fs::read_to_string(self.commit_file()) else {
+        let Ok(line) = crate::files::read_text(&self.commit_file()) else {
             report.commit_epoch = Some(epoch);
             return Some(report);
         };

@@ -7,7 +7,6 @@
 //!
 //! Timeouts stand still while a machine is suspended, and begin again when saved rules are loaded. So the rules also compare the time of day.
 
-use std::fs;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
@@ -37,7 +36,8 @@ impl Firewall {
     /// Changes nothing.
     pub async fn find(rules: Rules) -> Result<Self> {
         nft("list tables").await?;
-        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        let boot = crate::files::read_text("/proc/sys/kernel/random/boot_id".as_ref())
+            .ok()
             .context("the id of this boot cannot be read")?;
         let mut firewall = Self {
             rules,

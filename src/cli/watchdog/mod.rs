@@ -178,7 +178,7 @@ pub(super) async fn run(
 
 /// The host's name, with `-` for what a name cannot have.
 pub(crate) fn default_name() -> WatchdogName {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host = super::files::read_text("/proc/sys/kernel/hostname".as_ref()).unwrap_or_default();
     let mut name = host
         .to_ascii_lowercase()
         .replace(|c: char| !c.is_ascii_alphanumeric(), "-");

@@ -59,7 +59,7 @@ impl Store {
 
     /// A watchdog is safe without its memory, so a damaged one counts as none.
     pub fn read(&self) -> Option<Stored> {
-        serde_json::from_slice(&fs::read(&self.memory).ok()?).ok()
+        serde_json::from_str(&files::read_text(&self.memory).ok()?).ok()
     }
 
     pub fn write(&self, stored: &Stored, rules: &Rules) -> Result<(), Failure> {

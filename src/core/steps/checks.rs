@@ -115,19 +115,14 @@ impl State {
         }
 
         let now = self.log_time;
-        let unwatched = service
-            .target()
-            .filter(|primary| file.needs_watchdog() && !service.has_watchdog(primary, now));
-        let of_primary = unwatched.map(|primary| service.no_watchdog(primary));
-        let of_standbys = standbys
-            .iter()
-            .filter_map(|to| service.obstacle_to_fence(to, now));
-        defects.extend(
-            of_primary
-                .into_iter()
-                .chain(of_standbys)
-                .map(StepDefect::Watchdog),
-        );
+        for region in service.target().into_iter().chain(standbys.iter().copied()) {
+            let obstacle = if file.needs_watchdog() && !service.has_watchdog(region, now) {
+                Some(service.no_watchdog(region))
+            } else {
+                service.obstacle_to_fence(region, now)
+            };
+            defects.extend(obstacle.map(StepDefect::Watchdog));
+        }
         let of_nodes = self
             .voters
             .keys()

@@ -19,9 +19,11 @@
 //! | `next`, `advance` | what comes next, and how the state takes it |
 //! | `intervention` | what a person can do: approve, retry, skip |
 //! | `loss` | which writes a switch may lose |
-//! | `checks`, `preflight` | whether the steps would work: before an outage, and just before a fence |
+//! | `checks` | whether the steps would work, before an outage |
+//! | `before_fence`, `preflight` | the last look before a planned fence, and its result |
 
 mod advance;
+mod before_fence;
 pub(crate) mod checks;
 pub(crate) mod intervention;
 mod loss;

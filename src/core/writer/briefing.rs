@@ -36,7 +36,7 @@ impl WatchdogReport {
 }
 
 impl ServiceState {
-    /// What a watchdog is told if it asks at `now`.
+    /// What a watchdog hears if it asks at `now`.
     pub fn brief(&self, id: &WatchdogId, now: LogTime) -> Briefing {
         let member = self.roster.member(id);
         // A promotion waits only for the watchdogs in the roster. So only they get more than the lease.

@@ -122,8 +122,9 @@ impl ServiceState {
         faults?.into_iter().next()
     }
 
+    /// A database that has never had a watchdog writes without one.
     pub(crate) fn uses_watchdogs(&self, now: LogTime) -> bool {
-        self.config.needs_watchdog()
+        self.config.needs_watchdog() && !self.watchdogs.is_empty()
             || self
                 .writer()
                 .is_some_and(|writer| self.has_watchdog(writer, now))

@@ -22,13 +22,14 @@
 //! | `watchdog`, `promises` | the rules of one watchdog. They run on its machine, and not in `apply` |
 //! | `roster`, `signs` | what the cluster knows of each watchdog, and of each region |
 //! | `briefing` | how the cluster takes a report, and what it answers |
-//! | `upkeep` | what people do: pause, resume, forget |
+//! | `upkeep`, `keeping` | what people do: pause, resume, forget |
 //! | `clearance` | what holds a fence or a promotion |
 //! | `alarms` | "takes no writes", and what may lead to it |
 
 pub(crate) mod alarms;
 mod briefing;
 pub(crate) mod clearance;
+mod keeping;
 pub(crate) mod messages;
 pub(crate) mod promises;
 pub(crate) mod roster;

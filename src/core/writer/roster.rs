@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::model::names::{Epoch, LogTime, RegionName};
 use crate::model::stamp::Stamp;
 use crate::writer::messages::{RosterRevision, WatchdogCertificate, WatchdogId, WatchdogReport};
-use crate::writer::signs::SIGN_TTL;
 
+/// For how long a watchdog counts as running after its last entry.
+pub(super) const SIGN_TTL: Duration = Duration::from_secs(15);
 /// How many watchdogs a region may have.
 const MEMBERS_LIMIT: usize = 16;
 /// After this silence, a watchdog that no promotion would wait for is forgotten.

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use crate::model::names::{LogTime, RegionName};
 use crate::state::ServiceState;
+use crate::writer::roster::SIGN_TTL;
 
 /// How often the leader logs that a watchdog asks.
 const SIGN_INTERVAL: Duration = Duration::from_secs(5);
-/// For how long a watchdog counts as running after that.
-pub(super) const SIGN_TTL: Duration = Duration::from_secs(15);
 /// Writes stop when a watchdog dies. If a region has served for this long without one, somebody has allowed them another way.
 const LONGEST_ABSENCE: Duration = Duration::from_mins(5);
 

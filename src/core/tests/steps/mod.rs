@@ -4,6 +4,7 @@ mod gates;
 mod interruptions;
 mod leases;
 mod procedure;
+mod writer;
 
 use super::stage::*;
 use super::*;
