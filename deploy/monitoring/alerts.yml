@@ -25,6 +25,7 @@ groups:
               or quorate_service_frozen > 0
               or quorate_service_drift > 0
               or quorate_service_stalled > 0
+              or quorate_service_no_writes > 0
               or quorate_service_blocked > 0
               or quorate_service_switch_open > 0
             ) and on (instance) quorate_state_age_seconds <= 30
@@ -39,6 +40,20 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: traffic would not move if the active region died now"
           action: "quoratectl verdict get {{ $labels.service }}"
+      - alert: QuorateNoWrites
+        expr: max by (service) (quorate_service_no_writes and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 5s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.service }}: no test commit of the database succeeds"
+          action: "quoratectl watchdog list {{ $labels.service }}"
+      - alert: QuorateWatchdog
+        expr: max by (service) (quorate_service_watchdog_warning and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service }}: a watchdog has a problem that may stop writes later"
+          action: "quoratectl watchdog list {{ $labels.service }}"
       - alert: QuorateSwitchHeld
         expr: max by (service) (quorate_service_switch_held and on (instance) quorate_state_age_seconds <= 30) > 0
         for: 30s

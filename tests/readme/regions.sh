@@ -11,12 +11,13 @@ tool systemctl <<'END'
 set -euo pipefail
 case "$*" in
     *' postgresql') pg_ctlcluster --skip-systemctl-redirect 15 main "$1" ;;
-    'enable --now quorate-postgresql')
-        unit=/usr/lib/systemd/system/quorate-postgresql.service
+    'enable --now quorate-watchdog')
+        unit=/usr/lib/systemd/system/quorate-watchdog.service
         value() { sed -n "s/^$1=//p" "$unit"; }
         cd /
-        setsid env -i PATH=/usr/bin $(< "$(value EnvironmentFile)") nice -n "$(value Nice)" \
-            setpriv --reuid "$(value User)" --regid "$(value User)" --init-groups --no-new-privs sh -c "exec $(value ExecStart)" \
+        setsid env -i PATH=/usr/bin nice -n "$(value Nice)" \
+            setpriv --bounding-set "-all$(value CapabilityBoundingSet | sed -E 's/ ?CAP_([A-Z_]+)/,+\L\1/g')" --no-new-privs \
+            sh -ac ". $(value EnvironmentFile); exec $(value ExecStart)" \
             > "$HOME/watchdog.log" 2>&1 < /dev/null &
         ;;
     'reload quorated') kill -HUP "$(< "$HOME/quorated.pid")" ;;
