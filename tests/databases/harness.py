@@ -224,6 +224,10 @@ def await_no_lag(primary: Server, replica: Server) -> None:
 
 
 def check(action: str, old: Server, new: Server, *variables: str) -> dict[str, Any]:
+    if action == "promote" and (new.home / "port-fence").exists():
+        # The first order may only find that the server has restarted.
+        for _ in range(2):
+            new.order("look 0")
     return call(action, old, new, 1000, "QUORATE_CALL=check", *variables)
 
 

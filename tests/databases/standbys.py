@@ -25,6 +25,11 @@ def is_refused(west: Server, east: Server, words: str) -> bool:
     return all(fails(check(action, west, east, "QUORATE_PLANNED=false"), words) for action in ("lag", "promote"))
 
 
+def a_standby_without_an_agent_holds_a_planned_switch(west: Server, east: Server) -> None:
+    if HAS_PORT_FENCE:
+        assert fails(call("promote", west, east, 1000, "QUORATE_CALL=check"), "no agent")
+
+
 def a_standby_that_restarts_is_unknown(west: Server, east: Server) -> None:
     assert check("lag", west, east, "PGPASSWORD=wrong", "MYSQL_PWD=wrong")["exit"] == 1
     east.process.send_signal(signal.SIGINT if IS_POSTGRESQL else signal.SIGTERM)
@@ -117,6 +122,7 @@ def a_promotion_does_not_wait_for_the_next_attempt_to_connect(west: Server, east
 
 play(
     start_pair,
+    a_standby_without_an_agent_holds_a_planned_switch,
     a_standby_that_restarts_is_unknown,
     replay_that_is_far_behind_holds_a_planned_switch,
     a_missing_synchronous_replica_is_refused,

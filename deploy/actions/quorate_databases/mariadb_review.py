@@ -21,6 +21,7 @@ NEEDED_PRIVILEGES = {"SELECT", "UPDATE", "PROCESS", "RELOAD", "EVENT", "SUPER", 
 SURVEY_FACTS = {
     "memory_tables": f"""SELECT CONCAT(table_schema, '.', table_name) AS name FROM information_schema.tables
         WHERE table_schema NOT IN {SYSTEM_DATABASES} AND engine = 'MEMORY'""",
+    "agents": "SELECT id FROM information_schema.processlist WHERE user = 'quorate' AND host = 'localhost' AND id <> CONNECTION_ID()",
     "binary_log": "SHOW MASTER STATUS",
     "all_events": "SELECT CONCAT(db, '.', name) AS name FROM mysql.event",
     "accounts": "SELECT DISTINCT user AS name FROM mysql.global_priv",

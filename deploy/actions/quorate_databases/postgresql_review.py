@@ -34,6 +34,7 @@ SURVEY_FACTS = rf"""
         (SELECT array_to_string((string_to_array(pg_read_file(sourcefile), chr(10)))[sourceline:], chr(10)) !~ '(?n)^include_if_exists.*quorate'
             FROM pg_file_settings WHERE name = '{READ_ONLY}' AND setting ~* '^(on|true|yes|1)$' AND sourcefile !~ 'auto.conf$'
             ORDER BY seqno DESC LIMIT 1) AS overrides_writable_file,
+        ARRAY (SELECT pid FROM pg_stat_activity WHERE application_name = 'quorate' AND client_port = -1) AS agents,
         (SELECT count(*) FROM pg_stat_replication WHERE application_name !~ '^quorate_') AS senders,
         EXISTS (SELECT FROM pg_hba_file_rules WHERE type = 'local' AND 'replication' = ANY (database)
             AND auth_method IN ('peer', 'trust')) AS admits_confirmer"""

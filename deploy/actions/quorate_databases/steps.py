@@ -7,7 +7,7 @@ import time
 from contextlib import closing
 
 from .call import Call, Server
-from .database import Database, Detail, Position, State
+from .database import Database, Detail, Fence, Position, State
 from .epochs import Mark, Stage
 from .findings import Finding, Weight, judge
 from .outcome import Denied, Done, Failed, NotYet, Silent, Unreachable
@@ -199,6 +199,8 @@ def check_promotion(new: Database, call: Call) -> Done:
         deadline = min(call.after(REPLICA_PATIENCE), time.monotonic() + REPLAY_PATIENCE_SECONDS)
         if not wait_until(lambda: new.state(Detail.REPLICATION).has_applied(survey), deadline):
             findings.append(Finding(Weight.HOLDS_PLANNED, f"{new.name} is far behind in applying what it has received"))
+    if survey.fence() == Fence.PORT and not survey.facts["agents"]:
+        findings.append(Finding(Weight.HOLDS_PLANNED, f"no agent is connected to {new.name}, so it would take no writes. Start its watchdog"))
     return Done(detail + judge(findings, call.is_planned))
 
 
