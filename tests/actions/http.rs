@@ -83,6 +83,20 @@ async fn the_question_is_posted_and_the_status_is_the_answer() {
 }
 
 #[tokio::test]
+async fn a_value_that_must_not_be_there_may_be_missing() {
+    for (answer, outcome) in [
+        (json!({}), Pass),
+        (json!({ "pause": false }), Pass),
+        (json!({ "pause": true }), Fail),
+        (json!("a proxy's own page"), Fail),
+    ] {
+        let server = FakeHttp::start(move |_| Reply::json(200, &answer)).await;
+        let actions = action(&server, "check = { url = 'URL', json.'/pause'.not = true }");
+        expect(&actions, gate("a"), outcome).await;
+    }
+}
+
+#[tokio::test]
 async fn a_run_is_sent_once_and_waits_until_it_is_done() {
     let ready = AtomicU32::new(0);
     let server = FakeHttp::start(move |_| {

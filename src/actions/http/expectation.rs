@@ -23,6 +23,8 @@ struct Condition {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Relation {
     Equal,
+    /// Also met by an object that lacks the value.
+    Unequal,
     AtLeast,
     AtMost,
 }
@@ -56,8 +58,12 @@ impl Expectation {
                 continue;
             }
             value.table(|limits| {
-                limits.need_one_of(&["min", "max"], "give `min` or `max`", None);
-                for (key, relation) in [("min", Relation::AtLeast), ("max", Relation::AtMost)] {
+                limits.need_one_of(&["min", "max", "not"], "give `min`, `max` or `not`", None);
+                for (key, relation) in [
+                    ("min", Relation::AtLeast),
+                    ("max", Relation::AtMost),
+                    ("not", Relation::Unequal),
+                ] {
                     conditions.extend(limits.get(key).and_then(|limit| read(relation, &limit)));
                 }
             });
@@ -92,13 +98,18 @@ impl Expectation {
         } in &self.conditions
         {
             let wanted = wanted.fill(values)?;
-            let found = unquoted(
-                json.pointer(pointer)
-                    .ok_or_else(|| format!("{pointer} is missing"))?,
-            );
+            let found = match json.pointer(pointer) {
+                Some(found) => unquoted(found),
+                None if *relation == Relation::Unequal && json.is_object() => continue,
+                None => return Err(format!("{pointer} is missing")),
+            };
             let numbers = number(&found).zip(number(&wanted));
             let (is_met, words) = match relation {
                 Relation::Equal => (found == wanted, ""),
+                Relation::Unequal if found == wanted => {
+                    return Err(format!("{pointer} is {found}"));
+                }
+                Relation::Unequal => continue,
                 Relation::AtLeast => (numbers.is_some_and(|(it, min)| it >= min), "at least "),
                 Relation::AtMost => (numbers.is_some_and(|(it, max)| it <= max), "at most "),
             };
@@ -117,7 +128,7 @@ impl Condition {
         value: &Value<'_, '_>,
         examples: &[Values],
     ) -> Option<Self> {
-        let is_limit = relation != Relation::Equal;
+        let is_limit = matches!(relation, Relation::AtLeast | Relation::AtMost);
         let text = if is_limit && value.raw().is_float() {
             value.number()?.to_string()
         } else {

@@ -69,6 +69,19 @@ impl Site {
         output(shell(Path::new("/"), Path::new(POSTGRESQL), &script))
     }
 
+    /// Returns when the member has heard of it.
+    fn set_pause(&self, is_paused: bool) {
+        let curl = |rest: &str| {
+            let script = format!("curl -fs -m 30 -u ada:hunter2 http://{}/{rest}", self.api);
+            output(shell(Path::new("/"), Path::new(POSTGRESQL), &script))
+        };
+        let change = json!({ "pause": is_paused.then_some(true) });
+        curl(&format!("config -X PATCH -d '{change}'"));
+        until("Patroni obeys", START_TIMEOUT, || {
+            (curl("patroni").contains("\"pause\"") == is_paused).then_some(())
+        });
+    }
+
     /// Returns how many rows there are then.
     fn write_row(&self) -> String {
         self.sql("create table if not exists rows (); insert into rows default values; select count(*) from rows")
@@ -113,6 +126,19 @@ async fn two_clusters_swap_their_roles() {
     };
     expect(&load(b"ada:wrong"), check("patroni-promote"), Fail).await;
     let actions = load(b"ada:hunter2");
+
+    until_it_passes(&actions, check("patroni-streaming")).await;
+    for (site, call) in [
+        (&west, check("patroni-demote")),
+        (&east, gate("patroni-standby")),
+        (&east, check("patroni-streaming")),
+        (&east, check("patroni-promote")),
+    ] {
+        site.set_pause(true);
+        let detail = expect(&actions, call, Fail).await;
+        assert!(detail.contains("/pause is true"), "{detail}");
+        site.set_pause(false);
+    }
 
     for (old, new, is_back, rows) in [(&west, &east, false, "2"), (&east, &west, true, "4")] {
         let directed = |call| if is_back { back(call) } else { call };
