@@ -67,9 +67,11 @@ impl ServiceState {
             .procedure()
             .is_some_and(|procedure| procedure.to == *region)
             && self.target() != Some(region);
+        // An earlier promotion may still arrive. So the port stays closed until the region that was promoted since has stopped.
+        let may_open = self.writer() == Some(region) || !self.may_be_primary(region);
         match self.grant_lease(LeaseKind::Writer, region, now) {
             Ok(_) => WatchdogRole::Writer,
-            Err(NoLease::Suspended(_)) if is_next => WatchdogRole::Successor,
+            Err(NoLease::Suspended(_)) if is_next && may_open => WatchdogRole::Successor,
             Err(NoLease::Suspended(_)) if self.may_be_primary(region) => WatchdogRole::Fenced,
             Err(NoLease::Suspended(_) | NoLease::HeldBy(_) | NoLease::Standby(_)) => {
                 WatchdogRole::Standby
@@ -137,6 +139,15 @@ impl ServiceState {
                     .note_commit(commit.epoch.min(self.epoch), stamp.at.before(commit.age));
             }
         }
+    }
+
+    /// Whether a sign of this region would be the first that counts as a commit under its lease. A late one causes a false alarm.
+    pub(super) fn awaits_presumed_commit(&self, region: &RegionName, now: LogTime) -> bool {
+        self.roster.last_commit().is_some()
+            && self.roster.running_in(region, now).next().is_none()
+            && self
+                .grant_lease(LeaseKind::Writer, region, now)
+                .is_ok_and(|grant| !self.roster.has_committed_since(grant.epoch))
     }
 
     /// A watchdog of Quorate 0.2.0 sends no report. That it holds the lease is all that can be known.

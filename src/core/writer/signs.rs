@@ -13,7 +13,9 @@ const LONGEST_ABSENCE: Duration = Duration::from_mins(5);
 
 impl ServiceState {
     pub fn should_log_watchdog(&self, region: &RegionName, now: LogTime) -> bool {
-        let is_due = !self.saw_watchdog(region, SIGN_INTERVAL, now) || self.awaits_sign_of(region);
+        let is_due = !self.saw_watchdog(region, SIGN_INTERVAL, now)
+            || self.awaits_sign_of(region)
+            || self.awaits_presumed_commit(region, now);
         self.config.region(region).is_some() && is_due
     }
 
