@@ -15,6 +15,7 @@ use tokio::{net::TcpStream, time::timeout};
 use super::connect::{Histories, Session};
 use super::failure::{Exit, Failure, usage};
 use super::files;
+use super::lease_holders::warning_of_restore;
 use super::output::{Screen, printable, table};
 use quorate_base::runtime::WallClock;
 use quorate_config::{self as config, NodeSection};
@@ -228,6 +229,9 @@ pub async fn restore(
     check(&node, &store, &backup).await?;
     let contents = Contents::of(&backup);
     let mut text = describe(&node, &backup, &source, &contents);
+    if let Some(warning) = warning_of_restore(backup.state(), &node.advertise.to_string()) {
+        screen.warn(warning);
+    }
     if yes {
         let restoration = Restoration {
             member: Member {
@@ -245,7 +249,7 @@ pub async fn restore(
             .map_err(|error| files::cannot("write", &node.data, error))?;
         text += "\nDone. Next:\n  systemctl start quorated\n  quoratectl verdict list    # is this what you expect?\n  \
                  quoratectl member add …    # two new nodes, then `member promote`: this one alone protects nothing\n  \
-                 quoratectl unfreeze        # confirms it: automatic switches resume\n";
+                 quoratectl unfreeze        # confirms it: leases and automatic switches resume\n";
     } else {
         text += "\nNothing was changed. To do it, add --yes and --reason\n";
     }
@@ -363,6 +367,7 @@ fn describe(node: &NodeSection, backup: &Backup, source: &str, contents: &Conten
         "\nNode {} will be the whole cluster, with this state and its history:\n\
          - Later changes are lost. The DNS records stay: Quorate follows what they answer now.\n\
          - It writes nothing until you confirm that with `quoratectl unfreeze`.\n\
+         - Until then it gives no lease: jobs and databases that need one stop.\n\
          - These nodes are removed for good: {}.\n",
         node.id,
         printable(&others.join(", "))

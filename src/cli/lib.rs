@@ -21,6 +21,7 @@ pub mod fuzz;
 mod health_checks;
 mod history;
 pub mod lease;
+mod lease_holders;
 pub mod local_probes;
 mod lookup;
 mod member;

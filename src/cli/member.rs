@@ -5,9 +5,11 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
+use super::lease_holders::{Databases, LOOKUP_TIMEOUT};
 use super::output::{Screen, printable, table};
 use quorate_core::{Site, Version, is_host_and_port};
 use quorate_proto::rfc3339;
@@ -112,6 +114,14 @@ pub async fn run(
         Command::Add { member } => Some(member.0.id),
         _ => None,
     };
+    // Afterwards the node that is asked may be the one that was removed.
+    let departure = match &command {
+        Command::Remove { id } | Command::Replace { old: id, .. } => Some(tokio::join!(
+            address_of(*id, session),
+            Databases::ask(session)
+        )),
+        _ => None,
+    };
     let answer = match command {
         Command::Init { members } => return init(members, session, screen).await,
         Command::List => return list(session, screen).await,
@@ -157,7 +167,33 @@ pub async fn run(
         .iter()
         .filter(|member| member.role() == MemberRole::Voter || Some(member.id) == learner);
     warn_of_shared_sites(voters.map(|member| (member.id, &member.site)), screen);
+    if let Some((address, databases)) = departure {
+        if answer
+            .members
+            .iter()
+            .all(|member| member.address != address)
+        {
+            match databases.warning_of_lost_address(&address) {
+                Some(warning) => screen.warn(warning),
+                None => screen.progress(&format!("jobs that ask only {address} for their lease stop: give them the present members"))?,
+            }
+        }
+        if let Some(warning) = databases.warning_of_few_voters(&answer.members) {
+            screen.warn(warning);
+        }
+    }
     screen.answer(&answer, |answer| members(&answer.members))
+}
+
+/// For a warning, so the id must do if no node tells the address.
+async fn address_of(id: u64, session: &Session) -> String {
+    let call = session.call(Kind::Read, v1::ListMembersRequest {}, Admin::list_members);
+    let list = timeout(LOOKUP_TIMEOUT, call)
+        .await
+        .ok()
+        .and_then(Result::ok);
+    let member = list.and_then(|list| list.members.into_iter().find(|member| member.id == id));
+    member.map_or_else(|| format!("node {id}"), |member| member.address)
 }
 
 /// Warns of each site that has more than one of these voters.

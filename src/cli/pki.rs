@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::{ArgGroup, Args, Subcommand};
 
 use super::connect::{Admin, Kind, Options, Session};
 use super::failure::{Exit, Failure};
+use super::lease_holders::{Databases, RevocationRisk};
 use super::output::{Screen, printable, table};
+use super::terminal::confirm_if_person;
 use quorate_base::tls::pki::{self, CaStep, CertificateFiles, PkiError, Renewal, Renewed};
 use quorate_base::tls::{Identity, Role, pem};
 use quorate_core::ClusterId;
@@ -16,6 +18,8 @@ use quorate_proto::{rfc3339, v1};
 
 /// How long a CA is valid, in days.
 pub(super) const CA_DAYS: u32 = 3650;
+/// From this long before its end, a CA that shortens a certificate is worth a warning.
+const CA_NOTICE: Duration = Duration::from_hours(365 * 24);
 /// How many entries of the audit log are searched for a name. One answer has no more.
 const AUDIT_ENTRIES: u32 = 1_000;
 
@@ -66,6 +70,9 @@ pub enum Command {
         /// Why; the audit log shows it
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
+        /// Do not ask, even if a watchdog uses that name
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Accepts the certificates of a person or node again
     #[command(after_help = "Examples:\n  quoratectl pki reinstate --person bob")]
@@ -134,8 +141,12 @@ pub async fn run(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     let files = match command {
-        Command::Revoke { holder, reason } => {
-            return revoke(holder, reason, &connection.session()?, screen).await;
+        Command::Revoke {
+            holder,
+            reason,
+            yes,
+        } => {
+            return revoke(holder, reason, yes, &connection.session()?, screen).await;
         }
         Command::Reinstate { holder } => {
             return reinstate(holder, &connection.session()?, screen).await;
@@ -151,6 +162,10 @@ pub async fn run(
             } else {
                 pki::renew(&dir, days)?
             };
+            if !replace_ca {
+                warn_of_ending_ca(&dir, Duration::from_hours(24) * days, screen);
+            }
+            warn_of_watchdogs(&dir, renewal.ca, screen);
             return screen.answer(&renewal, |renewal| describe(&dir, renewal));
         }
         Command::Init { dir, cluster, days } => pki::init(&dir, &cluster, days)?,
@@ -180,6 +195,7 @@ pub async fn run(
                 }
             };
             let validity = validity.map_or_else(|| pki::in_days(days), Ok)?;
+            warn_of_ending_ca(&dir, validity, screen);
             pki::issue_into(
                 &dir,
                 out.as_ref().unwrap_or(&dir),
@@ -201,18 +217,39 @@ pub async fn run(
 async fn revoke(
     holder: Holder,
     reason: String,
+    yes: bool,
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     let holder = v1::Holder::from(holder);
+    let risk = if holder.person.is_empty() {
+        RevocationRisk::default()
+    } else {
+        Databases::ask(session)
+            .await
+            .risk_of_revoking(&holder.person, session)
+            .await
+    };
+    if risk.is_certain {
+        risk.warnings
+            .iter()
+            .for_each(|warning| screen.warn(warning.clone()));
+        if !yes {
+            confirm_if_person(screen, "Revoke it now?")?;
+        }
+    }
+
     let request = v1::RevokeRequest {
         holder: Some(holder.clone()),
         reason,
     };
     session.call(Kind::Write, request, Admin::revoke).await?;
+    for warning in risk.warnings {
+        screen.warn(warning);
+    }
 
     // The revocation is in force, so a failure of these questions must not fail the command.
-    match doubts(&holder, session).await {
+    match doubts(&holder, risk.is_certain, session).await {
         Ok(doubts) => doubts.into_iter().for_each(|doubt| screen.warn(doubt)),
         Err(_) => screen.warn(
             "the name and the nodes could not be checked: see `quoratectl history audit` and `quoratectl member list`".to_owned(),
@@ -227,11 +264,15 @@ async fn revoke(
 }
 
 /// Why the person or node that was meant may still have access.
-async fn doubts(holder: &v1::Holder, session: &Session) -> Result<Vec<String>, Failure> {
+async fn doubts(
+    holder: &v1::Holder,
+    is_name_known: bool,
+    session: &Session,
+) -> Result<Vec<String>, Failure> {
     let mut doubts = vec![];
 
     // The cluster does not know which certificates exist, only who has changed something.
-    if !holder.person.is_empty() {
+    if !holder.person.is_empty() && !is_name_known {
         let request = v1::ListAuditLogRequest {
             limit: AUDIT_ENTRIES,
             ..Default::default()
@@ -339,6 +380,51 @@ fn name(holder: &v1::Holder) -> String {
     }
 }
 
+/// No certificate outlives its CA. So near that end, a renewal gains nothing.
+fn warn_of_ending_ca(dir: &Path, wanted: Duration, screen: &mut Screen<'_>) {
+    if let Ok(ends) = pki::ca_expiry(dir)
+        && ends < SystemTime::now() + wanted.min(CA_NOTICE)
+    {
+        screen.warn(format!(
+            "the CA ends at {}, and every certificate with it. Then nobody gets a lease, so jobs and the writes of databases stop: \
+             replace the CA with `quoratectl pki renew {} --replace-ca`",
+            humantime::format_rfc3339_seconds(ends),
+            dir.display()
+        ));
+    }
+}
+
+/// Nothing stops before the files are copied, so this comes in time.
+fn warn_of_watchdogs(dir: &Path, step: Option<CaStep>, screen: &mut Screen<'_>) {
+    let files = dir.read_dir().into_iter().flatten().flatten();
+    let names: BTreeSet<_> = files
+        .filter_map(|file| {
+            let name = file.file_name().into_string().ok()?;
+            Some(
+                name.strip_prefix("watchdog-")?
+                    .strip_suffix(".crt")?
+                    .to_owned(),
+            )
+        })
+        .collect();
+    if names.is_empty() {
+        return;
+    }
+
+    let needed = match step {
+        None => "their new certificates and keys before the old ones expire",
+        Some(CaStep::Added) => "the new ca.crt before any node gets the files of step 2",
+        Some(CaStep::Used) => {
+            "their new certificates and keys before any node gets the ca.crt of step 3"
+        }
+        Some(CaStep::Completed) => {
+            "the certificates and keys of step 2 before any node gets this ca.crt"
+        }
+    };
+    let names = Vec::from_iter(names).join(", ");
+    screen.warn(format!("the watchdogs ({names}) need {needed}. Otherwise they get no lease, and their writes or jobs stop"));
+}
+
 /// What was renewed, and what to do now.
 fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
     let dir = dir.display();
@@ -381,6 +467,10 @@ fn describe(dir: &Path, Renewal { ca, certificates }: &Renewal) -> String {
         }
     };
     text += "; run `systemctl reload quorated` on each node\n";
+    text += "watchdogs and `lease run` need these files too, or their writes and jobs stop\n";
+    if !certificates.is_empty() {
+        text += &format!("certificates outside {dir} were not renewed: issue them again\n");
+    }
     if matches!(ca, Some(CaStep::Added | CaStep::Used)) {
         text += &format!("when all of them have it: quoratectl pki renew {dir} --replace-ca\n");
     }

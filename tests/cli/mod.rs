@@ -11,6 +11,7 @@ mod health_checks;
 mod init;
 mod json;
 pub(crate) mod lease;
+mod lease_holders;
 mod pipeline;
 mod revocation;
 mod saved_files;

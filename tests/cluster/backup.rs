@@ -251,3 +251,22 @@ fn the_timer_saves_a_backup_and_deletes_old_ones() {
         "{left:?}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_preview_of_a_restore_names_the_databases_that_stop() {
+    let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
+        return;
+    };
+    let regions = Regions::start().await;
+    let mut cluster = Cluster::single(Place::local(rfc2136(server.address(), server.address())));
+    let steps = "[[step]]\nphase = 'fence'\nwait = 'lease'\n[[step]]\nphase = 'promote'\naction = 'promote'\n";
+    cluster.apply(&(regions.service(POLICY) + steps));
+    cluster.node(1).kill();
+
+    let preview = restore(&mut cluster, 1, &[]);
+    assert!(
+        preview.stderr.contains("WRITES STOP for app"),
+        "{preview:?}"
+    );
+    assert_eq!(preview.ok()["restored"], false);
+}

@@ -60,6 +60,12 @@ if has_systemd; then
 fi
 
 mkdir -p /var/lib/quorate-backup
+if has_systemd; then
+    install -D /dev/null /var/lib/quorate-watchdog/app.nft
+    refuses dpkg --remove quorate
+    systemctl is-active quorated
+    rm -r /var/lib/quorate-watchdog
+fi
 dpkg --remove quorate
 [[ -e /etc/quorate/node.toml && -e /var/lib/quorate/identity && ! -e /usr/bin/quorated ]]
 if has_systemd; then

@@ -196,6 +196,7 @@ impl AdminService for Admin {
             );
             return Err(invalid_field("policy.practice.by", why));
         }
+        confirmation::require_version(self.cluster.as_ref(), &service)?;
         let confirmed = confirmation::check(&self.cluster, plan, &request).await?;
         let action = Action::ApplyService {
             service: Box::new(service),
@@ -240,6 +241,11 @@ impl AdminService for Admin {
                 .map(|(name, service)| v1::AppliedService {
                     name: name.to_string(),
                     toml: service.source().to_owned(),
+                    watched_regions: service
+                        .watched_regions(state.log_time())
+                        .iter()
+                        .map(ToString::to_string)
+                        .collect(),
                 })
                 .collect()
         };

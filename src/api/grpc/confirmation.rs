@@ -64,8 +64,6 @@ pub(super) async fn check(
     plan: Result<Plan, Refusal>,
     request: &v1::ApplyServiceRequest,
 ) -> Result<Hash, Status> {
-    require_version(cluster.as_ref(), &super::admin::parse(&request.toml)?.0)?;
-
     // What the state refuses is still proposed, so that the audit log has it. It was not checked here, so it must not pass even
     // if the state changes meanwhile.
     let Ok(plan) = plan else {
@@ -91,7 +89,7 @@ pub(super) fn require_version(cluster: &dyn Cluster, service: &Service) -> Resul
         return Ok(());
     }
     let message = "`database_probe` needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`";
-    Err(forbidden("VERSION_NOT_TAKEN", message, vec![]))
+    Err(forbidden("VERSION", message, vec![]))
 }
 
 /// Refuses records whose provider no node has. No confirmation helps, because no leader could ever write them.

@@ -23,6 +23,7 @@ pub mod fuzz;
 pub mod history;
 mod incidents;
 mod lease;
+mod lease_changes;
 mod open_calls;
 mod preview;
 mod provider_test;

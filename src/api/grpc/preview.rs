@@ -18,7 +18,7 @@ use super::convert::text;
 use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
-use super::without_records;
+use super::{lease_changes, without_records};
 use quorate_base::runtime::unix_time;
 use quorate_core::{
     Action, AnswerChange, Command, Effect, Hash, LogTime, Placement, Position, Probe, Record,
@@ -103,23 +103,28 @@ async fn too_few_sites(cluster: &dyn Cluster, service: &ServiceState) -> Option<
     }
 }
 
-/// What the removal of a service leaves in DNS: each record as it answers now, and each fence.
+/// Whose leases the removal of a service ends, and what it leaves in DNS: each record as it answers now, and each fence.
 pub async fn preview_removal(
     cluster: Arc<dyn Cluster>,
     name: ServiceName,
 ) -> Result<v1::PreviewServiceResponse, Status> {
     let find = |state: &State| {
-        state
-            .services()
-            .get(&name)
-            .map(|service| service.config().clone())
+        state.services().get(&name).map(|service| {
+            (
+                service.config().clone(),
+                lease_changes::of_removal(service, state.log_time()),
+            )
+        })
     };
     let (service, _) = cluster.read(v1::Consistency::Linearizable, find).await?;
-    let Some(Service {
-        records,
-        observe_only,
-        ..
-    }) = service
+    let Some((
+        Service {
+            records,
+            observe_only,
+            ..
+        },
+        of_leases,
+    )) = service
     else {
         return Err(refused(Refusal::NoService(name)));
     };
@@ -169,6 +174,7 @@ pub async fn preview_removal(
             .iter()
             .map(|place| change("fence", None, format!("{place} stays, too"), &hint, true)),
     );
+    changes.extend(of_leases);
     Ok(v1::PreviewServiceResponse {
         service: name.to_string(),
         changes,
@@ -193,6 +199,7 @@ pub(super) struct Plan {
     new_regions: Vec<Region>,
     /// A heartbeat that is too slow for `max_replication_lag`.
     slow_heartbeat: Option<SlowHeartbeat>,
+    lease_changes: Vec<ServiceChange>,
 }
 
 impl Plan {
@@ -284,6 +291,9 @@ impl Plan {
             .cloned()
             .ok_or(Refusal::NoService(name))?;
         let slow_heartbeat = state.slow_heartbeat(&service);
+        let lease_changes = before
+            .map(|before| lease_changes::of_revision(before, service.config(), state.log_time()))
+            .unwrap_or_default();
         Ok(Self {
             result,
             effect,
@@ -295,6 +305,7 @@ impl Plan {
             probes,
             new_regions,
             slow_heartbeat,
+            lease_changes,
         })
     }
 
@@ -354,6 +365,7 @@ impl Plan {
             answers,
         ));
 
+        changes.extend(self.lease_changes.iter().cloned());
         changes.extend(self.new_probes(answers));
         changes.extend(self.heartbeat_change(answers));
         changes.extend(self.missing_actions(answers));

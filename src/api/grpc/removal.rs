@@ -56,7 +56,7 @@ impl RemovalPreviews {
             return Ok(());
         }
         let message = format!(
-            "`{service}` would lose its failover, and nothing was changed: set `confirmed`, or preview the removal at the \
+            "`{service}` would lose its failover and its leases, and nothing was changed: set `confirmed`, or preview the removal at the \
              leader first"
         );
         Err(forbidden(UNCONFIRMED, message, vec![]))

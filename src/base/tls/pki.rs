@@ -67,6 +67,11 @@ pub fn init(dir: &Path, cluster: &ClusterId, days: u32) -> Result<CertificateFil
     write_pair(dir, CA, &certificate, &key)
 }
 
+/// When the CA that issues certificates in `dir` expires.
+pub fn ca_expiry(dir: &Path) -> Result<std::time::SystemTime, PkiError> {
+    Ok(Ca::load(dir)?.expires.into())
+}
+
 /// A new CA and its key, PEM.
 fn make_ca(name: &str, days: u32) -> Result<(String, String), PkiError> {
     let mut params = params(in_days(days)?)?;

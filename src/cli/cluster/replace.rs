@@ -16,6 +16,7 @@ use super::{AtSite, agree_on, ports, require_distinct, stopped};
 use crate::connect::{Admin, Kind, Options, Session};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, usage};
+use crate::lease_holders::Databases;
 use crate::output::Screen;
 use crate::setup::node_file;
 use quorate_base::settings::Document;
@@ -174,6 +175,12 @@ pub(super) async fn run(
         model.site,
         aside.unwrap_or_default()
     );
+    let databases = Databases::ask(&members.session()?).await;
+    if new.address != old.address
+        && let Some(warning) = databases.warning_of_lost_address(&old.address)
+    {
+        screen.warn(warning);
+    }
     agree_on(&plan, arguments.yes, screen)?;
 
     inventory.replacement = Some((old.id, new.clone()));

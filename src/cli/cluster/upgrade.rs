@@ -13,6 +13,7 @@ use super::{AtSite, agree_on};
 use crate::backup;
 use crate::connect::Options;
 use crate::failure::{Exit, Failure, usage};
+use crate::lease_holders::Databases;
 use crate::member::describe_version;
 use crate::output::{Screen, table};
 use quorate_base::runtime::unix_time;
@@ -115,6 +116,10 @@ pub(super) async fn run(
         programs.describe(),
         table(["ID", "SITE", "SSH", "RELEASE NOW"], turns.iter().map(row)),
     );
+    let databases = Databases::ask(&members.session()?).await;
+    if let Some(warning) = databases.warning_of_restarts(&cluster.members) {
+        screen.warn(warning);
+    }
     agree_on(&plan, arguments.yes, screen)?;
 
     backup::save(&backup, &members.session()?).await?;

@@ -14,6 +14,7 @@ use tonic::transport::Channel;
 use super::clock::Uptime;
 use crate::connect::{Options, Session};
 use crate::failure::{Attempt, Exit, Failure};
+use quorate_base::tls::{expiry, pem};
 use quorate_core::human_duration;
 use quorate_proto::v1::lease_service_client::LeaseServiceClient;
 use quorate_proto::{Reply, v1};
@@ -31,6 +32,7 @@ const LONGEST_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 pub const LEAST_RENEWAL_INTERVAL: Duration = Duration::from_millis(50);
 /// For how long new certificates may delay a renewal.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const CERTIFICATE_NOTICE: Duration = Duration::from_hours(30 * 24);
 
 pub fn renewal_interval(length: Duration) -> Duration {
     LONGEST_RENEWAL_INTERVAL.min(length / RENEWALS_PER_LEASE)
@@ -119,6 +121,13 @@ impl Nodes {
             .borrow_mut()
             .insert(address.to_owned(), client.clone());
         Ok(client)
+    }
+
+    /// When the certificate expires, if that is within 30 days. The cluster does not know those of jobs, so it cannot warn.
+    pub fn certificate_ends_soon(&self) -> Option<SystemTime> {
+        let text = pem::read(&self.options.context().ok()?.cert?).ok()?;
+        let ends = expiry(pem::certificates(&text).ok()?.first()?).ok()?;
+        (ends < SystemTime::now() + CERTIFICATE_NOTICE).then_some(ends)
     }
 
     /// `--timeout`.

@@ -105,7 +105,13 @@ impl Renewal<'_> {
 
     async fn renew(&mut self, orders: &mut UnixStream) -> Result<Infallible, Failure> {
         let began = Instant::now();
+        let mut next_warning = began;
         loop {
+            // cron sends a mail for any output.
+            if !self.job.no_wait && Instant::now() >= next_warning {
+                next_warning += Duration::from_hours(24);
+                self.warn_of_certificate();
+            }
             match self.ask(orders).await {
                 Ok(answer) => {
                     let length = Duration::from_millis(answer.lease.length_ms);
@@ -210,6 +216,12 @@ impl Renewal<'_> {
             ends: answer.asked.after(length),
             margin,
         }))
+    }
+
+    fn warn_of_certificate(&self) {
+        if let Some(ends) = self.nodes.certificate_ends_soon() {
+            self.notes.say(format!("warning: the certificate ends at {}, and the lease with it: run `quoratectl pki renew`, and copy the files here", humantime::format_rfc3339_seconds(ends)));
+        }
     }
 
     fn report_failure(&mut self, failure: &Failure) {

@@ -1,4 +1,4 @@
-//! Removes one service, after showing what stays behind in DNS.
+//! Removes one service, after showing what stops, and what stays behind in DNS.
 
 use serde::Serialize;
 

@@ -19,6 +19,16 @@ impl ServiceState {
         self.config.region(region).is_some() && is_due
     }
 
+    /// The regions whose database may depend on the lease. A silent watchdog counts: its standbys may vouch for it.
+    pub fn watched_regions(&self, now: LogTime) -> Vec<&RegionName> {
+        let regions = self.config.regions.iter().map(|region| &region.name);
+        regions
+            .filter(|region| {
+                self.roster.covers(region) || self.saw_watchdog(region, LONGEST_ABSENCE, now)
+            })
+            .collect()
+    }
+
     pub fn has_watchdog(&self, region: &RegionName, now: LogTime) -> bool {
         self.saw_watchdog(region, SIGN_TTL, now)
     }
