@@ -126,7 +126,8 @@ impl State {
     }
 
     /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
-    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the drained ones.
+    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the drained ones,
+    /// and then those whose watchdogs would let nobody write.
     fn failover_candidate<'a>(
         &self,
         service: &'a ServiceState,
@@ -143,7 +144,10 @@ impl State {
         up.sort_by_key(|name| {
             let region = service.config.region(name);
             let is_degraded = region.is_some_and(|it| self.degradation(service, it).is_some());
+            let cannot_write =
+                self.watches_writers() && service.obstacle_to_fence(name, self.log_time).is_some();
             (
+                cannot_write,
                 service.is_drained(name),
                 service.is_partly_up(name),
                 is_degraded,
