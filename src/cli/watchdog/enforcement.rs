@@ -10,10 +10,10 @@ use tokio::time::sleep;
 
 use super::daemon::{Daemon, Status, now};
 use super::firewall::Firewall;
-use super::rules::Rules;
+use super::rules::{Passage, Rules};
 use super::sockets;
 use super::store::{Store, Stored};
-use quorate_core::{Epoch, Opening};
+use quorate_core::{Epoch, Opening, WatchdogRole};
 
 /// How often the rules are compared with those that were installed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -120,8 +120,7 @@ impl Enforcement {
             }
         }
 
-        let is_open = self.daemon.read(|status| status.in_force.is_open(now()));
-        if !is_open && floor != self.floor && self.installed != Some(Opening::Closed) {
+        if self.may_hold_false_answers(wanted, floor) {
             self.install(Opening::Closed).await?;
         }
         self.floor = floor;
@@ -134,7 +133,27 @@ impl Enforcement {
         Ok(())
     }
 
+    /// Whether the port may hold back the acknowledgement of a write that a failover has lost.
+    fn may_hold_false_answers(&self, wanted: Opening, floor: Option<Epoch>) -> bool {
+        let (in_force, role) = self
+            .daemon
+            .read(|status| (status.in_force, status.watchdog.role()));
+        if in_force.is_open(now()) || self.installed == Some(Opening::Closed) {
+            return false;
+        }
+        // A replica needs neither node nor voucher to open its port, so the floor may have risen unheard.
+        let may_have_written = matches!(in_force, Opening::ToWrite { .. })
+            || !matches!(role, Some(WatchdogRole::Standby | WatchdogRole::Waiting));
+        floor != self.floor || may_have_written && matches!(wanted, Opening::ToRead { .. })
+    }
+
     async fn install(&mut self, opening: Opening) -> Result<()> {
+        if opening == Opening::Closed {
+            // The rules that refuse reset only the end that sends. A client that waits for its answer would never hear of that.
+            self.firewall.replace_rules(Passage::Held).await?;
+            // The second attempt reports a failure.
+            let _ = sockets::destroy(&self.rules).await;
+        }
         self.firewall.install(opening).await?;
         self.daemon.update(|status| status.in_force = opening);
         if opening == Opening::Closed {
