@@ -1,14 +1,15 @@
 """The gate, the probe and the steps' checks. They refuse what can be refused while the old primary still writes."""
 
 import re
+import time
 
 from .alive import alive as probe_server
 from .call import Address, Call, Server
 from .database import Detail, State
 from .findings import Finding, Weight, judge
-from .outcome import Done, Down, Failed, NotYet, Unreachable
+from .outcome import Denied, Done, Down, Failed, NotYet, Unreachable
 from .patroni_api import Api, Json
-from .patroni_cluster import Leader, ask_each
+from .patroni_cluster import BYSTANDER_TIMEOUT, Leader, ask_each, connect
 from .patroni_config import Config, hosts_of, is_on
 from .patroni_wal import Wal
 from .postgresql import PostgreSQL
@@ -19,8 +20,15 @@ from .session import wait_until
 # Shares of a call's timeout: until when a primary that may be dead can answer, and until when a standby can catch up.
 PRIMARY_PATIENCE = 0.4
 STANDBY_PATIENCE = 0.7
+# The rest is for the start of this program on a busy node.
+PROBE_PATIENCE = 0.85
 # Before this version, Patroni demotes a cluster without sending its last writes.
 OLDEST_VERSION = [4, 1]
+LOCAL_SESSIONS = """
+    SELECT current_setting('is_superuser') AS is_superuser,
+        count(*) FILTER (WHERE application_name = 'Patroni heartbeat' AND client_port > 0) AS through_port,
+        count(*) FILTER (WHERE application_name = 'quorate' AND client_port = -1) AS agents
+    FROM pg_stat_activity"""
 
 
 def lag(api: Api, call: Call) -> Done:
@@ -63,15 +71,16 @@ def alive(_: Api, call: Call) -> Done:
     """While any member answers, a failover is Patroni's job."""
 
     def probe(member: Address) -> Done:
-        return probe_server(PostgreSQL, call._replace(new=Server(f"{call.new.region} ({member.host})", [member])))
+        server = Server(f"{call.new.region} ({member.host})", [member])
+        return probe_server(PostgreSQL, call._replace(new=server, timeout=PROBE_PATIENCE * call.timeout))
 
-    errors = []
-    for _member, reply in ask_each(call.new.addresses, probe):
+    # It waits for all, because a server logs each client that leaves without a word.
+    replies = [reply for _member, reply in ask_each(call.new.addresses, probe)]
+    for reply in replies:
         if isinstance(reply, Done):
             return reply
-        errors.append(reply)
-    outcome = Down if all(isinstance(error, Down) for error in errors) else NotYet
-    raise outcome("; ".join(sorted(map(str, errors))))
+    outcome = Down if all(isinstance(reply, Down) for reply in replies) else NotYet
+    raise outcome("; ".join(sorted(map(str, replies))))
 
 
 def fence(api: Api, call: Call) -> Done:
@@ -79,7 +88,7 @@ def fence(api: Api, call: Call) -> Done:
     with old.database() as server:
         config = old.config()
         require_control(old, config, old.members(), call)
-        require_unix_socket(server)
+        require_local_sessions(old)
         findings = review_fence(read_state(server, Detail.SURVEY))
     # Those findings name writers that a running server cannot stop. This fence shuts the server down.
     warnings = judge((finding for finding in findings if finding.weight != Weight.HOLDS_PLANNED), call.is_planned)
@@ -113,7 +122,7 @@ def promote(api: Api, call: Call) -> Done:
         config = new.config()
         members = new.members()
         require_control(new, config, members, call)
-        require_unix_socket(standby)
+        require_local_sessions(new)
         if not config.is_standby:
             return Done(f"{new.region} is a primary cluster already, at {config.mark}")
 
@@ -140,7 +149,7 @@ def survey_primary(api: Api, call: Call) -> tuple[State | None, Wal | None]:
 def read_state(server: PostgreSQL, detail: Detail) -> State:
     state = server.state(detail)
     state.facts["fence"] = "port"
-    # Patroni chooses the synchronous replicas anew when it promotes.
+    # Patroni chooses the synchronous replicas again when it promotes.
     state.facts["settings"][STANDBY_NAMES] = ""
     return state
 
@@ -176,9 +185,25 @@ def require_control(leader: Leader, config: Config, members: list[Json], call: C
         raise Failed(f"{leader.region} has {len(members)} members. Name each of them in the arguments of the action")
 
 
-def require_unix_socket(server: PostgreSQL) -> None:
-    if server.holds("EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'Patroni heartbeat' AND client_port > 0)"):
-        raise Failed(f"{server.name}: Patroni connects through the port that the fence closes. Set use_unix_socket")
+def require_local_sessions(leader: Leader) -> None:
+    """The nodes know only the watchdogs that have reported. A member without one would write on after a local failover."""
+
+    def count_sessions(member: Address) -> dict[str, str]:
+        deadline = leader.deadline if member == leader.address else time.monotonic() + BYSTANDER_TIMEOUT
+        with connect(leader.region, member, deadline) as server:
+            return server.rows(LOCAL_SESSIONS)[0]
+
+    for member, reply in ask_each(leader.cluster.addresses, count_sessions):
+        name = f"{leader.region} ({member.host})"
+        if not isinstance(reply, dict):
+            if member == leader.address or isinstance(reply, Denied):
+                raise reply
+        elif reply["is_superuser"] != "on":
+            raise Failed(f"{name}: the role of the action must be a superuser")
+        elif reply["through_port"] != "0":
+            raise Failed(f"{name}: Patroni connects through the port that the fence closes. Set use_unix_socket")
+        elif reply["agents"] == "0":
+            raise Failed(f"no agent is connected to {name}. Start its watchdog")
 
 
 def require_promotable(leader: Leader, config: Config, members: list[Json]) -> None:

@@ -18,6 +18,8 @@ Reply = TypeVar("Reply")
 
 # In an outage, each second of waiting for a dead cluster keeps users waiting too.
 SEARCH_TIMEOUT = 3
+# How long to wait for a member that a switch can do without.
+BYSTANDER_TIMEOUT = 1.5
 
 
 def ask_each(members: list[Address], ask: Callable[[Address], Reply]) -> Iterator[tuple[Address, Reply | Failed | NotYet]]:

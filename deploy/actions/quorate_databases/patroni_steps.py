@@ -9,14 +9,12 @@ from .epochs import Mark, Stage
 from .outcome import Done, Failed, NotYet, Unreachable
 from .patroni_api import Api
 from .patroni_checks import require_unpaused
-from .patroni_cluster import SEARCH_TIMEOUT, Leader, ask_each, connect
+from .patroni_cluster import BYSTANDER_TIMEOUT, SEARCH_TIMEOUT, Leader, ask_each, connect
 from .patroni_config import NO_SOURCE
 from .patroni_wal import Wal
 from .session import wait_until
 
 POLL_INTERVAL = 0.15
-# How long a planned switch waits for a member that it can do without.
-BYSTANDER_TIMEOUT = 1
 # The share of the call's timeout in which the standby can catch up.
 REPLAY_PATIENCE = 0.6
 

@@ -135,6 +135,10 @@ def check(verb: str, to: Cluster, outcome: int = PASSED, words: str = "", **vari
     seen = set()
 
     def is_as_expected() -> bool:
+        # An agent connects only for an order.
+        for member in WEST.members + EAST.members:
+            if member.agent:
+                member.order("look 0")
         answer = call("check", verb, to, 100, **variables)
         seen.add(answer["detail"])
         return answer["exit"] == outcome and words in answer["detail"]
@@ -169,6 +173,13 @@ def set_up() -> None:
     WEST.start(store, "")
     EAST.start(store, WEST.hosts)
     WEST.sql("CREATE TABLE numbers (number bigint PRIMARY KEY)")
+
+
+def every_member_needs_an_agent() -> None:
+    for cluster, verb in ((WEST, "fence"), (EAST, "promote")):
+        cluster.leader().order("look 0")
+        check(verb, EAST, FAILED, f"no agent is connected to {cluster.region} ({cluster.replica().host})")
+        cluster.replica().order("look 0")
     await_readiness(EAST)
 
 
@@ -377,6 +388,7 @@ def a_dead_cluster_holds_no_promotion() -> None:
 
 CASES = [
     set_up,
+    every_member_needs_an_agent,
     a_wrong_password_fails_the_checks_and_is_no_outage,
     a_paused_cluster_is_refused_and_not_changed,
     a_standby_that_could_not_take_writes_is_refused,
