@@ -155,7 +155,7 @@ impl Net {
         }
     }
 
-    /// Cuts everything between two sites, both ways.
+    /// Cuts everything between two sites, both ways. The rules are at the first.
     pub fn cut_between(&self, site: u8, other: u8) {
         let ip = self.site(other).to_string();
         self.rule(site, Cut::Sites, "output", &["ip", "daddr", &ip, "drop"]);
@@ -235,6 +235,7 @@ impl Net {
 
     /// Undoes every cut of one kind at a site.
     pub fn heal(&self, site: u8, cut: Cut) {
+        self.nft(site, &["add", "table", "inet", cut.table()]);
         self.nft(site, &["delete", "table", "inet", cut.table()]);
     }
 

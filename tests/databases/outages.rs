@@ -45,12 +45,7 @@ pub fn without_the_lease_both_sides_write(scenario: &mut Scenario) {
             .replace_watchdog(side, &["sh", "-c", &script]);
     }
     scenario.cut_replication();
-    assert!(scenario.had_one_writer());
-
-    scenario.cut_nodes();
-    scenario.await_switch();
-    scenario.deployment.await_write(scenario.standby());
-    assert!(!scenario.had_one_writer());
+    scenario.outage_has_two_writers();
 }
 
 #[test]

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::databases::{
-    Deployment, FIRST_NODE_SITE, Kind, Settings, Side, await_that, now,
-};
+use crate::common::databases::{Deployment, Kind, Settings, Side, await_that, now};
 use crate::common::netns::Cut;
 
 /// Without the attempts to reach the old primary, only the wait for the lease delays a promotion.
@@ -56,6 +54,39 @@ impl Scenario {
         self.turns.push(self.standby());
     }
 
+    /// For a control: the judge must notice that the old primary writes after the new one.
+    #[track_caller]
+    pub fn outage_has_two_writers(&mut self) {
+        assert!(self.had_one_writer());
+        self.cut_nodes();
+        self.turns.push(self.standby());
+        self.deployment.await_write(self.primary());
+        self.deployment.await_write(self.standby());
+        assert!(!self.had_one_writer());
+    }
+
+    /// For a failover that need not have lost a write.
+    #[track_caller]
+    pub fn await_sole_successor(&mut self) {
+        self.await_switch();
+        assert!(self.had_one_writer());
+        self.judged_until = now();
+    }
+
+    /// No write at the primary fails meanwhile, and none of its sessions ends.
+    #[track_caller]
+    pub fn undisturbed(&mut self, work: impl FnOnce(&mut Deployment, Side)) {
+        let primary = self.primary();
+        // Each client has then noticed what came before.
+        self.deployment
+            .await_write_after(primary, Duration::from_secs(1));
+        let earlier = self.deployment.failures(primary).len();
+        work(&mut self.deployment, primary);
+        self.deployment
+            .await_write_after(primary, Duration::from_secs(1));
+        assert_eq!(self.deployment.failures(primary).get(earlier), None);
+    }
+
     /// The span of writes that the newest switch may have lost, by its evidence.
     fn bound(&self) -> Duration {
         let mut shown = serde_json::Value::Null;
@@ -87,14 +118,12 @@ impl Scenario {
         self.deployment.await_gate(self.standby());
         self.deployment
             .net
-            .cut_between(self.primary().site(), self.standby().site());
+            .cut_between(self.standby().site(), self.primary().site());
         self.deployment.await_write(self.primary());
     }
 
     pub fn cut_nodes(&self) {
-        for site in (FIRST_NODE_SITE..).take(self.deployment.cluster.nodes.len()) {
-            self.deployment.net.cut_between(self.primary().site(), site);
-        }
+        self.deployment.cut_from_nodes(self.primary());
     }
 
     /// The primary is cut off, while it lives and its clients go on. Then `fault` happens, which gets the primary's side.
@@ -129,7 +158,7 @@ impl Scenario {
     #[track_caller]
     pub fn old_primary_returns(&mut self) {
         let old = self.standby();
-        self.deployment.net.heal(old.site(), Cut::Sites);
+        self.deployment.heal();
         await_that("the gate refuses the old primary", || {
             let gate = self.deployment.gate(old);
             gate["outcome"] == "fail" && gate.to_string().contains("is no replica")

@@ -18,6 +18,33 @@ impl Family {
         kill(self.head(), signal).unwrap();
     }
 
+    /// Signals the descendant that has this last argument.
+    pub fn signal_command(&self, last_argument: &str, signal: Signal) {
+        let end = format!("\0{last_argument}\0");
+        let mut found = children_of(self.head());
+        let mut innermost = None;
+        while let Some(process) = found.pop() {
+            found.extend(children_of(process));
+            if fs::read_to_string(format!("/proc/{process}/cmdline"))
+                .is_ok_and(|line| line.ends_with(&end))
+            {
+                innermost = Some(process);
+            }
+        }
+        kill(innermost.expect("the command runs"), signal).unwrap();
+    }
+
+    pub fn is_running(&mut self) -> bool {
+        self.0.try_wait().unwrap().is_none()
+    }
+
+    /// Waits for the end of the head.
+    #[track_caller]
+    pub fn succeeds(&mut self) -> bool {
+        super::await_that("the process ends", || !self.is_running());
+        self.0.wait().unwrap().success()
+    }
+
     pub fn signal_all(&self, signal: Signal) {
         // A stopped parent starts no more children and collects none, so their ids stay theirs.
         let mut members = vec![];
@@ -35,7 +62,10 @@ impl Family {
 
 impl Drop for Family {
     fn drop(&mut self) {
-        self.signal_all(Signal::SIGKILL);
+        // The id of a head that was collected may be another's.
+        if self.is_running() {
+            self.signal_all(Signal::SIGKILL);
+        }
         let _ = self.0.wait();
     }
 }

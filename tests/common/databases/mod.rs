@@ -1,20 +1,27 @@
 //! A service with a real database in each of two regions, with watchdogs, clients and nodes, each site in a network namespace.
 
 mod family;
+mod faults;
 mod server;
+mod watchdogs;
 mod writes;
 
 use std::fmt::Write as _;
 use std::fs;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
 
-use self::family::Family;
+pub use self::family::Family;
 pub use self::server::{Kind, Server};
 pub use self::writes::{Write, now};
-use crate::common::cluster::{Cluster, EAST, Place, RECORD, WEST, ZONE, make_person, rfc2136};
+use crate::common::cluster::{
+    Cluster, EAST, Person, Place, RECORD, WEST, ZONE, make_person, rfc2136,
+};
 use crate::common::dns_server::{DnsServer, available};
 use crate::common::netns::Net;
 
@@ -64,6 +71,23 @@ pub enum Wait {
     Never,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Fence {
+    /// `lease run --watchdog`. The wait for the lease comes before the catch-up, as in the guide of 0.2.0.
+    Commit,
+    /// `watchdog run`, with promises.
+    Port,
+}
+
+/// What tells the nodes that a region is down.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Probes {
+    DatabasePort,
+    /// It outlives its database.
+    Application,
+    ApplicationAndDatabase,
+}
+
 /// What varies in the service file.
 #[derive(Clone, Copy)]
 pub struct Settings {
@@ -71,6 +95,9 @@ pub struct Settings {
     /// What an outage does with the steps that need the old primary.
     pub outage: &'static str,
     pub wait: Wait,
+    pub probes: Probes,
+    /// Only the start of a deployment reads it.
+    pub fence: Fence,
 }
 
 impl Settings {
@@ -78,17 +105,31 @@ impl Settings {
         lease: "6s",
         outage: "try",
         wait: Wait::UnlessFenced,
+        probes: Probes::DatabasePort,
+        fence: Fence::Commit,
     };
+}
+
+/// It accepts connections for as long as the runtime lives.
+fn start_application(runtime: &Runtime, net: &Net) -> SocketAddr {
+    let listener = runtime
+        .block_on(TcpListener::bind((net.gateway(), 0)))
+        .unwrap();
+    let address = listener.local_addr().unwrap();
+    runtime.spawn(async move { while listener.accept().await.is_ok() {} });
+    address
 }
 
 /// Its parts end in this order.
 pub struct Deployment {
-    clients: Vec<Family>,
+    pub clients: Vec<Family>,
     watchdogs: [Option<Family>; 2],
-    /// For each watchdog, the options of `quoratectl` that name the nodes and the certificate.
-    connection: [String; 8],
+    fence: Fence,
+    certificates: [Person; 2],
     pub cluster: Cluster,
     servers: [Server; 2],
+    applications: [SocketAddr; 2],
+    _runtime: Runtime,
     dns: DnsServer,
     pub net: Net,
     /// See `action.sh`.
@@ -103,11 +144,13 @@ impl Deployment {
         }
         let net = Net::build(FIRST_NODE_SITE - 1 + nodes)?;
         let dns = DnsServer::bind_on(net.gateway(), ZONE, &["app"])?;
-        let servers = Server::pair(kind, &net);
+        let runtime = Runtime::new().unwrap();
+        let applications = Side::BOTH.map(|_| start_application(&runtime, &net));
+        let servers = Server::pair(kind, settings.fence, &net);
         let traps = tempfile::tempdir().unwrap();
 
         let mut tables = rfc2136(dns.address(), dns.address());
-        for verb in ["lag", "fence", "catch-up", "promote"] {
+        for verb in ["lag", "fence", "catch-up", "promote", "alive"] {
             let _ = writeln!(
                 tables,
                 "[action.{verb}]\nprogram = '{HERE}/action.sh'\narguments = ['{}', '{}', '{verb}', 'west={}', 'east={}']",
@@ -117,6 +160,11 @@ impl Deployment {
                 servers[1].address
             );
         }
+        let _ = writeln!(
+            tables,
+            "[notify.alarm]\ntype = 'exec'\ntopics = ['no-writes']\nprogram = '/usr/bin/tee'\narguments = ['--append', '{}/alarms']",
+            traps.path().display()
+        );
         let place = |node: u8| Place {
             ip: net.site(FIRST_NODE_SITE + node),
             netns: Some(net.space(FIRST_NODE_SITE + node)),
@@ -127,17 +175,14 @@ impl Deployment {
             _ => Cluster::start((0..nodes).map(place).collect()),
         };
 
-        let addresses: Vec<_> = cluster
-            .nodes
-            .iter()
-            .map(|node| node.grpc.to_string())
-            .collect();
-        let watchdog = make_person(&cluster.pki(), "database", "watchdog");
-        let connection = watchdog.connection(&addresses.join(",")).map(str::to_owned);
         let mut deployment = Self {
             clients: vec![],
             watchdogs: [None, None],
-            connection,
+            fence: settings.fence,
+            certificates: Side::BOTH
+                .map(|side| make_person(&cluster.pki(), side.name(), "watchdog")),
+            applications,
+            _runtime: runtime,
             cluster,
             servers,
             dns,
@@ -146,9 +191,9 @@ impl Deployment {
         };
         deployment.apply(settings);
         for side in Side::BOTH {
+            deployment.copy_certificate(side);
             deployment.start_watchdog(side);
-            let clients = writes::start_clients(side, deployment.server(side));
-            deployment.clients.extend(clients);
+            deployment.add_clients(side);
         }
         deployment.await_write(Side::West);
         Some(deployment)
@@ -160,13 +205,24 @@ impl Deployment {
             Wait::Always => "[[step]]\nphase = 'fence'\nwait = 'lease'",
             Wait::Never => "",
         };
+        let [early_wait, late_wait] = match self.fence {
+            Fence::Commit => [wait, ""],
+            Fence::Port => ["", wait],
+        };
+        let ([west, east], database_probe) = match settings.probes {
+            Probes::DatabasePort => (Side::BOTH.map(|side| self.server(side).address), ""),
+            Probes::Application => (self.applications, ""),
+            Probes::ApplicationAndDatabase => (self.applications, "database_probe = 'alive'"),
+        };
         let file = fs::read_to_string(format!("{HERE}/service.toml"))
             .unwrap()
-            .replace("WEST", &self.server(Side::West).address.to_string())
-            .replace("EAST", &self.server(Side::East).address.to_string())
+            .replace("WEST", &west.to_string())
+            .replace("EAST", &east.to_string())
             .replace("OUTAGE", settings.outage)
             .replace("LEASE", settings.lease)
-            .replace("WAIT", wait);
+            .replace("DATABASE_PROBE", database_probe)
+            .replace("EARLY_WAIT", early_wait)
+            .replace("LATE_WAIT", late_wait);
         self.cluster.apply(&file);
     }
 
@@ -178,40 +234,34 @@ impl Deployment {
         &mut self.servers[side as usize]
     }
 
-    pub fn watchdog(&self, side: Side) -> &Family {
-        self.watchdogs[side as usize].as_ref().unwrap()
+    pub fn add_clients(&mut self, side: Side) {
+        self.clients
+            .extend(writes::start_clients(self.server(side)));
     }
 
-    pub fn start_watchdog(&mut self, side: Side) {
-        let program = self.server(side).kind.program();
-        let release = format!("'{program}' release");
-        let connection = self.connection.clone();
-        let mut words = vec![
-            "env",
-            "XDG_CONFIG_HOME=/nonexistent",
-            env!("CARGO_BIN_EXE_quoratectl"),
-        ];
-        words.extend(connection.iter().map(String::as_str));
-        words.extend([
-            "lease",
-            "run",
-            "app",
-            side.name(),
-            "--watchdog",
-            "--on-loss",
-            &release,
-            "--",
-            &program,
-            "hold",
-        ]);
-        self.replace_watchdog(side, &words);
+    pub fn failures(&self, side: Side) -> Vec<String> {
+        writes::failures(self.server(side))
     }
 
-    pub fn replace_watchdog(&mut self, side: Side, command: &[&str]) {
-        self.watchdogs[side as usize] = None;
-        self.watchdogs[side as usize] = Some(Family(
-            self.server(side).spawn_beside("watchdog.log", command),
-        ));
+    /// The notices of the topic `no-writes`.
+    pub fn alarms(&self) -> String {
+        fs::read_to_string(self.traps.path().join("alarms")).unwrap_or_default()
+    }
+
+    pub fn status(&self) -> Value {
+        self.cluster.app().unwrap_or_default()
+    }
+
+    pub fn last_switch(&self) -> Value {
+        self.cluster.ctl(&["switch", "show", "app"]).json
+    }
+
+    #[track_caller]
+    pub fn await_protection(&self) {
+        await_that("the service is protected", || {
+            let status = self.status();
+            status.is_object() && status["not_protected"].is_null()
+        });
     }
 
     pub fn rejoin(&mut self, side: Side) {
@@ -231,7 +281,12 @@ impl Deployment {
     /// Waits for a write that begins after this call.
     #[track_caller]
     pub fn await_write(&self, side: Side) {
-        let since = now();
+        self.await_write_after(side, Duration::ZERO);
+    }
+
+    #[track_caller]
+    pub fn await_write_after(&self, side: Side, span: Duration) {
+        let since = now() + span;
         await_that(&format!("{} acknowledges a write", side.name()), || {
             writes::acknowledged(side, self.server(side))
                 .last()
@@ -302,6 +357,12 @@ impl Drop for Deployment {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.cluster.ctl(&["explain", "app"]).json);
+            eprintln!(
+                "{}\n{}\n{}",
+                self.status(),
+                self.last_switch(),
+                self.roster()
+            );
         }
     }
 }

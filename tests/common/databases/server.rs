@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::{HERE, await_that};
+use super::{Family, Fence, HERE, await_that};
 use crate::common::dns_server::available;
 use crate::common::netns::Net;
 
@@ -37,6 +38,14 @@ impl Kind {
         )
     }
 
+    /// A query that takes so many seconds.
+    pub fn sleep(self, seconds: u32) -> String {
+        match self {
+            Self::PostgreSql => format!("SELECT pg_sleep({seconds})"),
+            Self::MariaDb => format!("SELECT SLEEP({seconds})"),
+        }
+    }
+
     pub fn is_installed(self) -> bool {
         match self {
             Self::PostgreSql => available("pg_createcluster", "postgresql"),
@@ -46,6 +55,13 @@ impl Kind {
             }
         }
     }
+}
+
+/// Where a client runs. The port fence exempts neither.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    SameMachine,
+    Network,
 }
 
 pub struct Server {
@@ -58,7 +74,7 @@ pub struct Server {
 
 impl Server {
     /// A new primary at site 1, and its replica at site 2.
-    pub fn pair(kind: Kind, net: &Net) -> [Self; 2] {
+    pub fn pair(kind: Kind, fence: Fence, net: &Net) -> [Self; 2] {
         let [mut primary, mut replica] = [1, 2].map(|site| Self {
             kind,
             address: (net.site(site), 5000).into(),
@@ -66,6 +82,10 @@ impl Server {
             process: None,
             home: tempfile::tempdir().unwrap(),
         });
+        if fence == Fence::Port {
+            primary.write("port-fence", "");
+            replica.write("port-fence", "");
+        }
         primary.run(&["create"]);
         primary.start();
         if kind == Kind::PostgreSql {
@@ -94,7 +114,7 @@ impl Server {
     }
 
     #[track_caller]
-    fn run(&self, words: &[&str]) -> String {
+    pub fn run(&self, words: &[&str]) -> String {
         let output = self.command(words).output().unwrap();
         assert!(output.status.success(), "{words:?}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
@@ -119,6 +139,101 @@ impl Server {
             log,
             &[&["beside", "setpriv", "--pdeathsig", "KILL"], words].concat(),
         )
+    }
+
+    /// Runs a line of the shell on the server's machine, in its directory.
+    #[track_caller]
+    pub fn shell(&self, line: &str) -> String {
+        let home = self.home.path().to_str().unwrap();
+        self.run(&["beside", "env", "--chdir", home, "bash", "-ec", line])
+    }
+
+    /// Runs a statement as the administrator, through the Unix socket.
+    #[track_caller]
+    pub fn sql(&self, statement: &str) -> String {
+        self.run(&["admin", statement]).trim().to_owned()
+    }
+
+    pub fn client(&self, program: &str) -> Command {
+        self.client_at(Origin::Network, program)
+    }
+
+    pub fn client_at(&self, origin: Origin, program: &str) -> Command {
+        let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig", "KILL"]);
+        if origin == Origin::SameMachine {
+            command.args(["nsenter", &format!("--net=/run/netns/{}", self.namespace)]);
+        }
+        command
+            .arg(program)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null());
+        command
+    }
+
+    /// One of the database's own clients, as the application and through the network.
+    pub fn tool(&self, program: &str) -> Command {
+        let mut command = self.client(program);
+        match self.kind {
+            Kind::PostgreSql => command.arg(format!(
+                "--dbname=postgresql://app:app@{}/postgres",
+                self.address
+            )),
+            Kind::MariaDb => command
+                .args(["--no-defaults", "--user=app", "--password=app", "app"])
+                .arg(format!("--host={}", self.address.ip()))
+                .arg(format!("--port={}", self.address.port())),
+        };
+        command
+    }
+
+    /// Returns while the server works on it.
+    #[track_caller]
+    pub fn begin_statement(&self, statement: &str) -> Family {
+        let (program, options, running) = match self.kind {
+            Kind::PostgreSql => (
+                "psql",
+                ["--no-psqlrc", "--command"],
+                "SELECT query FROM pg_stat_activity",
+            ),
+            Kind::MariaDb => (
+                "mariadb",
+                ["--skip-reconnect", "--execute"],
+                "SHOW FULL PROCESSLIST",
+            ),
+        };
+        let client = Family(
+            self.tool(program)
+                .args(options)
+                .arg(statement)
+                .spawn()
+                .unwrap(),
+        );
+        await_that("the statement runs", || {
+            self.sql(running).contains(statement)
+        });
+        client
+    }
+
+    /// For PHP.
+    pub fn data_source(&self) -> String {
+        let driver = match self.kind {
+            Kind::PostgreSql => "pgsql:dbname=postgres",
+            Kind::MariaDb => "mysql:dbname=app",
+        };
+        format!(
+            "{driver};host={};port={}",
+            self.address.ip(),
+            self.address.port()
+        )
+    }
+
+    pub fn is_port_open(&self) -> bool {
+        TcpStream::connect_timeout(&self.address, Duration::from_millis(100)).is_ok()
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        fs::write(self.file(name), text).unwrap();
     }
 
     pub fn file(&self, name: &str) -> PathBuf {
@@ -188,9 +303,15 @@ impl Drop for Server {
         for name in ["server.log", "watchdog.log"] {
             let log = self.read(name);
             let is_of_client = |line: &str| {
-                ["INSERT", "READ WRITE", "read-write"]
-                    .iter()
-                    .any(|word| line.contains(word))
+                [
+                    "INSERT",
+                    "READ WRITE",
+                    "read-write",
+                    "has stopped writes",
+                    "unauthenticated",
+                ]
+                .iter()
+                .any(|word| line.contains(word))
             };
             let lines: Vec<_> = log.lines().filter(|line| !is_of_client(line)).collect();
             let end = lines[lines.len().saturating_sub(25)..].join("\n");

@@ -1,17 +1,25 @@
 //! Clients that write numbered rows to a server all the time, and what it has acknowledged to them.
 
+use std::process::Stdio;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 
 use super::family::Family;
-use super::server::{Kind, Server};
+use super::server::{Origin, Server};
 use super::{HERE, Side};
 
-/// How each client begins its transactions.
-const BEGINNINGS: [&str; 2] = ["BEGIN", "START TRANSACTION READ WRITE"];
+/// Where each client of a server runs, and how it begins its transactions.
+const CLIENTS: [(Origin, &str); 2] = [
+    (Origin::SameMachine, "BEGIN"),
+    (Origin::Network, "START TRANSACTION READ WRITE"),
+];
 const NUMBERS_OF_A_CLIENT: usize = 1_000_000;
 const LOG: &str = "writes";
+const FAILURES: &str = "failures";
+
+static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
 
 #[derive(Debug, Clone, Copy)]
 pub struct Write {
@@ -26,34 +34,25 @@ pub fn now() -> Duration {
     clock_gettime(ClockId::CLOCK_MONOTONIC).unwrap().into()
 }
 
-pub fn start_clients(side: Side, server: &Server) -> Vec<Family> {
-    let driver = match server.kind {
-        Kind::PostgreSql => "pgsql:dbname=postgres",
-        Kind::MariaDb => "mysql:dbname=app",
-    };
-    let source = format!(
-        "{driver};host={};port={}",
-        server.address.ip(),
-        server.address.port()
-    );
-    let script = format!("{HERE}/writer.php");
-    let start = |(client, begin): (usize, &str)| {
-        let first = (side as usize * BEGINNINGS.len() + client) * NUMBERS_OF_A_CLIENT;
-        Family(server.spawn_beside(
-            "clients.log",
-            &[
-                "php",
-                "-d",
-                "error_reporting=E_ERROR",
-                &script,
-                &source,
-                &first.to_string(),
-                begin,
-                server.file(LOG).to_str().unwrap(),
-            ],
-        ))
-    };
-    BEGINNINGS.into_iter().enumerate().map(start).collect()
+pub fn start_clients(server: &Server) -> [Family; 2] {
+    CLIENTS.map(|(origin, begin)| {
+        let first = NEXT_NUMBER.fetch_add(NUMBERS_OF_A_CLIENT, Ordering::Relaxed);
+        let mut php = server.client_at(origin, "php");
+        php.args([
+            "-d",
+            "error_reporting=E_ERROR",
+            &format!("{HERE}/writer.php"),
+        ])
+        .args([&server.data_source(), &first.to_string(), begin])
+        .args([server.file(LOG), server.file(FAILURES)])
+        .stderr(Stdio::null());
+        Family(php.spawn().unwrap())
+    })
+}
+
+/// The error of each write that has failed.
+pub fn failures(server: &Server) -> Vec<String> {
+    server.read(FAILURES).lines().map(str::to_owned).collect()
 }
 
 pub fn acknowledged(side: Side, server: &Server) -> Vec<Write> {
