@@ -61,3 +61,17 @@ fn the_model_detects_each_broken_rule_of_steps() {
         check(rule, programs::run_test(test, rule, invariants));
     }
 }
+
+#[test]
+fn the_model_detects_each_broken_rule_of_the_port_fence() {
+    for (rule, invariant, test) in [
+        (Sabotage::IgnorePromises, 20, "a_failover_waits_for_the"),
+        (Sabotage::OnePromise, 20, "a_failover_waits_for_the"),
+        (Sabotage::PromoteStrangers, 20, "a_late_watchdog_is"),
+        (Sabotage::ForgetPauses, 20, "a_promotion_waits_for_the"),
+        (Sabotage::NoVouching, 25, "a_primary_writes_without"),
+        (Sabotage::SilentWriter, 26, "a_primary_writes_without"),
+    ] {
+        check(rule, programs::run_test(test, rule, &[invariant]));
+    }
+}

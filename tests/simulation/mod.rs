@@ -73,8 +73,14 @@ fn random_worlds_have_only_known_faults() {
     let first = number("SIM_FROM").unwrap_or(1);
     let end = number("SIM_MINUTES").map(|minutes| Instant::now() + Duration::from_mins(minutes));
     let count = number("SIM_WORLDS").unwrap_or(if end.is_some() { u64::MAX } else { 1 });
+    let wanted = env::var("SIM_WITH").ok();
     let seeds = (first..first.saturating_add(count))
-        .take_while(|_| end.is_none_or(|end| Instant::now() < end));
+        .take_while(|_| end.is_none_or(|end| Instant::now() < end))
+        .filter(|seed| {
+            wanted
+                .as_ref()
+                .is_none_or(|text| generator::generate(*seed).to_string().contains(text))
+        });
     println!("worlds from seed {first} on");
     // Shrinking takes too long for a build that is not optimised.
     let report = explore::explore(seeds, if cfg!(debug_assertions) { 0 } else { 4 });

@@ -320,6 +320,16 @@ impl Run {
                     databases.rejoin(&primary);
                 }
             }
+            Deed::InstallWatchdog(app) => {
+                let mut world = self.world.lock();
+                for region in world.deployments[&app].file.servers.regions() {
+                    world
+                        .actions
+                        .writer(app, region)
+                        .installed_at
+                        .get_or_insert(now());
+                }
+            }
             Deed::Upgrade(seat) => {
                 let node = self.world.lock().node_at(seat);
                 if let Some(node) = node {

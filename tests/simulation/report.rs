@@ -24,7 +24,7 @@ pub struct Report {
 
 /// The invariants, and what else is judged.
 pub fn subjects() -> impl Iterator<Item = String> {
-    (1..=24)
+    (1..=26)
         .map(|number| number.to_string())
         .chain(["incidents", "notices", "previews"].map(str::to_owned))
 }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use quorate::core::RegionName;
+
 use super::clients::seen::{News, Seen};
 use super::clock::now;
 use super::play::BEGIN;
@@ -19,6 +21,7 @@ pub struct Trace {
     notices: usize,
     runs: usize,
     versions: BTreeMap<(App, Provider), usize>,
+    writers: BTreeMap<App, Vec<RegionName>>,
     term: u64,
 }
 
@@ -78,6 +81,18 @@ impl Trace {
                     "{app} at {provider} holds {} by {writer}",
                     version.traffic.describe(&world.deployments[app].file)
                 ));
+            }
+        }
+        for (app, databases) in &world.actions.databases {
+            let writers = databases.writers();
+            if self
+                .writers
+                .insert(*app, writers.clone())
+                .unwrap_or_default()
+                != writers
+            {
+                let names: Vec<_> = writers.iter().map(RegionName::as_str).collect();
+                self.note(format_args!("{app} takes writes in [{}]", names.join(", ")));
             }
         }
         for run in

@@ -5,6 +5,7 @@ use quorate::core::{
 };
 
 use super::judge::require;
+use super::watchdogs::{Ailment, Fence};
 use super::world::{Event, PAUSE, World};
 
 /// A kind of event that a model allows.
@@ -28,6 +29,15 @@ pub enum Trouble {
     LeaseLength,
     /// The other databases become replicas of the writer before its switch is over.
     EarlyRejoin,
+    /// `switch start --outage`.
+    Declaration,
+    /// An ailment of one watchdog begins or ends.
+    Ailing,
+    /// Of a watchdog, or of its machine.
+    Restart,
+    NodesLost,
+    /// `watchdog pause` and `watchdog resume`.
+    FencePause,
 }
 
 impl World {
@@ -46,11 +56,10 @@ impl World {
         if self.delivered.0 != app.epoch().0 {
             return Ok(Some(Event::Deliver));
         }
+        if let Some(event) = self.event_of_watchdogs() {
+            return Ok(Some(event));
+        }
 
-        let cut_off = self
-            .regions
-            .iter()
-            .position(|it| self.databases.is_cut_off(it));
         Ok(match self.state.next_move(app) {
             Some(NextMove::Wait(StepWait::Lease(left) | StepWait::LongerOutage { left, .. })) => {
                 Some(Event::Wait(millis(left)))
@@ -61,21 +70,55 @@ impl World {
                     self.state.news().contains_key(&alarm),
                     "21: a switch is held without an alarm",
                 )?;
-                Some(self.remedy(&hold, cut_off))
+                Some(self.remedy(&hold))
             }
             Some(_) => Some(Event::Wait(PAUSE)),
             None => match millis(app.lease_wait(LeaseKind::Jobs, self.state.log_time())) {
-                0 => cut_off.map(Event::Flip).or(self.rejoin()),
+                0 if !self.has_endured && !self.watchdogs.ailments.is_empty() => {
+                    Some(Event::Endure)
+                }
+                0 => self
+                    .repair()
+                    .or(self.rejoin())
+                    .or_else(|| self.is_recovering().then_some(Event::Wait(PAUSE))),
                 left => Some(Event::Wait(left)),
             },
         })
     }
 
+    /// Watchdogs are slower than the leader, so a switch comes as far as it can without them.
+    pub fn event_of_watchdogs(&self) -> Option<Event> {
+        let now = self.state.log_time();
+        (0..self.watchdogs.hosts.len()).find_map(|region| {
+            if self
+                .watchdogs
+                .is_behind(region, self.app(), now, &self.databases)
+            {
+                return Some(Event::Hear(region));
+            }
+            let report = self.watchdogs.report(region, &self.databases);
+            let is_due = report.is_some_and(|report| self.app().should_log_report(&report, now));
+            (is_due || self.watchdogs.can_store(region)).then_some(Event::Confirm(region))
+        })
+    }
+
+    fn repair(&self) -> Option<Event> {
+        let cut_off = self
+            .regions
+            .iter()
+            .position(|region| self.databases.is_cut_off(region));
+        let ailment = self.watchdogs.ailments.first();
+        cut_off
+            .map(Event::Flip)
+            .or(ailment.map(|(region, ailment)| Event::Ail(*region, *ailment)))
+            .or(self.app().paused().map(|_| Event::PauseFence))
+    }
+
     /// The person skips no step but a catch-up that cannot succeed.
-    fn remedy(&self, hold: &StepHold, cut_off: Option<usize>) -> Event {
-        match (hold, cut_off) {
+    fn remedy(&self, hold: &StepHold) -> Event {
+        match (hold, self.repair()) {
             (StepHold::Approval { .. }, _) => Event::Approve,
-            (_, Some(region)) => Event::Flip(region),
+            (_, Some(repair)) => repair,
             (StepHold::Rule { to, .. }, None) => {
                 Event::Switch(self.regions.iter().position(|it| it == to).unwrap())
             }
@@ -84,7 +127,20 @@ impl World {
             {
                 Event::Skip
             }
-            (_, None) => Event::Retry,
+            // A promoted server that has never had a watchdog arms none. A new switch fences it.
+            (StepHold::Failed { step, .. }, None)
+                if step.as_str() == "lease" && self.fence == Fence::Incomplete =>
+            {
+                let to = &self.app().procedure().unwrap().to;
+                Event::Switch(self.regions.iter().position(|region| region == to).unwrap())
+            }
+            (StepHold::Failed { .. } | StepHold::Check { .. }, None) => Event::Retry,
+            (
+                StepHold::BeforeFence { .. }
+                | StepHold::BeforePromotion { .. }
+                | StepHold::NoCommit { .. },
+                None,
+            ) => Event::Wait(PAUSE),
         }
     }
 
@@ -112,6 +168,13 @@ impl World {
         let report = match self.state.next_move(app)? {
             NextMove::Run(step, _) if self.running.is_none() => StepReport::Started(step),
             NextMove::Proceed(_) => StepReport::Proceed,
+            NextMove::Check(calls) => {
+                let mut databases = self.databases.clone();
+                let answers = calls
+                    .into_iter()
+                    .map(|(step, call)| (step, databases.call(&call)));
+                StepReport::Checked(answers.collect())
+            }
             _ => return None,
         };
         Some(Action::Step {
@@ -146,6 +209,15 @@ impl World {
             Trouble::Freeze => vec![Event::Freeze],
             Trouble::LeaseLength => vec![Event::ChangeLease],
             Trouble::EarlyRejoin => self.rejoin().into_iter().collect(),
+            Trouble::Declaration => regions.map(Event::Declare).collect(),
+            Trouble::Ailing => regions
+                .flat_map(|region| Ailment::ALL.map(|ailment| Event::Ail(region, ailment)))
+                .collect(),
+            Trouble::Restart => regions
+                .flat_map(|region| [Event::Restart(region), Event::Reboot(region)])
+                .collect(),
+            Trouble::NodesLost => vec![Event::LoseNodes],
+            Trouble::FencePause => vec![Event::PauseFence],
             Trouble::Failure | Trouble::LateEntry | Trouble::Intervention => vec![],
         }
     }

@@ -2,14 +2,21 @@
 //!
 //! They do the least that the protocol of actions asks for: they refuse an older epoch, and write only during a lease. Unlike the
 //! shipped programs, they do not look at a lease's epoch, so a fence that is lifted revives the lease from before it.
+//! Under the port fence, a promotion makes a server writable at once, and only its port keeps clients out.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate::core::{ActionAnswer, ActionCall, LeaseKind, RegionName, RuleOutcome};
+use quorate::core::{
+    ActionAnswer, ActionCall, LeaseKind, RegionName, RuleOutcome, ServerAnswer, ServerOrder,
+};
 
 #[derive(Debug, Default, Clone, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is independent of the others"
+)]
 struct Server {
     /// `None` for a primary.
     source: Option<RegionName>,
@@ -17,10 +24,33 @@ struct Server {
     is_fenced: bool,
     /// It lives, but only its clients reach it.
     is_cut_off: bool,
+    /// It answers nobody.
+    is_dead: bool,
+    /// It answers, and takes no writes.
+    is_stuck: bool,
+    /// By its agent.
+    is_stopped: bool,
+    /// The epoch of its last test commit.
+    committed: u64,
+    /// The end of its lease, or when its port closes.
     writes_until: u64,
     runs_jobs_until: u64,
     /// When other regions acknowledged the writes that this one lacks.
     missing: BTreeMap<RegionName, Range<u64>>,
+}
+
+impl Server {
+    fn is_reachable(&self) -> bool {
+        !self.is_cut_off && !self.is_dead
+    }
+
+    fn is_writable(&self) -> bool {
+        self.source.is_none() && !self.is_fenced && !self.is_dead && !self.is_stuck
+    }
+
+    fn takes_writes(&self, now: u64) -> bool {
+        self.is_writable() && !self.is_stopped && self.writes_until > now
+    }
 }
 
 #[derive(Debug, Clone, Hash)]
@@ -63,7 +93,70 @@ impl Databases {
     }
 
     pub fn writers(&self) -> Vec<RegionName> {
-        self.regions_where(|it| it.source.is_none() && !it.is_fenced && it.writes_until > self.now)
+        self.regions_where(|server| server.takes_writes(self.now))
+    }
+
+    pub fn takes_writes(&self, region: &RegionName) -> bool {
+        self.servers[region].takes_writes(self.now)
+    }
+
+    /// Whether a lease of this epoch is all that the server needs to take writes.
+    pub fn admits(&self, region: &RegionName, epoch: u64) -> bool {
+        self.servers[region].is_writable() && self.servers[region].epoch <= epoch
+    }
+
+    /// The epoch of the last test commit.
+    pub fn last_commit(&self, region: &RegionName) -> u64 {
+        self.servers[region].committed
+    }
+
+    pub fn uptime(&self) -> Duration {
+        Duration::from_millis(self.now)
+    }
+
+    pub fn is_open(&self, region: &RegionName) -> bool {
+        self.servers[region].writes_until > self.now
+    }
+
+    pub fn open_port(&mut self, region: &RegionName, until: u64) {
+        self.server(region).writes_until = until;
+    }
+
+    pub fn set_dead(&mut self, region: &RegionName, is_dead: bool) {
+        self.server(region).is_dead = is_dead;
+    }
+
+    pub fn set_stuck(&mut self, region: &RegionName, is_stuck: bool) {
+        self.server(region).is_stuck = is_stuck;
+    }
+
+    /// What the watchdog's agent does.
+    pub fn obey(&mut self, region: &RegionName, order: ServerOrder) -> ServerAnswer {
+        let server = self.server(region);
+        match (order, server.source.is_some()) {
+            _ if server.is_dead => ServerAnswer::Failed("the server is dead".to_owned()),
+            (ServerOrder::Write(_), true) => ServerAnswer::Passive,
+            (ServerOrder::Write(epoch), false)
+                if server.is_writable() && server.epoch <= epoch.0 =>
+            {
+                server.is_stopped = false;
+                server.committed = epoch.0;
+                ServerAnswer::Committed
+            }
+            (ServerOrder::Write(_), false) => {
+                ServerAnswer::Failed("the server refuses writes".to_owned())
+            }
+            (ServerOrder::Stop(epoch), true) => {
+                server.epoch = server.epoch.max(epoch.0);
+                ServerAnswer::Replica
+            }
+            (ServerOrder::Stop(_), false) => {
+                server.is_stopped = true;
+                ServerAnswer::Primary
+            }
+            (ServerOrder::Look(_), true) => ServerAnswer::Replica,
+            (ServerOrder::Look(_), false) => ServerAnswer::Primary,
+        }
     }
 
     pub fn job_runners(&self) -> Vec<RegionName> {
@@ -71,7 +164,7 @@ impl Databases {
     }
 
     pub fn reachable(&self) -> Vec<RegionName> {
-        self.regions_where(|it| !it.is_cut_off)
+        self.regions_where(Server::is_reachable)
     }
 
     pub fn is_cut_off(&self, region: &RegionName) -> bool {
@@ -117,7 +210,7 @@ impl Databases {
     fn replicate(&mut self) {
         let reachable = self.reachable();
         for server in self.servers.values_mut() {
-            if !server.is_cut_off
+            if server.is_reachable()
                 && server
                     .source
                     .as_ref()
@@ -151,24 +244,32 @@ impl Databases {
 
     pub fn call(&mut self, call: &ActionCall) -> ActionAnswer {
         let ActionCall { from, to, .. } = call;
+        let [has_old, has_new] = [from, to].map(|region| self.servers[region].is_reachable());
         let (outcome, lag) = match call.action.as_str() {
-            "lag" if self.is_cut_off(to) => (RuleOutcome::Unknown, None),
+            "alive" if self.servers[to].is_dead => (RuleOutcome::Fail, None),
+            "lag" if !has_new => (RuleOutcome::Unknown, None),
             "lag" if !self.follows(to, from) => (RuleOutcome::Fail, None),
-            "lag" => (
-                RuleOutcome::Pass,
-                (!self.is_cut_off(from)).then_some(Duration::ZERO),
-            ),
-            _ if !call.is_run => (RuleOutcome::Pass, None),
-            "fence" => (self.mark(from, call.epoch.0, true), None),
-            "catch-up" if self.is_cut_off(from) || self.is_cut_off(to) => {
+            "lag" => (RuleOutcome::Pass, has_old.then_some(Duration::ZERO)),
+            _ if !call.is_run && call.is_planned && !(has_old && has_new) => {
                 (RuleOutcome::Unknown, None)
             }
+            _ if !call.is_run => (RuleOutcome::Pass, None),
+            "fence" => (self.mark(from, call.epoch.0, true), None),
+            "catch-up" if !has_old || !has_new => (RuleOutcome::Unknown, None),
             "catch-up" if !self.loss(from, to).is_zero() => (RuleOutcome::Fail, None),
             "catch-up" => (RuleOutcome::Pass, Some(Duration::ZERO)),
             "promote" => (self.promote(to, call.epoch.0), None),
             _ => (RuleOutcome::Pass, None),
         };
         answer(outcome, lag)
+    }
+
+    /// A call that has got through before its region was cut off.
+    pub fn finish_call(&mut self, call: &ActionCall) -> ActionAnswer {
+        let was_cut_off = std::mem::take(&mut self.server(&call.to).is_cut_off);
+        let answer = self.call(call);
+        self.server(&call.to).is_cut_off = was_cut_off;
+        answer
     }
 
     fn promote(&mut self, region: &RegionName, epoch: u64) -> RuleOutcome {
@@ -181,7 +282,7 @@ impl Databases {
 
     fn mark(&mut self, region: &RegionName, epoch: u64, is_fenced: bool) -> RuleOutcome {
         let server = self.server(region);
-        if server.is_cut_off {
+        if !server.is_reachable() {
             return RuleOutcome::Unknown;
         }
         if epoch < server.epoch {
@@ -189,6 +290,7 @@ impl Databases {
         }
         server.epoch = epoch;
         server.is_fenced = is_fenced;
+        server.is_stopped = false;
         RuleOutcome::Pass
     }
 }

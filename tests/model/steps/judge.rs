@@ -162,7 +162,9 @@ impl Judge {
             from: self.writer.clone(),
             to: intent.to.clone(),
             // A switch that repeats a promotion has no data to keep.
-            is_outage: !service.is_live(&self.writer) || !changes_writer,
+            is_outage: !service.is_live(&self.writer)
+                || !changes_writer
+                || intent.cause.declares_outage(),
             has_consent: is_abort
                 || is_persons && service.config().policy.promotion != Promotion::AlwaysAsk,
             left: (0..steps.len())

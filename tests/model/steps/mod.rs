@@ -3,12 +3,18 @@
 //! `world` runs the product's core beside `databases`, and `judge` has the invariants. In each state, `course` names one ordinary
 //! event: the leader's next move, or a person's remedy. The search follows those from every state to rest, which shows that a person
 //! can always finish a switch. Random walks add histories with more troubles than a search can afford.
+//!
+//! The searches in this file have the commit fence. Those in `port_fence` add the product's `watchdogs`, and the judge `writes`.
 
 mod course;
 pub mod databases;
+pub mod host;
 pub mod judge;
+mod port_fence;
 mod service;
+mod watchdogs;
 mod world;
+mod writes;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -20,6 +26,7 @@ use course::Trouble::{
     self, Command, EarlyRejoin, Election, Failure, Freeze, Intervention, LateEntry, LeaseLength,
     Partition, Pause,
 };
+use watchdogs::Fence;
 use world::{Event, World};
 
 const ANY: &[Trouble] = &[
@@ -47,9 +54,11 @@ const LONGEST_COURSE: usize = 150;
 
 fn fail(world: &World, why: &str) -> ! {
     panic!(
-        "violated: {why}, {} steps\n  {:?}",
+        "violated: {why}, {} steps\n  {:?}: {:?}\n  next: {:?}",
         world.path.len(),
-        world.path
+        world.fence,
+        world.path,
+        world.state.next_move(world.app())
     )
 }
 
@@ -130,15 +139,26 @@ fn check(
     expected: &[&str],
 ) {
     super::obey_sabotage();
+    search_from(
+        World::new(regions, promotion, Fence::Commit),
+        opening,
+        troubles,
+        expected,
+    );
+}
+
+fn search_from(mut world: World, opening: &[Event], troubles: &[&[Trouble]], expected: &[&str]) {
+    let regions = world.regions.len();
+    let promotion = world.app().config().policy.promotion;
+    let fence = world.fence;
     let mut search = Search::default();
-    let mut world = World::new(regions, promotion);
     for event in opening {
         search.take(&mut world, *event);
     }
     search.explore(world, troubles);
 
     let name = |kinds: &&[Trouble]| {
-        if *kinds == ANY {
+        if [ANY, port_fence::ANY].contains(kinds) {
             "any".to_owned()
         } else {
             format!("{kinds:?}")
@@ -146,7 +166,7 @@ fn check(
     };
     let troubles: Vec<_> = troubles.iter().map(name).collect();
     println!(
-        "TABLE: {:>8} states of steps: {regions} regions, {promotion:?}, {opening:?}, then {}",
+        "TABLE: {:>8} states of steps: {regions} regions, {fence:?}, {promotion:?}, {opening:?}, then {}",
         search.seen.len(),
         troubles.join(", ")
     );
@@ -158,16 +178,21 @@ fn check(
     }
 }
 
-fn walk(seeds: u64) {
+fn walk(seeds: u64, fences: &[Fence], troubles: &[Trouble]) {
     super::obey_sabotage();
-    for seed in 0..seeds {
+    for (seed, fence) in (0..seeds).zip(fences.iter().cycle()) {
         let mut random = Random::new(seed);
         let mut search = Search::default();
         let promotion = *random.pick(&[AUTOMATIC, PATIENT, Promotion::Ask, Promotion::AlwaysAsk]);
-        let mut world = World::new(2 + random.below(2), promotion);
+        let regions = if *fence == Fence::Commit {
+            2 + random.below(2)
+        } else {
+            3
+        };
+        let mut world = World::new(regions, promotion, *fence);
         // With fewer kinds, each comes often enough to meet itself.
         let mut kinds = vec![Command, Partition];
-        kinds.extend(ANY.iter().filter(|_| random.one_in(2)));
+        kinds.extend(troubles.iter().filter(|_| random.one_in(2)));
         let calm = random.between(2, 8);
 
         for _ in 0..80 {
@@ -184,7 +209,7 @@ fn walk(seeds: u64) {
         }
         search.course_from(world, 0);
     }
-    println!("TABLE: {seeds:>8} random walks through steps");
+    println!("TABLE: {seeds:>8} random walks through steps: {fences:?}");
 }
 
 #[test]
@@ -258,7 +283,7 @@ fn a_fence_is_lifted_before_the_log_knows_it() {
 
 #[test]
 fn long_histories_keep_the_invariants() {
-    walk(100);
+    walk(100, &[Fence::Commit], ANY);
 }
 
 #[test]
@@ -285,5 +310,5 @@ fn a_person_changes_course_twice_before_an_outage() {
 #[test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 fn many_long_histories_keep_the_invariants() {
-    walk(10_000);
+    walk(10_000, &[Fence::Commit], ANY);
 }

@@ -5,18 +5,23 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use quorate::core::{
-    Action, ActionAnswer, ActionCall, Cause, Command, Freeze, GateSample, Intent, Intervention,
-    LeaseKind, LogTime, NameserverLine, NextMove, Outcome, Position, Promotion, Recent,
-    RecordReport, RegionName, Report, Response, Rule, RuleOutcome, Run, Service, ServiceState,
-    State, StepHold, StepReport, Warnings, millis,
+    Action, ActionAnswer, ActionCall, Cause, ClusterVersion, Command, FencePause, Freeze,
+    GateSample, Intent, Intervention, LeaseKind, LogTime, NameserverLine, NextMove, Outcome,
+    Position, Promotion, Recent, RecordReport, RegionName, Report, Response, Rule, RuleOutcome,
+    Run, Service, ServiceState, State, StepHold, StepReport, Upkeep, Warnings, WatchdogCertificate,
+    millis,
 };
 
 use super::databases::{Databases, answer};
 use super::judge::{Judge, Judgement, require};
 use super::service::service_with_steps;
+use super::watchdogs::{Ailment, Fence, Watchdogs};
+use super::writes::{Writes, is_alarm_on};
 
 /// How long an election, a slow commit and a pause take, in ms. That is more than the short lease, and than a lease's margin.
 pub const PAUSE: u64 = 5_000;
+/// Longer than any lease, in ms.
+const ENDURANCE: u64 = 40_000;
 const SHORT_LEASE: Duration = Duration::from_secs(3);
 
 /// Regions are numbered as in the file.
@@ -51,6 +56,22 @@ pub enum Event {
     Freeze,
     ChangeLease,
     Rejoin,
+    /// `switch start --outage`.
+    Declare(usize),
+    /// Also resumes it.
+    PauseFence,
+    /// A watchdog gets its briefing, and puts it in force.
+    Hear(usize),
+    /// It stores that, and its report reaches the log.
+    Confirm(usize),
+    /// The ailment begins or ends.
+    Ail(usize, Ailment),
+    Restart(usize),
+    Reboot(usize),
+    /// No watchdog reaches a node any more.
+    LoseNodes,
+    /// Nobody mends the ailments for longer than a lease.
+    Endure,
 }
 
 #[derive(Clone)]
@@ -58,7 +79,11 @@ pub struct World {
     pub state: State,
     pub regions: Vec<RegionName>,
     pub databases: Databases,
+    pub fence: Fence,
+    pub watchdogs: Watchdogs,
+    pub has_endured: bool,
     judge: Option<Judge>,
+    writes: Writes,
     position: Position,
     /// The leader's clock, which lacks the time of elections.
     clock: LogTime,
@@ -80,12 +105,21 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(regions: usize, promotion: Promotion) -> Self {
-        let app = service_with_steps(regions, promotion);
+    pub fn new(regions: usize, promotion: Promotion, fence: Fence) -> Self {
+        let mut app = service_with_steps(regions, promotion);
+        if fence == Fence::Vouched {
+            // The guides wait for the lease after the catch-up.
+            app.steps.swap(2, 3);
+        }
         let regions: Vec<_> = app.regions.iter().map(|it| it.name.clone()).collect();
+        let mut databases = Databases::new(&regions);
         let mut world = Self {
             state: State::default(),
-            databases: Databases::new(&regions),
+            fence,
+            watchdogs: Watchdogs::new(fence, &regions, &mut databases),
+            has_endured: false,
+            writes: Writes::default(),
+            databases,
             judge: None,
             position: Position { term: 1, index: 1 },
             clock: LogTime(0),
@@ -104,6 +138,11 @@ impl World {
         world
             .state
             .set_voters(world.position, [(1, "a".parse().unwrap())].into());
+        if fence != Fence::Commit {
+            world
+                .apply(Action::RaiseVersion(ClusterVersion::proposed()))
+                .unwrap();
+        }
         world.apply_file(app).unwrap();
         world
             .authorise(world.regions[0].clone(), Cause::Adopt)
@@ -111,6 +150,9 @@ impl World {
         world.deliver().unwrap();
         world.judge = Some(Judge::new(world.app()));
         world.take(Event::Wait(60_000)).unwrap();
+        while let Some(event) = world.event_of_watchdogs() {
+            world.take(event).unwrap();
+        }
         world.path.clear();
         world
     }
@@ -136,7 +178,7 @@ impl World {
             }
             Event::Deliver => self.deliver()?,
             Event::Wait(ms) => {
-                self.pass(ms);
+                self.pass(ms)?;
                 self.report()?;
             }
             Event::Flip(region) => {
@@ -154,14 +196,15 @@ impl World {
             }
             Event::LateCall(number) => {
                 let call = self.late_calls.remove(number);
-                let outcome = self.databases.call(&call).outcome;
+                let outcome = self.databases.finish_call(&call).outcome;
                 self.note(outcome == RuleOutcome::Pass, "a late step is carried out");
                 self.note(
                     outcome == RuleOutcome::Fail && call.phase == "promote",
                     "a late promotion is refused",
                 );
             }
-            Event::Switch(to) => self.switch(to)?,
+            Event::Switch(to) => self.switch(to, false)?,
+            Event::Declare(to) => self.switch(to, true)?,
             Event::Abort => self.abort()?,
             Event::Approve => self.intervene(Intervention::Approve, "approve")?,
             Event::Retry => self.intervene(Intervention::Retry, "retry")?,
@@ -181,8 +224,35 @@ impl World {
                 self.databases.rejoin(&self.app().writer().unwrap().clone());
                 self.needs_reports = true;
             }
+            Event::PauseFence => self.pause_fence()?,
+            Event::Hear(region) => {
+                self.hear(region);
+                self.watchdogs.act(region, &mut self.databases);
+            }
+            Event::Confirm(region) => {
+                self.watchdogs.store(region, &mut self.databases);
+                self.log_watchdog(region)?;
+            }
+            Event::Ail(region, ailment) => {
+                self.watchdogs.toggle(region, ailment, &mut self.databases)
+            }
+            Event::Restart(region) => self.watchdogs.restart(region, &mut self.databases),
+            Event::Reboot(region) => {
+                self.watchdogs.hosts[region].lose_power(&mut self.databases);
+                self.watchdogs.restart(region, &mut self.databases);
+            }
+            Event::LoseNodes => self
+                .watchdogs
+                .ailments
+                .extend((0..self.regions.len()).map(|region| (region, Ailment::Deaf))),
+            Event::Endure => {
+                self.has_endured = true;
+                self.pass(ENDURANCE)?;
+                self.report()?;
+            }
         }
         self.renew_leases(0);
+        self.check_writes()?;
         self.state.forget_history();
         self.check_databases()
     }
@@ -191,6 +261,69 @@ impl World {
         if has_occurred {
             self.situations.insert(situation);
         }
+    }
+
+    fn follow_writes(&mut self) {
+        if let Some(app) = self
+            .state
+            .services()
+            .get("app")
+            .filter(|_| self.fence != Fence::Commit)
+        {
+            self.writes.follow(app, self.clock, &self.databases);
+        }
+    }
+
+    fn check_writes(&mut self) -> Judgement {
+        if self.fence == Fence::Commit {
+            return Ok(());
+        }
+        self.follow_writes();
+        let is_alarmed = self
+            .writes
+            .check_status(&self.state, self.app(), &self.databases)?;
+        self.note(is_alarmed, "the alarm says that nothing is written");
+        self.situations
+            .extend(match self.state.step_hold(self.app()) {
+                Some(StepHold::BeforeFence { .. } | StepHold::Check { .. }) => {
+                    Some("a switch is held before its fence")
+                }
+                Some(StepHold::BeforePromotion { .. }) => Some("a watchdog holds a promotion"),
+                Some(StepHold::NoCommit { .. }) => Some("a switch lacks its commit"),
+                _ => None,
+            });
+        Ok(())
+    }
+
+    fn hear(&mut self, region: usize) {
+        let app = &self.state.services()["app"];
+        self.watchdogs
+            .hear(region, app, self.state.log_time(), &self.databases);
+    }
+
+    fn log_watchdog(&mut self, region: usize) -> Judgement {
+        if let Some(report) = self.watchdogs.report(region, &self.databases)
+            && self.app().should_log_report(&report, self.clock)
+        {
+            self.apply(Action::WatchdogReport {
+                service: self.app().config().name.clone(),
+                report: Box::new(report),
+                certificate: WatchdogCertificate::default(),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn pause_fence(&mut self) -> Judgement {
+        let upkeep = match self.app().paused() {
+            Some(_) => Upkeep::Resume,
+            None => Upkeep::Pause(FencePause {
+                by: "ann".into(),
+                reason: String::new(),
+            }),
+        };
+        let service = self.app().config().name.clone();
+        self.apply(Action::Upkeep { service, upkeep }).map(drop)
     }
 
     fn check_databases(&mut self) -> Judgement {
@@ -214,7 +347,9 @@ impl World {
     fn renew_leases(&mut self, ms: u64) {
         for region in self.databases.reachable() {
             for kind in [LeaseKind::Jobs, LeaseKind::Writer] {
-                if let Ok(grant) = self.app().grant_lease(kind, &region, self.state.log_time()) {
+                if (kind == LeaseKind::Jobs || self.fence == Fence::Commit)
+                    && let Ok(grant) = self.app().grant_lease(kind, &region, self.state.log_time())
+                {
                     self.databases.give_lease(
                         kind,
                         &region,
@@ -225,17 +360,62 @@ impl World {
         }
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn pass(&mut self, ms: u64) -> Judgement {
         self.renew_leases(ms);
-        self.databases.pass(ms);
-        self.clock.0 += ms;
+        self.run_machines(ms, true)
+    }
+
+    /// Without a leader, no watchdog gets an answer, and log time stands still.
+    fn run_machines(&mut self, mut left: u64, has_leader: bool) -> Judgement {
+        self.run_watchdogs(has_leader)?;
+        while left > 0 {
+            let rest = left.min(self.watchdogs.longest_rest());
+            left -= rest;
+            self.databases.pass(rest);
+            self.clock.0 += if has_leader { rest } else { 0 };
+            self.writes
+                .check_vouching(&self.watchdogs, &self.databases)?;
+            self.run_watchdogs(has_leader)?;
+        }
+        Ok(())
+    }
+
+    fn run_watchdogs(&mut self, has_leader: bool) -> Judgement {
+        if self.fence == Fence::Commit {
+            return Ok(());
+        }
+        if has_leader {
+            (0..self.regions.len()).for_each(|region| self.hear(region));
+        }
+        self.watchdogs.work(&mut self.databases);
+        self.follow_writes();
+
+        let is_vouched = self.databases.writers().iter().any(|writer| {
+            let mut members = self.app().roster().members_of(writer);
+            members.any(|member| self.clock.since(member.seen) >= quorate::core::LEASE)
+                && self
+                    .watchdogs
+                    .report(
+                        self.regions
+                            .iter()
+                            .position(|region| region == writer)
+                            .unwrap(),
+                        &self.databases,
+                    )
+                    .is_none()
+        });
+        self.note(
+            is_vouched && self.app().paused().is_none(),
+            "promises replace the lease",
+        );
+        self.check_databases()
     }
 
     /// Returns whether the state accepts it.
     fn apply(&mut self, action: Action) -> Result<bool, &'static str> {
         let command = Command::stamped(self.clock, self.databases.now, action);
         match self.mishap.take() {
-            Some(Event::SlowCommit) => self.pass(PAUSE),
+            Some(Event::SlowCommit) => self.pass(PAUSE)?,
             Some(_) => self.late_entry = Some(command.clone()),
             None => {}
         }
@@ -244,6 +424,12 @@ impl World {
 
     fn commit(&mut self, command: &Command) -> Result<bool, &'static str> {
         let response = self.state.apply(self.position, command);
+        // The index of an entry that changes the roster is its revision.
+        let mut services = self.state.services().values();
+        if services.any(|app| app.roster().revision().index == self.position.index) {
+            self.position.index += 1;
+        }
+        self.follow_writes();
         if let Some(judge) = &mut self.judge {
             judge.take_entry(&self.state, &command.action, &response, self.databases.now)?;
         }
@@ -331,7 +517,7 @@ impl World {
         let hold = self.state.step_hold(self.app());
         self.abandon_step();
         self.late_entry = None;
-        self.databases.pass(PAUSE);
+        self.run_machines(PAUSE, false)?;
         self.clock = self.state.log_time();
         self.position.term += 1;
         self.needs_reports = true;
@@ -396,13 +582,14 @@ impl World {
                     sample,
                 })?;
             }
-            if !self.databases.is_cut_off(&region)
+            if self.fence == Fence::Commit
+                && !self.databases.is_cut_off(&region)
                 && self.app().should_log_watchdog(&region, self.clock)
             {
                 self.apply(Action::Watchdog { service, region })?;
             }
         }
-        Ok(())
+        (0..self.watchdogs.hosts.len()).try_for_each(|region| self.log_watchdog(region))
     }
 
     fn deliver(&mut self) -> Judgement {
@@ -451,12 +638,12 @@ impl World {
         }))
     }
 
-    fn switch(&mut self, to: usize) -> Judgement {
+    fn switch(&mut self, to: usize, is_outage: bool) -> Judgement {
         let manual = |overrides| Cause::Manual {
             by: "ann".into(),
             reason: String::new(),
             overrides,
-            is_outage: false,
+            is_outage,
         };
         self.note(
             self.app().writer() != self.app().target(),
@@ -519,6 +706,13 @@ impl World {
         self.apply(action).map(drop)
     }
 
+    /// A watchdog that was just mended needs a moment for its next test commit.
+    pub fn is_recovering(&self) -> bool {
+        self.fence != Fence::Commit
+            && (!self.databases.takes_writes(&self.delivered.1)
+                || is_alarm_on(&self.state, self.app()))
+    }
+
     /// When nothing is left to do, traffic, jobs and writes are in one region.
     pub fn check_rest(&self) -> Judgement {
         let in_dns = &self.delivered.1;
@@ -547,6 +741,16 @@ impl World {
             self.has_skipped_promotion,
         )
             .hash(&mut hasher);
+        if self.fence != Fence::Commit {
+            let app = self.app();
+            (&self.watchdogs, &self.writes, self.has_endured).hash(&mut hasher);
+            let progress = app
+                .procedure()
+                .map(|steps| (&steps.preflight, steps.awaits_commit));
+            format!("{:?}{progress:?}", app.roster()).hash(&mut hasher);
+            app.switches()
+                .for_each(|switch| switch.has_begun_promotion().hash(&mut hasher));
+        }
         let under_way = (
             &self.late_calls,
             &self.late_entry,

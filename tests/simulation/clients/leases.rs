@@ -1,4 +1,4 @@
-//! The workers and the watchdogs of each region. Like `lease run`, they renew a lease, and wait for a change while they have none.
+//! The workers, and the watchdogs of Quorate 0.2.0. Like `lease run`, they renew a lease, and wait for a change while they have none.
 
 use std::rc::Rc;
 
@@ -8,10 +8,12 @@ use quorate::proto::v1::lease_service_client::LeaseServiceClient;
 use tokio::task::spawn_local;
 
 use super::seen::{Lease, News};
+use super::watchdogs::Caller;
 use super::{Clients, pause, within};
 use crate::simulation::clock::now;
 use crate::simulation::script::{App, Region};
 use crate::simulation::world::actions::name_of;
+use crate::simulation::world::writers::WriterLease;
 
 const RENEWAL_INTERVAL: u64 = 1_000;
 const STANDBY_INTERVAL: u64 = 5_000;
@@ -24,7 +26,14 @@ impl Clients {
                 if file.has("jobs") {
                     spawn_local(self.clone().hold_lease(file.app, region, false));
                 }
-                if file.has_database() {
+                if file.has("fence") {
+                    let caller = Caller {
+                        clients: self.clone(),
+                        app: file.app,
+                        region,
+                    };
+                    spawn_local(caller.run(file.servers.regions().collect()));
+                } else if file.has_database() {
                     spawn_local(self.clone().hold_lease(file.app, region, true));
                 }
             }
@@ -41,10 +50,8 @@ impl Clients {
         // It stays with a node for as long as that one answers, also with a leader that is cut off.
         let mut node = self.any_node();
         loop {
-            if is_for_writes
-                && self.world.lock().actions.databases[&app].is_cut_off(&name_of(region))
-            {
-                pause(RENEWAL_INTERVAL).await;
+            if is_for_writes && !self.world.lock().hears_watchdog(app, region) {
+                pause(RENEWAL_INTERVAL / 10).await;
                 continue;
             }
             let mut client = LeaseServiceClient::new(self.channel(node));
@@ -58,6 +65,20 @@ impl Clients {
                 continue;
             };
 
+            if is_for_writes {
+                let mut world = self.world.lock();
+                let writer = world.actions.writer(app, region);
+                if let Some(epoch) = answer.epoch {
+                    writer.lease = Some(WriterLease {
+                        at: asked,
+                        epoch,
+                        has_vouchers: false,
+                    });
+                }
+                if answer.leader_address.is_none() {
+                    writer.reported_at = asked;
+                }
+            }
             let ends = answer.epoch.map(|_| asked + answer.length_ms);
             self.take_lease(Lease {
                 app,
@@ -77,7 +98,12 @@ impl Clients {
                     lease: Some(request.clone()),
                     known: Some(answer),
                 };
-                let _ = within(STANDBY_INTERVAL, client.wait_for_lease_change(change)).await;
+                let interval = if is_for_writes {
+                    2 * RENEWAL_INTERVAL
+                } else {
+                    STANDBY_INTERVAL
+                };
+                let _ = within(interval, client.wait_for_lease_change(change)).await;
             }
         }
     }

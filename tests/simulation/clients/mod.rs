@@ -4,6 +4,7 @@ mod leases;
 mod observer;
 pub mod operator;
 pub mod seen;
+mod watchdogs;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -231,6 +231,12 @@ impl Seen {
                 .iter()
                 .filter(|member| member.role() == pb::MemberRole::Voter);
             self.voters = voters.map(|member| member.id).collect();
+            let has_version = answer
+                .version
+                .as_ref()
+                .is_some_and(|version| version.current > 0);
+            self.version_since =
+                has_version.then(|| self.version_since.unwrap_or(reading.answered));
             self.members = answer.members.iter().map(|member| member.id).collect();
             self.news.push(News::Members(answer));
         }

@@ -5,6 +5,7 @@ use quorate::proto::v1 as pb;
 use quorate::proto::v1::admin_service_client::AdminServiceClient;
 use quorate::proto::v1::history_service_client::HistoryServiceClient;
 use quorate::proto::v1::verdict_service_client::VerdictServiceClient;
+use quorate::proto::v1::watchdog_service_client::WatchdogServiceClient;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
@@ -148,8 +149,12 @@ impl Attempt<'_> {
                     })
                     .await,
             ),
-            Command::Switch(app, to) => self.switch(app, to, "").await,
-            Command::Override(app, to, ref rules) => self.switch(app, to, rules).await,
+            Command::Switch(app, to) => self.switch(app, to, "", false).await,
+            Command::DeclareOutage(app, to) => self.switch(app, to, "", true).await,
+            Command::PauseFence(app) | Command::ResumeFence(app) | Command::Forget(app, _) => {
+                self.keep_up(app, command).await
+            }
+            Command::Override(app, to, ref rules) => self.switch(app, to, rules, false).await,
             Command::Abort(app) | Command::AbortRollout(app) => {
                 let only_rollout = matches!(command, Command::AbortRollout(_));
                 let request = pb::AbortSwitchRequest {
@@ -164,9 +169,10 @@ impl Attempt<'_> {
                     blocked_by: None,
                 })
             }
-            Command::Approve(app) | Command::Retry(app) | Command::Skip(app) => {
-                self.intervene(app, command).await
-            }
+            Command::Approve(app)
+            | Command::Retry(app)
+            | Command::Skip(app)
+            | Command::SkipChecks(app) => self.intervene(app, command).await,
             Command::Rollout(app, to, ref steps, every) => {
                 let request = pb::StartRolloutRequest {
                     service: app.to_string(),
@@ -308,7 +314,7 @@ impl Attempt<'_> {
         })
     }
 
-    async fn switch(mut self, app: App, to: Region, rules: &str) -> Reply<Answer> {
+    async fn switch(mut self, app: App, to: Region, rules: &str, outage: bool) -> Reply<Answer> {
         let question = pb::ExplainRequest {
             service: app.to_string(),
             to: to.to_string(),
@@ -323,7 +329,7 @@ impl Attempt<'_> {
             overrides: rules.split_terminator(',').map(str::to_owned).collect(),
             expected_epoch: None,
             reason: self.reason,
-            outage: false,
+            outage,
         };
         let epoch = self.admin.start_switch(request).await?.into_inner().epoch;
         Ok(Answer::Switched {
@@ -376,7 +382,10 @@ impl Attempt<'_> {
                         pb::StepStatus::Running | pb::StepStatus::Failed
                     )
                 };
-                let step = steps.into_iter().rfind(is_current).unwrap_or_default().name;
+                let step = match command {
+                    Command::SkipChecks(_) => "checks".to_owned(),
+                    _ => steps.into_iter().rfind(is_current).unwrap_or_default().name,
+                };
                 self.admin
                     .skip_step(pb::SkipStepRequest {
                         service,
@@ -387,6 +396,33 @@ impl Attempt<'_> {
                     .await?;
                 Ok(Answer::Skipped(epoch, step))
             }
+        }
+    }
+
+    async fn keep_up(self, app: App, command: &Command) -> Reply<Answer> {
+        let mut client = WatchdogServiceClient::new(self.channel);
+        let service = app.to_string();
+        match command {
+            Command::PauseFence(_) => {
+                let request = pb::PauseFenceRequest {
+                    service,
+                    reason: self.reason,
+                };
+                done(client.pause_fence(request).await)
+            }
+            Command::Forget(_, region) => {
+                let request = pb::ForgetWatchdogRequest {
+                    service,
+                    region: region.to_string(),
+                    name: "db".to_owned(),
+                };
+                done(client.forget_watchdog(request).await)
+            }
+            _ => done(
+                client
+                    .resume_fence(pb::ResumeFenceRequest { service })
+                    .await,
+            ),
         }
     }
 

@@ -20,6 +20,8 @@ pub struct Seen {
     /// When the last read of all services began that got an answer.
     pub read_at: u64,
     pub term: u64,
+    /// Since when the cluster is known to have version 1.
+    pub version_since: Option<u64>,
     pub voters: Vec<u64>,
     pub members: Vec<u64>,
     pub calls: Vec<Call>,

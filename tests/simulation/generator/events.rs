@@ -103,6 +103,27 @@ pub const RELATED: &[(&str, &str)] = &[
     ("guard", "rollout APP us 20,60,100 10|300"),
     ("steps", "primary-down APP; approve APP; approve APP"),
     ("steps", "switch APP REGION; approve APP; rejoin APP"),
+    ("unwatched", "install-watchdog APP"),
+    ("database_probe", "database-dead APP REGION for LONG"),
+];
+
+/// A service with a database gets a share of these.
+pub const OF_DATABASES: &[&str] = &[
+    "watchdog-off APP REGION for 0.3|1",
+    "watchdog-off APP REGION for LONG",
+    "watchdog-cut APP REGION for LONG",
+    "watchdog-apart APP REGION for LONG",
+    "watchdog-disk APP REGION for LONG",
+    "reboot APP REGION for SHORT",
+    "database-stuck APP REGION for LONG",
+    "database-dead APP REGION for LONG; declare-outage APP REGION",
+    "blackout for LONG; watchdog-off APP REGION for 0.3|1",
+    "pause-fence APP; watchdog-off|watchdog-cut|down APP REGION for LONG; resume-fence APP",
+    "watchdog-off|watchdog-cut APP SAME for 60; wait 0; wait 0; wait 0; forget APP SAME",
+    "watchdog-cut APP REGION for LONG; install-watchdog APP; declare-outage APP REGION",
+    "action-fails APP fence|catch-up|promote for SHORT; switch APP REGION; retry|skip-checks APP; retry|skip-checks APP",
+    "run-fails APP fence|catch-up|promote for SHORT; switch APP REGION; retry|abort APP",
+    "action-hangs APP promote for LONG; switch APP REGION; declare-outage APP REGION; declare-outage APP REGION",
 ];
 
 /// Orders of events that chance alone seldom finds.
@@ -117,7 +138,7 @@ pub const STORIES: &[&str] = &[
     "shut-out all SAME 1 for LONG; power-off|isolate 1 for LONG; shut-out all SAME 2 for SHORT",
     "freeze SCOPE; primary-down APP for LONG; power-off leader for SHORT",
     "replication-stalls for LONG; primary-down APP for LONG; power-off leader for SHORT",
-    "action-fails APP scale|fence|catch-up|promote for SHORT; switch APP REGION; retry|skip|abort APP",
+    "action-fails|run-fails APP scale|fence|catch-up|promote for SHORT; switch APP REGION; retry|skip|abort APP",
 ];
 
 /// They never heal while the judges wait.
@@ -143,5 +164,7 @@ pub const LASTING: &[&str] = &[
     "secondary-silent PROVIDER",
     "slow-publication PROVIDER 130",
     "replication-stalls",
+    "watchdog-off|watchdog-cut|watchdog-apart APP REGION",
+    "database-dead|database-stuck APP REGION",
     "action-fails SCOPE scale|promote|lag",
 ];

@@ -7,7 +7,7 @@
 mod events;
 pub mod services;
 
-use self::events::{LASTING, RELATED, STORIES, TEMPLATES};
+use self::events::{LASTING, OF_DATABASES, RELATED, STORIES, TEMPLATES};
 use super::random::Random;
 use super::script::settings::{CLUSTER_KEYS, EDIT_KEYS, POLICY_KEYS, SERVICE_KEYS, find};
 use super::script::{App, Event, Line, Script, Seat, Seconds, Servers, ServiceFile, Settings};
@@ -46,7 +46,7 @@ pub fn generate(seed: u64) -> Script {
     }
     cluster.0.insert("voters".to_owned(), voters.to_string());
     let services = (0..=random.below(App::NAMES.len()))
-        .map(|app| services::choose(&mut random, App(app)))
+        .map(|app| services::choose(&mut random, App(app), cluster.has("release")))
         .collect();
 
     let mut generator = Generator {
@@ -132,6 +132,15 @@ impl Generator {
             }
         }
         for file in self.script.services.clone() {
+            if file.has_database() {
+                let odds = *self.random.pick(&[2, 5, 10]);
+                for template in OF_DATABASES {
+                    if self.random.one_in(odds) {
+                        let at = self.random.between(0, end / 100) * 100;
+                        self.add_parts(at, template, &file, end);
+                    }
+                }
+            }
             for (_, template) in RELATED.iter().filter(|(key, _)| file.has(key)) {
                 if self.random.one_in(3) {
                     let at = self.random.between(0, end / 100) * 100;

@@ -4,7 +4,7 @@ use quorate::service_file;
 
 use super::pick_word;
 use crate::simulation::random::Random;
-use crate::simulation::script::settings::{Key, POLICY_KEYS, SERVICE_KEYS};
+use crate::simulation::script::settings::{KEYS_OF_VERSION_1, Key, POLICY_KEYS, SERVICE_KEYS};
 use crate::simulation::script::{App, ServiceFile, Settings};
 
 /// Most trouble needs the first ones. The last ones hide most other features.
@@ -12,7 +12,8 @@ fn odds_of(key: &Key, usual: u64) -> u64 {
     match key.name {
         "regions" | "servers" | "providers" | "steady" | "reconcile" => 2,
         "min_up" | "fall" => 3,
-        "mode" | "need" => 12,
+        "fence" => 7,
+        "mode" | "need" | "lease_last" | "unwatched" | "database_probe" => 12,
         _ => usual,
     }
 }
@@ -21,9 +22,10 @@ pub fn keys() -> impl Iterator<Item = &'static Key> {
     SERVICE_KEYS.iter().chain(POLICY_KEYS)
 }
 
-pub fn choose(random: &mut Random, app: App) -> ServiceFile {
+pub fn choose(random: &mut Random, app: App, has_last_release: bool) -> ServiceFile {
     let odds = *random.pick(&[4, 10, 30]);
     let mut chosen: Vec<_> = keys()
+        .filter(|key| !has_last_release || !KEYS_OF_VERSION_1.contains(&key.name))
         .filter(|key| random.one_in(odds_of(key, odds)))
         .collect();
     // Of two that exclude each other, either must get its turn.
@@ -33,6 +35,13 @@ pub fn choose(random: &mut Random, app: App) -> ServiceFile {
     for key in chosen {
         let extended = extend(&settings, key, pick_word(random, key.values));
         if is_legal(&extended) {
+            settings = extended;
+        }
+    }
+    // Most faults are shorter than the usual lease.
+    for extra in ["lease=6s", "lease_last=yes"] {
+        let extended = extra.parse::<Settings>().unwrap().with(&settings);
+        if settings.has("fence") && random.one_in(2) && is_legal(&extended) {
             settings = extended;
         }
     }
@@ -49,7 +58,12 @@ pub fn is_legal(settings: &Settings) -> bool {
     let file = ServiceFile::new(App(0), settings.clone());
     // The first writable database is in eu.
     let is_misplaced = file.has_database() && settings.get("existing") == Some("us");
-    !is_misplaced && service_file::parse(&file.text()).is_ok()
+    let needs_database = ["fence", "lease_last", "unwatched", "database_probe"]
+        .iter()
+        .any(|key| file.has(key));
+    !is_misplaced
+        && (file.has_database() || !needs_database)
+        && service_file::parse(&file.text()).is_ok()
 }
 
 /// Whether a service can have both keys.

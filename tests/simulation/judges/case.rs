@@ -248,6 +248,11 @@ impl<'a> Case<'a> {
                     || self.service.verdict.blocked_by.as_deref() != Some("gate:action")
                     || self.is_first_trouble();
                 has_measurement
+                    && !self.had_fault(5_000, |fault| {
+                        fault
+                            .kills_database()
+                            .is_some_and(|(app, _)| app == self.app)
+                    })
                     && self.poll.primary.is_some_and(|primary| {
                         databases.follows(&name_of(region), &name_of(primary))
                     })
@@ -327,7 +332,20 @@ impl<'a> Case<'a> {
         } else {
             0
         };
-        Ok(5_000 + lease + self.file.settings.time("promote_after").unwrap_or(0))
+        // A switch waits this long for a watchdog's sign, for its confirmation and for its commit, before it asks for a person.
+        let is_ailing = |fault: &Fault| fault.host().is_some_and(|(app, _)| app == self.app);
+        let may_wait = self.file.has_database()
+            && (self.had_fault(lease, is_ailing)
+                || self.file.has("unwatched")
+                || self
+                    .calls_since(0)
+                    .any(|call| call.command == Command::PauseFence(self.app)));
+        let patience = if may_wait {
+            15_000 + 10_000 + 10_000
+        } else {
+            0
+        };
+        Ok(5_000 + lease + patience + self.file.settings.time("promote_after").unwrap_or(0))
     }
 
     pub fn longest_lease(&self) -> u64 {

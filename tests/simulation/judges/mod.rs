@@ -4,9 +4,11 @@
 //! Each check is named after its invariant or subject, such as `12/dead-region`.
 
 mod alarms;
+mod availability;
 mod case;
 mod consensus;
 mod court;
+mod databases;
 mod decisions;
 mod delivery;
 mod destinations;
@@ -19,6 +21,7 @@ mod outages;
 mod placement;
 mod previews;
 mod promise;
+mod promotions;
 mod quorum;
 mod scene;
 mod steady;
@@ -40,6 +43,7 @@ pub const LOOK_INTERVAL: u64 = 250;
 #[derive(Default)]
 struct Panel {
     proof: Proof,
+    availability: availability::Availability,
     delivery: delivery::Success,
     leases: leases::Leases,
     previews: previews::Previews,
@@ -69,6 +73,7 @@ impl Panel {
             }
         }
         self.delivery.look(case, court);
+        self.availability.look(case, court);
         self.leases.look(case, court);
         self.previews.look(case, court);
         self.promise.look(case, court);
@@ -79,6 +84,7 @@ impl Panel {
             placement::look,
             delivery::look,
             steps::look,
+            promotions::look,
             alarms::look,
             notices::look_at_service,
             incidents::look,

@@ -108,6 +108,10 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             "blocked" => poll.up.contains(service.file().servers),
             "switch" => is_at_rest,
             "stuck" | "drift" => is_at_rest && verdict.stalled.is_none() && verdict.drift.is_none(),
+            "no-writes" => verdict.no_writes.is_none(),
+            "watchdog" => {
+                verdict.watchdog_warnings.is_empty() && poll.up.contains(service.file().servers)
+            }
             "frozen" => !poll.is_frozen,
             "drain" => !named.is_empty() && !poll.drained.meets(named),
             "rollout" => poll.rollout.is_none(),

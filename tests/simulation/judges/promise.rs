@@ -96,6 +96,8 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
                 Fault::LateWrites(..)
                     | Fault::ProviderSlow(_)
                     | Fault::ActionHangs(..)
+                    | Fault::RunFails(..)
+                    | Fault::WatchdogDisk(..)
                     | Fault::Lossy(..)
             )
     };
@@ -156,6 +158,11 @@ fn judge_healthy(case: &Case<'_>, court: &mut Court) {
             case.file.has_database() && case.file.settings.get("promotion") != Some("automatic"),
             "a failover needs approval",
         )?;
+        if case.file.has_database() {
+            unless(case.may_be_paused(), "the fence is paused")?;
+            unless(!case.had_sound_watchdogs(0), "a region has no watchdog")?;
+            unless(!case.has_fit_primary(), "the server is no healthy primary")?;
+        }
         Ok(time + CHECK_PERIOD)
     };
     court.owe("19/healthy", case.service.switches.len(), limit(), || {

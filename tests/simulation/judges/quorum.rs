@@ -7,6 +7,7 @@ use quorate::proto::v1 as pb;
 
 use super::case::{Case, Decision};
 use super::court::Court;
+use crate::simulation::script::file::DATABASE_INTERVAL;
 use crate::simulation::script::{Fault, Region, Seat, Servers};
 
 /// A site needs this long to notice that it is blind, or a report to reach the log.
@@ -134,7 +135,12 @@ fn witnesses(
         (false, true) => 20,
         (false, false) => case.file.rise,
     };
-    let span = at.saturating_sub(memory(case, at) + checks * case.file.interval)..at + 101;
+    let interval = if !has_passed && case.file.has("database_probe") {
+        DATABASE_INTERVAL
+    } else {
+        case.file.interval
+    };
+    let span = at.saturating_sub(memory(case, at) + checks * interval)..at + 101;
     let has_seen = |node: &u64| {
         let seat = case.world.nodes[node].seat;
         let logs = servers

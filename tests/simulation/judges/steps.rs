@@ -1,5 +1,6 @@
 //! Invariants 20, 21 and 22, by the databases and by the actions' own logs.
 
+use super::LOOK_INTERVAL;
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
 use crate::simulation::clients::seen::{Answer, Call};
@@ -98,7 +99,8 @@ fn judge_order(case: &Case<'_>, run: &Run, court: &mut Court) {
     if place == 0
         || step == "promote"
             && stays
-            && runs_of(case, run.epoch).all(|own| own.action == run.action)
+            && !runs_of(case, run.epoch)
+                .any(|own| BEFORE_TRAFFIC[..place].contains(&own.action.name()))
     {
         return;
     }
@@ -142,10 +144,30 @@ fn judge_databases(case: &Case<'_>, court: &mut Court) {
         has_intervened(case, &Command::Skip(case.app), |_| true),
         "a person has skipped a step",
     );
-    let writers = databases.writers();
+    let rivals = case.world.actions.rivals.get(&case.app);
+    let writers = rivals
+        .filter(|(at, _)| *at > case.ago(LOOK_INTERVAL))
+        .map_or(&[][..], |(_, writers)| writers);
+    let skips_wait =
+        |answer: &Answer| matches!(answer, Answer::Skipped(_, step) if step == "lease");
+    let is_forgotten = |region: &str| {
+        has_intervened(
+            case,
+            &Command::Forget(case.app, Region::named(region)),
+            |_| true,
+        )
+    };
+    let is_unvouched = unless(
+        has_intervened(case, &Command::Skip(case.app), skips_wait),
+        "a person has skipped the wait",
+    )
+    .and(unless(
+        writers.iter().any(|region| is_forgotten(region.as_str())),
+        "a person has called the server gone",
+    ));
     court.judge(
         "20/one-writer",
-        is_promised.map(|()| writers.len() <= 1),
+        is_unvouched.map(|()| writers.is_empty()),
         || format!("{writers:?} accept writes"),
     );
 
@@ -171,6 +193,10 @@ fn judge_databases(case: &Case<'_>, court: &mut Court) {
         court.judge(
             "20/loss",
             is_promised
+                .and(unless(
+                    is_forgotten(switch.from()),
+                    "a person has called the server gone",
+                ))
                 .and(case.has_right_clocks())
                 .map(|()| !is_last || lost <= stated.into()),
             || format!("{lost} ms are lost, and the evidence says {stated}"),

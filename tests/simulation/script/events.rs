@@ -127,6 +127,22 @@ events! {
         "action-fails" => ActionFails(service: Scope, action: Action),
         /// Its next run is carried out when this ends, even if its sender is gone by then.
         "action-hangs" => ActionHangs(service: Scope, action: Action),
+        /// Its check passes.
+        "run-fails" => RunFails(service: App, action: Action),
+
+        /// It is killed, and starts again when this ends.
+        "watchdog-off" => WatchdogOff(service: App, region: Region),
+        /// It reaches no node.
+        "watchdog-cut" => WatchdogCut(service: App, region: Region),
+        /// It reaches no other watchdog.
+        "watchdog-apart" => WatchdogApart(service: App, region: Region),
+        /// Its disk hangs.
+        "watchdog-disk" => WatchdogDisk(service: App, region: Region),
+        /// The database's machine is off. With this and the next two, the region's servers still pass their probes.
+        "reboot" => Reboot(service: App, region: Region),
+        "database-dead" => DatabaseDead(service: App, region: Region),
+        /// It answers, and takes no writes.
+        "database-stuck" => DatabaseStuck(service: App, region: Region),
     }
 }
 
@@ -151,6 +167,13 @@ events! {
         "retry" => Retry(service: App),
         /// Skips the step that runs or has failed.
         "skip" => Skip(service: App),
+        /// Skips the checks before the fence.
+        "skip-checks" => SkipChecks(service: App),
+        /// `switch start --outage`.
+        "declare-outage" => DeclareOutage(service: App, to: Region),
+        "pause-fence" => PauseFence(service: App),
+        "resume-fence" => ResumeFence(service: App),
+        "forget" => Forget(service: App, region: Region),
         "rollout" => Rollout(service: App, to: Region, steps: String, every: Seconds),
         "rollout-pause" => PauseRollout(service: App),
         "rollout-resume" => ResumeRollout(service: App),
@@ -183,6 +206,8 @@ events! {
         "repeat-write" => RepeatWrite(service: App),
         /// Makes the other databases replicas of the primary's.
         "rejoin" => Rejoin(service: App),
+        /// The region that the setting `unwatched` names gets its watchdog.
+        "install-watchdog" => InstallWatchdog(service: App),
         /// Restarts a node with this release.
         "upgrade" => Upgrade(node: Seat),
         /// All nodes are lost, and a new one continues from the last backup.
@@ -252,6 +277,39 @@ impl Fault {
         }
     }
 
+    pub fn kills_watchdog(&self) -> Option<(App, Region)> {
+        match *self {
+            Self::WatchdogOff(app, region) | Self::Reboot(app, region) => Some((app, region)),
+            _ => None,
+        }
+    }
+
+    pub fn kills_database(&self) -> Option<(App, Region)> {
+        match *self {
+            Self::DatabaseDead(app, region) | Self::Reboot(app, region) => Some((app, region)),
+            _ => None,
+        }
+    }
+
+    /// The database that takes no writes.
+    pub fn stops_database(&self) -> Option<(App, Region)> {
+        match *self {
+            Self::DatabaseStuck(app, region) => Some((app, region)),
+            _ => self.kills_database(),
+        }
+    }
+
+    /// The database's machine that it aims at.
+    pub fn host(&self) -> Option<(App, Region)> {
+        match *self {
+            Self::WatchdogOff(app, region)
+            | Self::WatchdogCut(app, region)
+            | Self::WatchdogApart(app, region)
+            | Self::WatchdogDisk(app, region) => Some((app, region)),
+            _ => self.stops_database(),
+        }
+    }
+
     pub fn stops_replication(&self) -> bool {
         matches!(self, Self::ReplicationStalls | Self::TableDown(_))
     }
@@ -270,6 +328,11 @@ impl Command {
             | Self::Approve(own)
             | Self::Retry(own)
             | Self::Skip(own)
+            | Self::SkipChecks(own)
+            | Self::DeclareOutage(own, _)
+            | Self::PauseFence(own)
+            | Self::ResumeFence(own)
+            | Self::Forget(own, _)
             | Self::Rollout(own, ..)
             | Self::PauseRollout(own)
             | Self::ResumeRollout(own)

@@ -11,6 +11,8 @@ pub const WINDOW: Range<u64> = 40_000..100_000;
 const WINDOW_TEXT: &str = "2026-09-21T14:14Z/2026-09-21T14:15Z";
 pub const AWS_REGIONS: [&str; 4] = ["eu-west-3", "us-east-1", "ap-south-1", "sa-east-1"];
 pub const STEP_TIMEOUT: u64 = 10_000;
+/// That of `database_probe`.
+pub const DATABASE_INTERVAL: u64 = 5_000;
 
 const DATABASE_STEPS: &[&str] = &[
     "phase = 'prepare', action = 'scale', timeout = '10s'",
@@ -227,11 +229,15 @@ impl ServiceFile {
             text += &format!("mode = '{mode}'\n");
         }
         if let Some(steps) = self.settings.get("steps") {
-            let steps = if steps == "database" {
+            let mut steps = if steps == "database" {
                 DATABASE_STEPS
             } else {
                 PLAIN_STEPS
-            };
+            }
+            .to_vec();
+            if self.has("lease_last") && self.has_database() {
+                steps.swap(2, 3);
+            }
             text += &format!("step = [{{ {} }}]\n", steps.join(" }, { "));
         }
         if self.has_gate() {

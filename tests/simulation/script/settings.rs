@@ -102,6 +102,16 @@ pub const SERVICE_KEYS: &[Key] = &[
     key("gate", "yes", ""),
     key("guard", "action number", ""),
     key("steps", "database database plain", ""),
+    // The port fence, without or with vouching. Otherwise a database has the watchdog of Quorate 0.2.0.
+    key(
+        "fence",
+        "port vouch vouch",
+        "steps=database promotion=automatic",
+    ),
+    // The wait for the lease follows the catch-up.
+    key("lease_last", "yes", "steps=database"),
+    // This region has no watchdog until `install-watchdog`.
+    key("unwatched", "us ap", "steps=database regions=3"),
 ];
 
 /// They go into `[policy]` as they are, with a space for each `_` of a value.
@@ -130,8 +140,12 @@ pub const POLICY_KEYS: &[Key] = &[
         "steps=database",
     ),
     key("promote_after", "8s", "steps=database promotion=automatic"),
+    key("database_probe", "alive", "steps=database"),
     key("practice", "yes", ""),
 ];
+
+/// No cluster that begins with the last release has these.
+pub const KEYS_OF_VERSION_1: [&str; 2] = ["fence", "database_probe"];
 
 /// Only a later file has these: a region less, a probe of eu that never passes, and another name of the record.
 pub const EDIT_KEYS: &[Key] = &[
@@ -184,7 +198,16 @@ impl Settings {
     /// For a later file. Workers, records and databases exist from the beginning, so it cannot change those.
     pub(super) fn check_changes(&self, keys: &[&[Key]]) -> Result<()> {
         for name in self.0.keys() {
-            let is_of_world = ["providers", "type", "existing", "load", "jobs"].contains(&&**name);
+            let is_of_world = [
+                "providers",
+                "type",
+                "existing",
+                "load",
+                "jobs",
+                "fence",
+                "unwatched",
+            ]
+            .contains(&&**name);
             ensure!(
                 find(keys, name).is_some() && !is_of_world,
                 "no later file can change `{name}`"

@@ -53,7 +53,16 @@ impl Script {
             Fault::ShutOut(scope, servers, seat) => self
                 .check_servers(scope, servers)
                 .and(self.check_seat(seat)),
-            Fault::PrimaryDown(app) => self.check_service(app.into()),
+            Fault::WatchdogOff(app, region)
+            | Fault::WatchdogCut(app, region)
+            | Fault::WatchdogApart(app, region)
+            | Fault::WatchdogDisk(app, region)
+            | Fault::Reboot(app, region)
+            | Fault::DatabaseDead(app, region)
+            | Fault::DatabaseStuck(app, region) => self
+                .check_servers(app.into(), region.servers())
+                .and(self.check_database(app)),
+            Fault::PrimaryDown(app) | Fault::RunFails(app, _) => self.check_service(app.into()),
             Fault::ActionFails(scope, _) | Fault::ActionHangs(scope, _) => {
                 self.check_service(scope)
             }
@@ -93,6 +102,8 @@ impl Script {
                 self.check_seat(seat)
             }
             Command::Switch(app, to)
+            | Command::DeclareOutage(app, to)
+            | Command::Forget(app, to)
             | Command::Override(app, to, _)
             | Command::Rollout(app, to, ..) => self.check_servers(app.into(), to.servers()),
             Command::Drain(region) | Command::DrainFor(region, _) | Command::Undrain(region) => {
@@ -108,6 +119,9 @@ impl Script {
             | Command::Approve(app)
             | Command::Retry(app)
             | Command::Skip(app)
+            | Command::SkipChecks(app)
+            | Command::PauseFence(app)
+            | Command::ResumeFence(app)
             | Command::PauseRollout(app)
             | Command::ResumeRollout(app)
             | Command::AbortRollout(app)
@@ -128,6 +142,7 @@ impl Script {
             | Deed::DeleteFence(app, provider)
             | Deed::RaiseFence(app, provider) => self.check_record(app.into(), provider),
             Deed::RepeatWrite(app) => self.check_record(app.into(), Provider::UNCONDITIONAL),
+            Deed::InstallWatchdog(app) => self.check_database(app),
             Deed::Rejoin(app) => self.check_service(app.into()),
             Deed::Upgrade(seat) => self.check_seat(seat),
             Deed::Restore => {
@@ -166,6 +181,15 @@ impl Script {
         ensure!(
             self.services.iter().any(|file| scope.covers(file.app)),
             "the script has no line `service {scope}`"
+        );
+        Ok(())
+    }
+
+    fn check_database(&self, app: App) -> Result<()> {
+        let mut files = self.services.iter();
+        ensure!(
+            files.any(|file| file.app == app && file.has_database()),
+            "`{app}` has no database"
         );
         Ok(())
     }

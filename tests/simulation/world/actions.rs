@@ -11,7 +11,9 @@ use tokio::time::timeout;
 use super::SharedWorld;
 use super::faults::Faults;
 use super::servers::Deployment;
+use super::writers::Writer;
 use crate::model::steps::databases::{Databases, answer};
+use crate::simulation::cluster::current_machine;
 use crate::simulation::script::{Action, App, Fault, Region, ServiceFile};
 
 const CALL_DELAY: u64 = 100;
@@ -25,6 +27,8 @@ pub struct Run {
     pub to: Region,
     pub is_planned: bool,
     pub sent_at: u64,
+    /// When the watchdog of `to` had last reported.
+    pub watched_at: u64,
     /// When it was carried out, and whether it succeeded.
     pub ended: Option<(u64, bool)>,
 }
@@ -38,9 +42,13 @@ struct Call {
     reply: oneshot::Sender<ActionAnswer>,
 }
 
+#[derive(Default)]
 pub struct Actions {
     pub runs: Vec<Run>,
     pub databases: BTreeMap<App, Databases>,
+    pub writers: BTreeMap<App, BTreeMap<Region, Writer>>,
+    /// When several regions last took writes, and which.
+    pub rivals: BTreeMap<App, (u64, Vec<RegionName>)>,
     under_way: Vec<Call>,
 }
 
@@ -54,20 +62,37 @@ pub fn fails(faults: &Faults, app: App, name: &str) -> bool {
 
 impl Actions {
     pub fn new(files: &[ServiceFile]) -> Self {
-        let databases = |file: &ServiceFile| {
-            (
-                file.app,
-                Databases::new(&file.servers.regions().map(name_of).collect::<Vec<_>>()),
-            )
-        };
-        Self {
-            runs: vec![],
-            databases: files
-                .iter()
-                .filter(|file| file.has_database())
-                .map(databases)
-                .collect(),
-            under_way: vec![],
+        let mut actions = Self::default();
+        for file in files.iter().filter(|file| file.has_database()) {
+            let mut databases =
+                Databases::new(&file.servers.regions().map(name_of).collect::<Vec<_>>());
+            actions
+                .writers
+                .insert(file.app, Writer::all_of(file, &mut databases));
+            actions.databases.insert(file.app, databases);
+        }
+        actions
+    }
+
+    pub fn writer(&mut self, app: App, region: Region) -> &mut Writer {
+        let writers = self.writers.get_mut(&app);
+        writers
+            .and_then(|writers| writers.get_mut(&region))
+            .expect("it has a database")
+    }
+
+    pub fn run_writers(&mut self, now: u64, faults: &Faults) {
+        for ((app, writers), databases) in self.writers.iter_mut().zip(self.databases.values_mut())
+        {
+            databases.pass(now - databases.now);
+            // A promotion may have come since the last tick, and a watchdog may be about to stop it.
+            let rivals = databases.writers();
+            if rivals.len() > 1 {
+                self.rivals.insert(*app, (now, rivals));
+            }
+            for (region, writer) in writers {
+                writer.advance(*app, *region, faults, databases);
+            }
         }
     }
 
@@ -103,8 +128,13 @@ impl Actions {
                     && hanging.insert((call.app, call.request.step.clone())))
         };
         for call in self.under_way.extract_if(.., is_due).collect::<Vec<_>>() {
+            let fails_unforeseen = call
+                .run
+                .is_some_and(|run| faults.has(&Fault::RunFails(call.app, self.runs[run].action)));
             let answer = match self.databases_at(now, call.app) {
-                _ if fails(faults, call.app, &call.request.step) => answer(RuleOutcome::Fail, None),
+                _ if fails_unforeseen || fails(faults, call.app, &call.request.step) => {
+                    answer(RuleOutcome::Fail, None)
+                }
                 Some(databases) => databases.call(&call.request),
                 None => answer(
                     RuleOutcome::Pass,
@@ -123,11 +153,16 @@ impl Actions {
         let app = request.service.as_str().parse().unwrap();
         let run = request.is_run.then_some(self.runs.len());
         if request.is_run {
+            let to = Region::named(request.to.as_str());
             self.runs.push(Run {
                 app,
                 action: request.step.parse().unwrap(),
                 epoch: request.epoch.0,
-                to: Region::named(request.to.as_str()),
+                to,
+                watched_at: self
+                    .writers
+                    .get(&app)
+                    .map_or(0, |writers| writers[&to].reported_at),
                 is_planned: request.is_planned,
                 sent_at: now,
                 ended: None,
@@ -152,9 +187,27 @@ impl quorate::leader::Actions for SharedWorld {
             let world = &mut *self.lock();
             world.actions.send(world.now, call.clone())
         };
-        match timeout(call.timeout, reply).await {
+        let answer = match timeout(call.timeout, reply).await {
             Ok(Ok(answer)) => answer,
             _ => answer(RuleOutcome::Unknown, None),
+        };
+
+        // A site that finds a database dead is a witness against all servers of its region.
+        if call.phase == "probe" && answer.outcome == RuleOutcome::Fail {
+            let world = &mut *self.lock();
+            let seat = current_machine().expect("a node calls").seat;
+            let deployment = world
+                .deployments
+                .get_mut(&call.service.as_str().parse().unwrap())
+                .unwrap();
+            for server in Region::named(call.to.as_str()).servers().each() {
+                deployment
+                    .access_log
+                    .entry((seat, server))
+                    .or_default()
+                    .push((world.now, false));
+            }
         }
+        answer
     }
 }

@@ -8,6 +8,7 @@ pub mod providers;
 pub mod records;
 pub mod servers;
 pub mod tables;
+pub mod writers;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +18,7 @@ use self::{
     servers::Deployment, tables::Heartbeats,
 };
 use super::random::Random;
-use super::script::{App, Script, Seat, Settings};
+use super::script::{App, Fault, Region, Script, Seat, Settings};
 
 pub struct World {
     pub now: u64,
@@ -90,7 +91,15 @@ impl World {
             }
         }
         self.actions.deliver(now, &self.faults);
+        self.actions.run_writers(now, &self.faults);
         has_changed
+    }
+
+    /// Whether this watchdog runs, and reaches the nodes.
+    pub fn hears_watchdog(&self, app: App, region: Region) -> bool {
+        self.actions.writers[&app][&region].has_watchdog(app, region, &self.faults)
+            && !self.faults.has(&Fault::WatchdogCut(app, region))
+            && !self.actions.databases[&app].is_cut_off(&actions::name_of(region))
     }
 
     pub fn round_trip(&self) -> u64 {

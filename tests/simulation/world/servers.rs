@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::faults::Faults;
-use crate::simulation::script::{Fault, Seat, Servers, ServiceFile};
+use crate::simulation::script::file::DATABASE_INTERVAL;
+use crate::simulation::script::{Fault, Region, Seat, Servers, ServiceFile};
 
 /// How often servers feel their load.
 pub const LOAD_INTERVAL: u64 = 500;
@@ -60,6 +61,29 @@ impl Deployment {
             if scope.covers(app) {
                 *set = *set | servers;
             }
+        }
+
+        // The probe of a database is slow to forget its death.
+        if self.file.has("database_probe") {
+            let checks = if self.file.has_tolerance {
+                105
+            } else {
+                self.file.rise + 1
+            };
+            let since = now.saturating_sub(checks * DATABASE_INTERVAL);
+            let was_dead = |region: &Region| {
+                faults.any_since(since, |fault| {
+                    fault.kills_database() == Some((app, *region))
+                })
+            };
+            health.troubled = health.troubled
+                | self
+                    .file
+                    .servers
+                    .regions()
+                    .filter(was_dead)
+                    .map(Region::servers)
+                    .collect();
         }
 
         // Each address in DNS gets an equal share of the load, dead or alive.

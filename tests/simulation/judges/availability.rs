@@ -1,0 +1,246 @@
+//! Invariants 25 and 26: Quorate's own troubles stop no writes, and an alarm is on while there are none.
+
+use super::LOOK_INTERVAL;
+use super::case::Case;
+use super::court::{Court, Excuse, unless};
+use crate::simulation::script::{Fault, Region};
+use crate::simulation::trace::script_time;
+use crate::simulation::world::actions::name_of;
+use crate::simulation::world::writers::Writer;
+
+const ALARM_LIMIT: u64 = 15_000;
+/// What `time_to_log` allows a cluster that nothing has shaken.
+const USUAL_LOG_TIME: u64 = 3_000;
+
+/// Writes have stopped, and only a switch could explain that.
+struct Stop {
+    check: &'static str,
+    region: Region,
+    at: u64,
+    /// That of the last lease.
+    epoch: u64,
+}
+
+#[derive(Default)]
+pub struct Availability {
+    /// The primary, if it took writes at the last look.
+    writing: Option<Region>,
+    stops: Vec<Stop>,
+    /// Whether a primary's watchdog has reached this life of the service.
+    is_watched: bool,
+}
+
+impl Availability {
+    pub fn look(&mut self, case: &Case<'_>, court: &mut Court) {
+        let Some(primary) = case.poll.primary.filter(|_| case.file.has_database()) else {
+            return;
+        };
+        let writer = case.writer(primary);
+        self.is_watched |= case.has_version().is_ok()
+            && writer.reported_at > case.ago(1_000).max(case.service.born_at)
+            && (case.file.has("fence")
+                || case.is_undisturbed(8_000)
+                    && case.had_sound_watchdog(primary, 8_000)
+                    && case.seen.version_since < Some(case.ago(8_000)));
+
+        let writes = writer.wrote_at > writer.failed_at;
+        if std::mem::replace(&mut self.writing, writes.then_some(primary)) == Some(primary) {
+            self.follow_writes(case, primary, writer, court);
+        }
+        for stop in self
+            .stops
+            .extract_if(.., |stop| stop.at + 1_000 < case.seen.read_at)
+        {
+            judge_stop(case, &stop, court);
+        }
+
+        let mut open = case.world.inbox.open();
+        let is_alarmed =
+            open.any(|notice| notice.app == Some(case.app) && notice.topic == "no-writes");
+        if !writes {
+            let subject = (case.service.switches.len(), case.poll.epoch, case.poll.term);
+            court.owe("25/resumes", subject, time_to_resume(case, primary), || {
+                format!("{primary} is healthy and the primary, and takes no writes")
+            });
+        }
+        if !writes && !is_alarmed {
+            court.owe(
+                "26/alarm",
+                (case.poll.term, writer.wrote_at),
+                self.time_to_alarm(case, primary),
+                || format!("{primary} takes no writes, and no alarm is on"),
+            );
+        }
+        if writes && case.service.verdict.no_writes.is_some() {
+            let limit = time_to_resume(case, primary)
+                .and(unless(
+                    case.poll.epoch != writer.lease.map_or(0, |lease| lease.epoch),
+                    "it has no lease yet",
+                ))
+                .and(case.time_to_log());
+            court.owe(
+                "26/ends",
+                (case.poll.term, writer.failed_at),
+                limit.map(|time| time + 7_000),
+                || format!("{primary} takes writes, and the status denies it"),
+            );
+        }
+        judge_new_alarms(case, primary, court);
+    }
+
+    fn follow_writes(
+        &mut self,
+        case: &Case<'_>,
+        region: Region,
+        writer: &Writer,
+        court: &mut Court,
+    ) {
+        let lease = case.longest_lease();
+        let has_nodes =
+            case.is_undisturbed(lease + 20_000) && !case.was_watchdog_cut(region, lease);
+        let check = if has_nodes {
+            "25/healthy"
+        } else {
+            "25/vouched"
+        };
+        match promised_epoch(case, region, writer, has_nodes) {
+            Ok(epoch) if writer.failed_at > case.ago(LOOK_INTERVAL) => self.stops.push(Stop {
+                check,
+                region,
+                at: case.now,
+                epoch,
+            }),
+            promised => court.judge(check, promised.map(|_| true), String::new),
+        }
+    }
+
+    fn time_to_alarm(&self, case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
+        case.has_version()?;
+        unless(!self.is_watched, "no primary's watchdog has ever called")?;
+        unless(
+            !case.file.has("fence") && case.databases().is_open(&name_of(primary)),
+            "the watchdog of Quorate 0.2.0 makes no test commit",
+        )?;
+        case.has_same_file(case.seen.read_at + 1)?;
+        Ok(case.time_to_log()? - USUAL_LOG_TIME + ALARM_LIMIT)
+    }
+}
+
+/// The epoch of the lease under which writes must go on.
+fn promised_epoch(
+    case: &Case<'_>,
+    region: Region,
+    writer: &Writer,
+    has_nodes: bool,
+) -> Result<u64, Excuse> {
+    let lease = writer
+        .lease
+        .filter(|lease| lease.at > case.service.born_at)
+        .ok_or("it has had no lease")?;
+    unless(
+        case.had_fault(LOOK_INTERVAL, |fault| {
+            fault.stops_database() == Some((case.app, region))
+        }),
+        "the database fails",
+    )?;
+    unless(was_away(case, |own| own == region), "its watchdog was away")?;
+    if !has_nodes {
+        unless(
+            case.file.settings.get("fence") != Some("vouch"),
+            "nobody vouches",
+        )?;
+        unless(!lease.has_vouchers, "it knows no other watchdog")?;
+        let hinders = |fault: &Fault| matches!(fault, Fault::WatchdogApart(app, _) | Fault::WatchdogDisk(app, _) if *app == case.app);
+        unless(
+            case.had_fault(case.longest_lease(), hinders) || was_away(case, |_| true),
+            "a watchdog cannot vouch",
+        )?;
+    }
+    Ok(lease.epoch)
+}
+
+/// Whether these watchdogs were lately off for more than a quick restart.
+fn was_away(case: &Case<'_>, is_meant: impl Fn(Region) -> bool) -> bool {
+    let lately = case.last(case.longest_lease());
+    let kills = |fault: &Fault| {
+        fault
+            .kills_watchdog()
+            .is_some_and(|(app, region)| app == case.app && is_meant(region))
+    };
+    let times = case
+        .world
+        .faults
+        .times(kills)
+        .filter(|time| time.end > lately.start);
+    let away: u64 = times
+        .map(|time| time.end.min(lately.end) - time.start)
+        .sum();
+
+    let has_old_memory = case.had_fault(case.longest_lease(), |fault| matches!(fault, Fault::WatchdogDisk(app, region) if *app == case.app && is_meant(*region)));
+    let mut files = case.service.files.iter();
+    files.any(|(_, file)| away > file.lease() / 4) || away > 0 && has_old_memory
+}
+
+/// A later read shows whether a fence phase had begun.
+fn judge_stop(case: &Case<'_>, stop: &Stop, court: &mut Court) {
+    let has_steps = case.world.actions.runs.iter().any(|run| {
+        let is_recent =
+            run.epoch > stop.epoch || run.ended.is_some_and(|(at, _)| at + 1_000 > stop.at);
+        run.app == case.app && is_recent && ["fence", "promote"].contains(&run.action.name())
+    });
+    let has_moved = !case.was_always(stop.at, |poll| poll.primary == Some(stop.region));
+    let is_promised = unless(case.is_fenced() || has_steps, "a fence phase has begun")
+        .and(unless(has_moved, "the primary has changed"));
+    court.judge(stop.check, is_promised.map(|()| false), || {
+        format!(
+            "writes stopped in {} at {} s",
+            stop.region,
+            script_time(stop.at)
+        )
+    });
+}
+
+fn time_to_resume(case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
+    let time = case.time_to_log()?;
+    unless(
+        !case.had_sound_watchdog(primary, 0),
+        "its watchdog is in trouble",
+    )?;
+    unless(case.is_fenced(), "steps have fenced the region")?;
+    unless(
+        !case.databases().admits(&name_of(primary), case.poll.epoch),
+        "the server is no healthy primary",
+    )?;
+    unless(
+        case.world.restored_at.is_some() && case.poll.is_frozen,
+        "the restore may not be confirmed",
+    )?;
+    Ok(time + case.longest_lease() * 11 / 10 + 6_000)
+}
+
+/// No alarm begins in a healthy system.
+fn judge_new_alarms(case: &Case<'_>, primary: Region, court: &mut Court) {
+    for notice in case
+        .notices
+        .iter()
+        .filter(|notice| notice.app == Some(case.app) && !notice.is_over)
+    {
+        let (memory, regions) = match notice.topic.as_str() {
+            "no-writes" => (20_000, primary.servers()),
+            "watchdog" => (75_000, case.file.servers),
+            _ => continue,
+        };
+        let has_reason = case.writer(primary).failed_at > case.ago(memory)
+            || !case.was_always(case.ago(memory), |poll| poll.primary == Some(primary))
+            || regions
+                .regions()
+                .any(|region| !case.had_sound_watchdog(region, memory));
+        let is_clear = unless(
+            !case.is_undisturbed(memory + 20_000),
+            "the nodes were in trouble",
+        );
+        court.judge("26/no-false-alarm", is_clear.map(|()| has_reason), || {
+            format!("all is healthy: {}", notice.text)
+        });
+    }
+}
