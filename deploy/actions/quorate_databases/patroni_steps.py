@@ -9,7 +9,13 @@ from .epochs import Mark, Stage
 from .outcome import Done, Failed, NotYet, Unreachable
 from .patroni_api import Api
 from .patroni_checks import require_unpaused
-from .patroni_cluster import BYSTANDER_TIMEOUT, SEARCH_TIMEOUT, Leader, ask_each, connect
+from .patroni_cluster import (
+    BYSTANDER_TIMEOUT,
+    SEARCH_TIMEOUT,
+    Leader,
+    ask_each,
+    connect,
+)
 from .patroni_config import NO_SOURCE
 from .patroni_wal import Wal
 from .session import wait_until
