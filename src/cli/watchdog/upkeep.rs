@@ -17,6 +17,7 @@ use quorate_proto::rfc3339;
 use quorate_proto::v1::{self, WatchdogRole, WatchdogStatus};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const LONGEST_LEASE: Duration = Duration::from_mins(10);
 
 async fn read(service: &str, session: &Session) -> Result<v1::ListWatchdogsResponse, Failure> {
     let request = v1::ListWatchdogsRequest {
@@ -175,17 +176,24 @@ async fn await_confirmation(
             )
     };
     loop {
+        let mut patience = session.timeout();
         let why = match read(service, session).await {
             Ok(answer) => match answer.watchdogs.iter().find(is_awaited) {
-                Some(late) => format!(
-                    "the watchdog {} of {} has not confirmed it",
-                    late.name, late.region
-                ),
+                Some(late) => {
+                    // `lease run` confirms the end of a pause only when the last lease that it gave itself is over.
+                    if answer.paused.is_none() && late.is_running && !late.guards_port {
+                        patience = patience.saturating_add(LONGEST_LEASE);
+                    }
+                    format!(
+                        "the watchdog {} of {} has not confirmed it",
+                        late.name, late.region
+                    )
+                }
                 None => return Ok(answer),
             },
             Err(failure) => failure.message,
         };
-        if began.elapsed() >= session.timeout() {
+        if began.elapsed() >= patience {
             return Err(Failure::new(
                 Exit::OutcomeUnknown,
                 format!("{what} is committed, but {why}"),
