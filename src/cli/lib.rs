@@ -304,7 +304,9 @@ impl Cli {
             Command::Service(command) => service::run(command, connection, screen).await,
             Command::Provider(command) => provider::run(command, connection, screen).await,
             Command::Dynamodb(command) => dynamodb::run(command, connection, screen).await,
-            Command::Member(command) => member::run(command, &connection.session()?, screen).await,
+            Command::Member(command) => {
+                Box::pin(member::run(command, &connection.session()?, screen)).await
+            }
             Command::Notify(command) => notify::run(command, &connection.session()?, screen).await,
             Command::Pki(command) => pki::run(command, connection, screen).await,
             Command::Backup(arguments) if arguments.check => backup::check_file(&arguments, screen),

@@ -20,7 +20,9 @@ use crate::failure::{Exit, Failure, usage};
 use crate::lease::clock::Uptime;
 use crate::lease::nodes::Nodes;
 use crate::lease::notes::Notes;
-use quorate_core::{Opening, ServerOrder, ServiceName, Watchdog, WatchdogId, WatchdogReport};
+use quorate_core::{
+    Opening, ServerOrder, ServiceName, Watchdog, WatchdogId, WatchdogReport, WatchdogRole,
+};
 use quorate_proto::v1;
 
 /// Leases and promises end without an event, so each wait looks again after this time.
@@ -54,7 +56,7 @@ impl Status {
     }
 
     pub fn order(&self) -> ServerOrder {
-        let may_get_lease = self.watchdog.role().is_none_or(|role| role.has_lease());
+        let may_get_lease = self.watchdog.role().is_none_or(WatchdogRole::has_lease);
         match self.watchdog.order(now()) {
             ServerOrder::Stop(epoch) if !self.is_armed || self.hesitates() && may_get_lease => {
                 ServerOrder::Look(epoch)

@@ -151,7 +151,7 @@ pub(super) async fn run(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     match command {
-        Command::Run(arguments) => daemon::run(*arguments, connection).await,
+        Command::Run(arguments) => Box::pin(daemon::run(*arguments, connection)).await,
         Command::List { service } => upkeep::list(&service, &connection.session()?, screen).await,
         Command::Pause { service, reason } => {
             upkeep::pause(&service, reason, &connection.session()?, screen).await

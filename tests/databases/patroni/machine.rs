@@ -19,11 +19,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn new(net: &Net, site: u8, side: Side, shared: &Path, search_path: &str) -> Self {
+    pub fn new(net: &Net, site: u8, region: Side, shared: &Path, search_path: &str) -> Self {
         let machine = Self {
             site,
             ip: net.site(site),
-            side,
+            side: region,
             namespace: net.space(site),
             shared: shared.to_owned(),
             search_path: search_path.to_owned(),
