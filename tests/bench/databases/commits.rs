@@ -45,7 +45,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
 
         for (has_fsync, disk) in [(false, "without fsync"), (true, "with fsync")] {
             configure(deployment.server_mut(PRIMARY), has_fsync);
-            await_writes(&mut deployment);
+            await_fenced_writes(&mut deployment, fence);
             commits_a_second(deployment.server(PRIMARY));
             for _ in each_round("databases", rounds) {
                 let (fenced, free) = round(&mut deployment, fence);
@@ -76,7 +76,14 @@ fn configure(server: &mut Server, has_fsync: bool) {
     server.start();
 }
 
-fn await_writes(deployment: &mut Deployment) {
+fn await_fenced_writes(deployment: &mut Deployment, fence: Fence) {
+    // A new watchdog lets clients write before it has the lease.
+    if fence == Fence::Port {
+        await_that("the fence is in force", || {
+            let log = deployment.server(PRIMARY).read("watchdog.log");
+            log.contains("open for writes") && log.contains("the server takes writes")
+        });
+    }
     deployment.add_clients(PRIMARY);
     deployment.await_write(PRIMARY);
     deployment.clients.clear();
@@ -95,13 +102,7 @@ fn round(deployment: &mut Deployment, fence: Fence) -> (f64, f64) {
     }
     server.write("watchdog.log", "");
     deployment.start_watchdog(PRIMARY);
-    if fence == Fence::Port {
-        await_that("the fence is in force", || {
-            let log = deployment.server(PRIMARY).read("watchdog.log");
-            log.contains("open for writes") && log.contains("the server takes writes")
-        });
-    }
-    await_writes(deployment);
+    await_fenced_writes(deployment, fence);
     (
         f64::midpoint(before, commits_a_second(deployment.server(PRIMARY))),
         free,

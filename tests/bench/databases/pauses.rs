@@ -62,8 +62,8 @@ fn switch(deployment: &mut Deployment, to: Side, are_far: AreFar) -> f64 {
     deployment.await_switch(to);
     drop(distance);
 
-    let lost = deployment.lost_at(to, began);
-    assert!(lost.is_empty(), "{lost:?}");
+    let missing = deployment.lost_at(to, began);
+    assert!(missing.is_empty(), "{missing:?}");
     deployment.rejoin(to.other());
     let [last, first] = handover(deployment, to);
     first.saturating_sub(last).as_secs_f64()
