@@ -51,6 +51,7 @@ impl State {
             (StepReport::Checked(answers), Some(NextMove::Check(_))) => {
                 self.service_mut(name)?.current_procedure()?.preflight =
                     Some(Preflight::of(stamp, answers));
+                self.service_mut(name)?.roster.ask_for_confirmation(stamp);
             }
             (StepReport::Started(_) | StepReport::Ended { .. } | StepReport::Checked(_), _) => {
                 return Err(Refusal::NotDue);

@@ -8,7 +8,7 @@ use crate::model::names::{RegionName, StepName};
 use crate::model::step::Work;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
-use crate::steps::next::{NextMove, StepHold, StepWait};
+use crate::steps::next::{NextMove, StepHold, StepWait, WATCHDOG_PATIENCE};
 use crate::steps::preflight::Preflight;
 use crate::steps::procedure::{Procedure, StepRun};
 use crate::writer::clearance::WriterObstacle;
@@ -53,6 +53,16 @@ impl State {
                 step: step.clone(),
                 why: why.clone(),
             })),
+            // A disk that is full or hangs would otherwise show only when the promotion waits for it.
+            Some(Preflight::Passed { at, .. })
+                if service.roster.lacks_confirmation(&procedure.to, *at) =>
+            {
+                if self.log_time.since(at.at) < WATCHDOG_PATIENCE {
+                    Some(NextMove::Wait(StepWait::Sign(procedure.to.clone())))
+                } else {
+                    hold(WriterObstacle::Untested(procedure.to.clone()))
+                }
+            }
             Some(Preflight::Passed { at, .. })
                 if at.term == self.position.term && self.log_time.since(at.at) < PASS_TTL =>
             {

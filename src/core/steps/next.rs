@@ -21,7 +21,7 @@ use crate::writer::clearance::WriterObstacle;
 /// For this long, a rule that holds a prepared switch may be the effect of an election.
 const ELECTION_DOUBT: Duration = Duration::from_secs(10);
 /// How long a watchdog may take to confirm a switch, beside the time of its promises.
-const WATCHDOG_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const WATCHDOG_PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NextMove {

@@ -34,6 +34,8 @@ pub enum WriterObstacle {
         "no watchdog of {0} has confirmed that its fence is ready, and that its promises are over"
     )]
     Unsettled(RegionName),
+    #[error("no watchdog of {0} has confirmed that it can set its fence and write to its disk")]
+    Untested(RegionName),
 }
 
 impl ServiceState {

@@ -45,7 +45,8 @@ impl ServiceState {
             Err(UpkeepRefusal::NoLeaseWait(name))
         } else if self.unconfirmed {
             Err(UpkeepRefusal::Unconfirmed)
-        } else if self.pending.is_some() {
+        } else if self.pending.is_some() || self.is_past_promotion() {
+            // While a record names the old primary, a restored cluster would give that one the lease.
             Err(UpkeepRefusal::Pending(name))
         } else if !self.target().is_some_and(has_watchdog) {
             Err(UpkeepRefusal::NobodyToPause(name))

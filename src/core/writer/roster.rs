@@ -167,6 +167,22 @@ impl Roster {
         self.members = members;
     }
 
+    /// Gives each watchdog something to put in force, store and confirm, as a switch will.
+    pub(crate) fn ask_for_confirmation(&mut self, stamp: Stamp) {
+        if !self.members.is_empty() {
+            self.revision = stamp.into();
+        }
+    }
+
+    /// Whether the region has the port fence, and none of its watchdogs has confirmed since it was asked.
+    pub(crate) fn lacks_confirmation(&self, region: &RegionName, asked: Stamp) -> bool {
+        self.members_of(region)
+            .filter(|member| member.report.guards_port)
+            .map(|member| member.report.obeys)
+            .max()
+            .is_some_and(|newest| newest < RosterRevision::from(asked))
+    }
+
     pub(super) fn expect_commits(&mut self, now: LogTime) {
         self.last_commit.get_or_insert(now);
     }
@@ -203,7 +219,7 @@ impl Roster {
 
     /// Since the backup, the lost cluster may have begun a pause, or named other vouchers. So each watchdog must confirm this roster.
     pub(crate) fn restore(&mut self, stamp: Stamp, epoch: Epoch) {
-        self.forget_silent(SIGN_TTL, stamp.at);
+        // One that was silent at the time of the backup stays too: it may have returned.
         self.depose_writer(stamp, epoch);
         if !self.members.is_empty() {
             self.revision = RosterRevision {

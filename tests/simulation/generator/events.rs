@@ -114,6 +114,7 @@ pub const OF_DATABASES: &[&str] = &[
     "watchdog-cut APP REGION for LONG",
     "watchdog-apart APP REGION for LONG",
     "watchdog-disk APP REGION for LONG",
+    "watchdog-off|watchdog-cut|watchdog-disk|database-dead APP SAME for LONG; switch APP SAME",
     "reboot APP REGION for SHORT",
     "database-stuck APP REGION for LONG",
     "database-dead APP REGION for LONG; declare-outage APP REGION",

@@ -43,8 +43,8 @@ impl Availability {
                     && case.had_sound_watchdog(primary, 8_000)
                     && case.seen.version_since < Some(case.ago(8_000)));
 
-        let writes = writer.wrote_at > writer.failed_at;
-        if std::mem::replace(&mut self.writing, writes.then_some(primary)) == Some(primary) {
+        let is_writing = writer.wrote_at > writer.failed_at;
+        if std::mem::replace(&mut self.writing, is_writing.then_some(primary)) == Some(primary) {
             self.follow_writes(case, primary, writer, court);
         }
         for stop in self
@@ -57,13 +57,13 @@ impl Availability {
         let mut open = case.world.inbox.open();
         let is_alarmed =
             open.any(|notice| notice.app == Some(case.app) && notice.topic == "no-writes");
-        if !writes {
+        if !is_writing {
             let subject = (case.service.switches.len(), case.poll.epoch, case.poll.term);
             court.owe("25/resumes", subject, time_to_resume(case, primary), || {
                 format!("{primary} is healthy and the primary, and takes no writes")
             });
         }
-        if !writes && !is_alarmed {
+        if !is_writing && !is_alarmed {
             court.owe(
                 "26/alarm",
                 (case.poll.term, writer.wrote_at),
@@ -71,7 +71,7 @@ impl Availability {
                 || format!("{primary} takes no writes, and no alarm is on"),
             );
         }
-        if writes && case.service.verdict.no_writes.is_some() {
+        if is_writing && case.service.verdict.no_writes.is_some() {
             let limit = time_to_resume(case, primary)
                 .and(unless(
                     case.poll.epoch != writer.lease.map_or(0, |lease| lease.epoch),

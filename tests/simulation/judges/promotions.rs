@@ -1,6 +1,6 @@
 //! From cluster version 1 on: a switch looks before it fences, is held only with a reason and an alarm, and ends with a commit.
 
-use quorate::proto::v1::Phase;
+use quorate::proto::v1::{Phase, StepProgress};
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
@@ -61,6 +61,7 @@ fn could_succeed(case: &Case<'_>, fence: &Run) -> Result<bool, Excuse> {
             scope.covers(case.app) && ["fence", "catch-up", "promote"].contains(&action.name())
         }
         Fault::WatchdogCut(app, region) => new == Some((app, region)),
+        Fault::WatchdogDisk(app, region) => new == Some((app, region)) && case.file.has("fence"),
         _ => fault.kills_watchdog() == new || fault.kills_database() == new,
     };
     Ok(case.writer(fence.to).installed_at.is_some()
@@ -74,7 +75,7 @@ fn judge_hold(case: &Case<'_>, court: &mut Court) {
     let progress = case.service.verdict.step_progress.as_ref();
     let Some(why) = progress
         .filter(|progress| progress.held_by() == "step")
-        .map(|progress| progress.next())
+        .map(StepProgress::next)
     else {
         return;
     };
