@@ -76,9 +76,8 @@ Set up:
   pki          Certificates (init, issue, renew, revoke, reinstate, revocations)
   backup       Saves the cluster's whole state to a file
   restore      Makes a node the whole cluster, after the others were lost
-Look back:
+More:
   history      Outages and past changes (incidents, audit, evidence, verify, export, replay)
-
   completions  Prints a completion script for a shell
   help         `help COMMAND` for its options, `help options` for connection, output and exit codes
 

@@ -54,7 +54,7 @@ async fn world(fence: Fence) -> World {
             settled: Epoch(0),
             commit: None,
             fault: None,
-            unvouched: None,
+            warning: None,
         };
         fake.apply(Action::RaiseVersion(ClusterVersion::proposed()));
         fake.apply(Action::WatchdogReport {

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from harness import (
     HAS_PORT_FENCE,
     IS_POSTGRESQL,
+    PROGRAM,
     Server,
     await_no_lag,
     call,
@@ -28,6 +29,32 @@ def is_refused(west: Server, east: Server, words: str) -> bool:
 def a_standby_without_an_agent_holds_a_planned_switch(west: Server, east: Server) -> None:
     if HAS_PORT_FENCE:
         assert fails(call("promote", west, east, 1000, "QUORATE_CALL=check"), "no agent")
+
+
+def a_standby_that_shuts_out_the_application_holds_a_planned_switch(west: Server, east: Server) -> None:
+    if not IS_POSTGRESQL:
+        return
+    client = west.spawn("beside", "psql", "-At", f"postgresql://app:app@{west.address}/postgres")
+    print("SELECT 1;", file=client.stdin, flush=True)
+    assert client.stdout.readline() == "1\n"
+    rules = east.home / "data/pg_hba.conf"
+    usual = rules.read_text()
+    for wrong in f"host all app 0.0.0.0/0 reject\n{usual}", usual.replace("all all password", "quorate all password"):
+        rules.write_text(wrong)
+        assert holds_only_planned("promote", west, east, "does not admit app to postgres")
+    rules.write_text(f"host all app 192.0.2.0/24 reject\n{usual}")
+    until("the check passes", lambda: check("promote", west, east)["exit"] == 0)
+    client.kill()
+
+
+def a_named_database_must_take_writes(west: Server, _: Server) -> None:
+    if not IS_POSTGRESQL or not HAS_PORT_FENCE:
+        return
+    for sql in "CREATE DATABASE shop", "CREATE DATABASE archive", "ALTER DATABASE archive SET default_transaction_read_only = on":
+        west.do("admin", sql)
+    for names, answer in ("shop, archive", "the database archive"), ("shop", "committed"):
+        west.agent = west.spawn("beside", "env", f"QUORATE_PORTS={west.port}", f"WRITABLE_DATABASES={names}", PROGRAM, "agent")
+        west.obeys("write 1", answer)
 
 
 def a_standby_that_restarts_is_unknown(west: Server, east: Server) -> None:
@@ -123,6 +150,8 @@ def a_promotion_does_not_wait_for_the_next_attempt_to_connect(west: Server, east
 play(
     start_pair,
     a_standby_without_an_agent_holds_a_planned_switch,
+    a_standby_that_shuts_out_the_application_holds_a_planned_switch,
+    a_named_database_must_take_writes,
     a_standby_that_restarts_is_unknown,
     replay_that_is_far_behind_holds_a_planned_switch,
     a_missing_synchronous_replica_is_refused,

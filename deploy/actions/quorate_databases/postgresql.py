@@ -165,7 +165,11 @@ class PostgreSQL(Database):
     def test_commit(self, state: State) -> None:
         if state.is_read_only():
             raise Failed(f"{self.name} is read-only: {READ_ONLY} is on")
-        if state.facts["are_databases_closed"]:
+        closed = state.facts["closed_databases"] or {}
+        for name in os.environ.get("WRITABLE_DATABASES", "").split(","):
+            if name.strip() not in ("", "postgres") and closed.get(name.strip(), True):
+                raise Failed(f"the database {name.strip()} of {self.name} is missing, is read-only or admits nobody")
+        if closed and all(closed.values()):
             raise Failed(f"each database of {self.name} is read-only or admits nobody")
         reserved = sum(int(setting(state, name) or 0) for name in ("superuser_reserved_connections", "reserved_connections"))
         if state.facts["connections"] + reserved >= int(setting(state, "max_connections")):

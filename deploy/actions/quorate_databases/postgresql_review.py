@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from .database import Fence, State
 from .findings import Finding, Weight, naming, not_harmless
+from .postgresql_access import ACCESS_FACTS, shut_out
 from .postgresql_state import (
     CAPACITIES,
     MARK,
@@ -37,7 +38,7 @@ SURVEY_FACTS = rf"""
         ARRAY (SELECT pid FROM pg_stat_activity WHERE application_name = 'quorate' AND client_port = -1) AS agents,
         (SELECT count(*) FROM pg_stat_replication WHERE application_name !~ '^quorate_') AS senders,
         EXISTS (SELECT FROM pg_hba_file_rules WHERE type = 'local' AND 'replication' = ANY (database)
-            AND auth_method IN ('peer', 'trust')) AS admits_confirmer"""
+            AND auth_method IN ('peer', 'trust')) AS admits_confirmer, {ACCESS_FACTS}"""
 
 
 def lacks_synchronous_replicas(state: State) -> bool:
@@ -97,6 +98,9 @@ def review_promotion(survey: State, primary: State | None) -> Iterator[Finding]:
             yield from naming(Weight.HOLDS_PLANNED, f"{name} could not run the subscriptions {{}}. Raise {limit}", subscriptions)
     if not primary:
         return
+
+    refused = shut_out(primary.facts["clients"] or [], survey.facts["access_rules"] or [])
+    yield from naming(Weight.HOLDS_PLANNED, f"the pg_hba.conf of {name} does not admit {{}}", refused)
 
     missing = libraries(primary) - libraries(survey)
     weight = Weight.HOLDS_PLANNED if "pg_cron" in missing else Weight.WARNING

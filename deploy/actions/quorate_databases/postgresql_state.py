@@ -67,10 +67,10 @@ FENCE_FACTS = rf"""
             WHERE error IS NOT NULL AND NOT EXISTS (SELECT FROM files WHERE applied)) AS broken_lines,
         EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) AS setting
             WHERE setting ~* '^synchronous_commit=(off|local|false|no|0)$') AS has_asynchronous_role,
-        (SELECT bool_and(datconnlimit = 0 OR NOT datallowconn OR EXISTS (
+        (SELECT jsonb_object_agg(datname, datconnlimit = 0 OR NOT datallowconn OR EXISTS (
                 SELECT FROM pg_db_role_setting, unnest(setconfig) AS setting
                 WHERE setdatabase = pg_database.oid AND setrole = 0 AND setting ~* '^{READ_ONLY}=(on|true|yes|1)$'))
-            FROM pg_database WHERE NOT datistemplate AND datname <> 'postgres') AS are_databases_closed,
+            FROM pg_database WHERE NOT datistemplate AND datname <> 'postgres') AS closed_databases,
         ARRAY (SELECT subname FROM pg_subscription WHERE subenabled) AS subscriptions,
         {STOPPED_SUBSCRIPTIONS} AS stopped_subscriptions, {UNKNOWN_WORKERS} AS unknown_workers,
         ARRAY (SELECT DISTINCT backend_type FROM pg_stat_activity WHERE {IS_INNER_WRITER}) AS inner_writers,

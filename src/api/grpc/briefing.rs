@@ -35,7 +35,7 @@ pub(super) fn read_report(
             age: Duration::from_millis(report.commit_age_ms),
         }),
         fault: report.fault.map(|text| clip(&text, TEXT_LIMIT)),
-        unvouched: report.unvouched.map(|text| clip(&text, TEXT_LIMIT)),
+        warning: report.warning.map(|text| clip(&text, TEXT_LIMIT)),
     })
 }
 

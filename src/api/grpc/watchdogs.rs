@@ -129,7 +129,7 @@ fn describe(service: &ServiceState, member: &RosterMember, now: LogTime) -> v1::
             .commit
             .map(|commit| millis(commit.age.saturating_add(silence))),
         fault: report.fault.clone(),
-        unvouched: report.unvouched.clone(),
+        warning: report.warning.clone(),
         certificate_holder: certificate.holder.clone(),
         certificate_expires: certificate.expires.and_then(convert::timestamp),
     }

@@ -203,7 +203,10 @@ fn presume(daemon: &Daemon, order: ServerOrder) -> ServerAnswer {
 fn describe(order: ServerOrder, answer: &ServerAnswer) -> &str {
     match (order, answer) {
         (_, ServerAnswer::Committed) => "the server takes writes",
-        (_, ServerAnswer::Passive | ServerAnswer::Replica) => "the server is a replica",
+        (_, ServerAnswer::Passive) => {
+            "the server is a replica in the active region. Unless that has several servers, check the region's name"
+        }
+        (_, ServerAnswer::Replica) => "the server is a replica",
         (ServerOrder::Stop(_), ServerAnswer::Primary) => {
             "the server is a primary without a lease, and takes no writes"
         }

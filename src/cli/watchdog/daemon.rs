@@ -45,6 +45,7 @@ pub struct Status {
     /// Why each voucher has failed.
     pub unvouched: BTreeMap<WatchdogId, String>,
     pub nodes: Vec<String>,
+    rules: Rules,
     starting_until: Duration,
 }
 
@@ -76,12 +77,26 @@ impl Status {
             .clone()
             .or(self.disk_fault.clone())
             .or(report.fault);
-        report.unvouched = self
-            .watchdog
-            .vouchers()
-            .iter()
-            .find_map(|voucher| self.unvouched.get(&voucher.id).cloned());
+        report.warning = self.warning();
         self.is_armed.then_some(report)
+    }
+
+    fn warning(&self) -> Option<String> {
+        let vouchers = self.watchdog.vouchers();
+        if let Some(why) = vouchers
+            .iter()
+            .find_map(|voucher| self.unvouched.get(&voucher.id))
+        {
+            return Some(format!("it could not write without the nodes: {why}"));
+        }
+        let partners = self
+            .nodes
+            .iter()
+            .chain(vouchers.iter().map(|voucher| &voucher.address));
+        let forgotten = self.rules.first_not_exempt(partners)?;
+        Some(format!(
+            "--exempt lacks {forgotten}, so a switch or its abort may not reach this server"
+        ))
     }
 }
 
@@ -159,7 +174,7 @@ pub async fn run(arguments: Arguments, options: Options) -> Result<Exit, Failure
     let store = Store::open(&arguments.home)?;
     let vouching = Vouching::listen(&arguments, context).await?;
 
-    let status = recall(&id, &arguments, &store, firewall.inherited())?;
+    let status = recall(&id, &arguments, &store, rules.clone(), firewall.inherited())?;
     nodes.learn(&status.nodes);
     if status.is_armed && status.hesitates() {
         firewall
@@ -210,6 +225,7 @@ fn recall(
     id: &WatchdogId,
     arguments: &Arguments,
     store: &Store,
+    rules: Rules,
     in_force: Opening,
 ) -> Result<Status, Failure> {
     let mut stored = store.read();
@@ -239,6 +255,7 @@ fn recall(
         ),
         is_armed: store.is_armed() || in_force != Opening::Closed,
         in_force,
+        rules,
         kernel_fault: None,
         disk_fault: None,
         unvouched: BTreeMap::new(),

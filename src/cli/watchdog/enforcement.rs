@@ -18,7 +18,7 @@ use quorate_core::{Epoch, Opening, WatchdogRole};
 /// How often the rules are compared with those that were installed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A renewal that adds less than this part of what is left is not worth three processes.
-const LEAST_GAIN: u32 = 10;
+const LEAST_GAIN: u32 = 6;
 const KERNEL_RETRY_DELAY: Duration = Duration::from_millis(100);
 const DISK_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A busy machine or a reload of the firewall makes single attempts fail.
@@ -100,7 +100,7 @@ impl Enforcement {
         }
         self.daemon.say(
             "port",
-            "nothing is fenced until this region has the lease, or the server is a replica",
+            "nothing is fenced until this region has the lease, or the server is a replica. If that lasts, check the region's name",
         );
         self.daemon
             .wait_until(|status| status.is_armed || status.watchdog.opening(now()).is_open(now()))
@@ -159,6 +159,8 @@ impl Enforcement {
         if opening == Opening::Closed {
             sockets::destroy(&self.rules).await?;
         }
+        // An installation ends with a look at the rules.
+        self.next_check = now() + CHECK_INTERVAL;
         self.installed = Some(opening);
         Ok(())
     }

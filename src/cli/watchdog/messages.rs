@@ -25,7 +25,7 @@ pub fn write_report(report: WatchdogReport) -> v1::WatchdogReport {
         commit_epoch: report.commit.map(|commit| commit.epoch.0),
         commit_age_ms: report.commit.map_or(0, |commit| millis(commit.age)),
         fault: report.fault.as_deref().map(bounded),
-        unvouched: report.unvouched.as_deref().map(bounded),
+        warning: report.warning.as_deref().map(bounded),
     }
 }
 

@@ -46,7 +46,7 @@ const STATE_DIR: &str = "/var/lib/quorate-watchdog";
 pub(super) enum Command {
     /// Runs beside a database, as root: clients reach a primary only while its region may write
     #[command(
-        after_help = "Examples:\n  quoratectl watchdog run app eu --port 5432 --exempt 192.0.2.0/28 --user postgres -- ./postgresql agent"
+        after_help = "Examples:\n  quoratectl watchdog run app eu --port 5432 --exempt 192.0.2.0/28 -- ./postgresql agent"
     )]
     Run(Box<Arguments>),
     /// The watchdogs of a service, and whether its database takes writes
@@ -139,7 +139,7 @@ fn parse_network(text: &str) -> Result<IpNet, &'static str> {
         .parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     match network {
-        Ok(network) if network.prefix_len() == 0 => Err("that would let every client pass"),
+        Ok(network) if network.prefix_len() < 8 => Err("so wide a network would let clients pass"),
         Ok(network) => Ok(network.trunc()),
         Err(_) => Err("write an IP address such as 192.0.2.1, or a network such as 192.0.2.0/28"),
     }

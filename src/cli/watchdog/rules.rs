@@ -1,6 +1,6 @@
 //! The texts for nftables. Each is one transaction.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -57,6 +57,16 @@ impl Rules {
     pub fn is_exempt(&self, local: IpAddr, peer: IpAddr) -> bool {
         (peer != local || peer.is_loopback())
             && self.exempt.iter().any(|network| network.contains(&peer))
+    }
+
+    /// It takes `HOST:PORT`, and cannot judge a name.
+    pub fn first_not_exempt<'a>(
+        &self,
+        partners: impl Iterator<Item = &'a String>,
+    ) -> Option<IpAddr> {
+        let mut addresses =
+            partners.filter_map(|partner| Some(partner.parse::<SocketAddr>().ok()?.ip()));
+        addresses.find(|address| !self.exempt.iter().any(|network| network.contains(address)))
     }
 
     /// Makes a set that no rule uses yet. Its timeout begins at once.
@@ -140,5 +150,25 @@ impl Rules {
             text += &format!("  chain {hook} {{\n    {}\n  }}\n", rules.join("\n    "));
         }
         text + "}\n"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_is_not_exempt_is_found() {
+        let rules = Rules::new(
+            &"app".parse().unwrap(),
+            vec![5432],
+            vec!["192.0.2.0/28".parse().unwrap()],
+        );
+        let nodes = ["192.0.2.15:7700", "node.example:7700", "192.0.2.16:7700"].map(str::to_owned);
+        assert_eq!(rules.first_not_exempt(nodes[..2].iter()), None);
+        assert_eq!(
+            rules.first_not_exempt(nodes.iter()),
+            "192.0.2.16".parse().ok()
+        );
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,8 @@ pub struct Store {
     memory: PathBuf,
     rules: PathBuf,
     _lock: File,
+    /// Like the rules, it belongs to the network namespace, whatever the directory is.
+    _claim: Option<UnixDatagram>,
 }
 
 impl Store {
@@ -37,18 +41,24 @@ impl Store {
         let lock = File::open(&path)
             .or_else(|_| File::create(&path))
             .map_err(|error| cannot("create", &path, error))?;
-        lock.try_lock().map_err(|_| {
-            Failure::new(
-                Exit::Refused,
-                format!("a watchdog of {service} runs on this machine"),
-            )
-            .hint("`systemctl stop quorate-watchdog` stops it")
-        })?;
+        // Any user can take this name, so it stops only a watchdog whose directory has no fence yet.
+        let claim = SocketAddr::from_abstract_name(format!("quorate-watchdog/{service}"))
+            .and_then(|name| UnixDatagram::bind_addr(&name));
+        let is_claimed = claim
+            .as_ref()
+            .is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+        if lock.try_lock().is_err() || is_claimed && !file("nft").exists() {
+            let why = format!("a watchdog of {service} runs on this machine");
+            return Err(
+                Failure::new(Exit::Refused, why).hint("`systemctl stop quorate-watchdog` stops it")
+            );
+        }
         Ok(Self {
             directory: state_dir.clone(),
             memory: file("json"),
             rules: file("nft"),
             _lock: lock,
+            _claim: claim.ok(),
         })
     }
 
@@ -87,5 +97,29 @@ impl Store {
     fn sync(&self) -> Result<(), Failure> {
         let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
         synced.map_err(|error| cannot("write", &self.directory, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_watchdog_is_refused_also_with_another_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = |name| {
+            Store::open(&Home {
+                service: format!("app-{}", std::process::id()).parse().unwrap(),
+                state_dir: directory.path().join(name),
+            })
+        };
+        let first = open("first");
+        assert!(first.is_ok());
+        for name in ["first", "second"] {
+            assert_eq!(
+                open(name).err().map(|failure| failure.exit),
+                Some(Exit::Refused)
+            );
+        }
     }
 }

@@ -103,8 +103,8 @@ fn problem(service: &str, watchdog: &WatchdogStatus) -> Option<String> {
         ))
     } else if let Some(fault) = &watchdog.fault {
         Some(format!("reports: {fault}"))
-    } else if let Some(why) = &watchdog.unvouched {
-        Some(format!("could not write without the nodes: {why}"))
+    } else if let Some(why) = &watchdog.warning {
+        Some(format!("warns: {why}"))
     } else {
         (!watchdog.is_up_to_date).then(|| "has not confirmed the last change yet".to_owned())
     }

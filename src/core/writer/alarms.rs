@@ -89,12 +89,12 @@ impl State {
                 // The end of its lease closes its port, also at a standby.
                 return member.report.guards_port.then(|| format!("{id} is silent"));
             }
-            let unvouched = member
+            let warning = member
                 .report
-                .unvouched
+                .warning
                 .as_ref()
-                .map(|why| format!("{id} could not write without the nodes: {why}"));
-            member.fault().map(|fault| fault.to_string()).or(unvouched)
+                .map(|why| format!("{id} warns: {why}"));
+            member.fault().map(|fault| fault.to_string()).or(warning)
         };
         // A region that is down has a notice of its own.
         let mut members = service

@@ -98,8 +98,8 @@ pub struct WatchdogReport {
     pub commit: Option<TestCommit>,
     /// What is wrong with its server or its fence.
     pub fault: Option<String>,
-    /// Why it would get no promises.
-    pub unvouched: Option<String>,
+    /// What may stop writes later, such as a voucher that it cannot reach.
+    pub warning: Option<String>,
 }
 
 /// The last proof that a server takes writes.

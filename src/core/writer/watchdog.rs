@@ -384,7 +384,7 @@ impl Watchdog {
                 age: now.saturating_sub(at),
             }),
             fault: self.fault.clone(),
-            unvouched: None,
+            warning: None,
         })
     }
 }

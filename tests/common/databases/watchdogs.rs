@@ -121,7 +121,7 @@ impl Deployment {
                     .is_some_and(|age| u128::from(age) < waited)
                     && watchdog["is_up_to_date"] == true
                     && watchdog["fault"].is_null()
-                    && watchdog["unvouched"].is_null()
+                    && watchdog["warning"].is_null()
             };
             self.roster()["watchdogs"]
                 .as_array()

@@ -40,7 +40,7 @@ impl Cluster {
                 age: Duration::ZERO,
             }),
             fault: None,
-            unvouched: None,
+            warning: None,
         });
         let mut certificate = WatchdogCertificate::default();
         change(&mut report, &mut certificate);
