@@ -17,12 +17,11 @@ pub enum WriterObstacle {
         by: String,
         reason: String,
     },
-    #[error(
-        "{region} has no watchdog: run `quoratectl watchdog run {service} {region} …` or `quoratectl lease run {service} {region} --watchdog …` beside its database"
-    )]
+    #[error("{region} has no watchdog: run `quoratectl {command} …` beside its database")]
     NoWatchdog {
-        service: ServiceName,
         region: RegionName,
+        /// For the fence that the service has.
+        command: String,
     },
     #[error("{0} reports: {1}")]
     Fault(WatchdogId, String),
@@ -141,8 +140,15 @@ impl ServiceState {
     }
 
     pub(crate) fn no_watchdog(&self, region: &RegionName) -> WriterObstacle {
+        let service = &self.config.name;
+        let mut members = self.roster.members().iter();
+        let command = if members.any(|member| member.report.guards_port) {
+            format!("watchdog run {service} {region}")
+        } else {
+            format!("lease run {service} {region} --watchdog")
+        };
         WriterObstacle::NoWatchdog {
-            service: self.config.name.clone(),
+            command,
             region: region.clone(),
         }
     }
