@@ -13,7 +13,8 @@
 //! |---|---|
 //! | `model`, `validate` | what an operator configures, and its validation |
 //! | `health` | what the nodes observe, and the verdicts that follow |
-//! | `decision` | where traffic should be, why, and whether that is allowed |
+//! | `placement` | where traffic belongs: which regions, and which of their servers |
+//! | `decision` | each move towards that: why, and whether it is allowed |
 //! | `steps` | what runs before and after traffic moves, such as the promotion of a database |
 //! | `writer` | the watchdogs of a database: promises, pauses, and whether it takes writes |
 //! | `delivery` | what is known of each record |
@@ -34,6 +35,7 @@ pub mod fixtures;
 mod health;
 mod incident;
 mod model;
+mod placement;
 mod rollout;
 mod sabotage;
 mod state;
@@ -45,7 +47,7 @@ pub mod validate;
 mod writer;
 
 pub use self::decision::cause::Cause;
-pub use self::decision::cause::{Author, Departure, Destination, Powers, Recall};
+pub use self::decision::cause::{Author, Departure, Destination, Powers, Recall, Subject};
 pub use self::decision::evidence::{
     Evidence, LagBound, NameserverLine, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote,
 };
@@ -127,6 +129,7 @@ pub use self::status::group::{GroupKind, Occasion};
 pub use self::status::notice::{
     Audience, CHANNELS_LIMIT, Notice, NoticeChange, Notices, Route, Summary,
 };
+pub use self::status::outlook::{ComingMove, Homecoming};
 pub use self::status::readiness::{Defect, Hindrance, Readiness};
 pub use self::status::service::{FailoverStatus, Obstacle, Phase, ServiceStatus, Stalled};
 pub use self::status::stakes::Stakes;

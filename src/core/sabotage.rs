@@ -94,6 +94,12 @@ sabotages! {
     NoReturn = "no-return",
     /// A dead address stays in the records of its region.
     KeepDeadAddresses = "keep-dead-addresses",
+    /// A server that keeps failing waits no longer than the first time.
+    EqualWaits = "equal-waits",
+    /// Nobody notices that targets die in turn as they get traffic.
+    SilentSwings = "silent-swings",
+    /// Traffic fails back to a region however few of its servers are up.
+    AnyCapacity = "any-capacity",
     /// An incident does not count the time for which resolvers keep an answer.
     IgnoreCaches = "ignore-caches",
     /// No notice ends.

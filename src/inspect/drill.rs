@@ -215,7 +215,7 @@ impl Rehearsal<'_> {
             return vec![];
         };
         let votes = self.state.site_votes(service, to);
-        let placement = service.placement_on(to, &self.intent.cause);
+        let placement = self.state.placement_on(service, to, &self.intent.cause);
         let mut findings = vec![];
         let listed = service
             .config()

@@ -225,7 +225,7 @@ impl RecordInspection<'_> {
     /// What the leader would do about this reading. The leader's own function decides it.
     fn rehearse(&self, reading: Reading, to: &RegionName) -> Option<Finding> {
         let service = self.service?;
-        let placement = service.placement_on(to, &Cause::Failover);
+        let placement = service.regions_on(to, &Cause::Failover);
         let rrset = self
             .inspector
             .normalize(&placement.answer(service.config(), self.record)?);

@@ -1,8 +1,11 @@
 //! Finds out which region the records answer: once for a new service, and again and again for one that Quorate only observes.
 
+use std::collections::BTreeSet;
+
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::adopt_choice::Found;
 use super::pace::{ADOPTION_INTERVAL, Pace, is_adopting};
 use super::plan::fence_conflict;
 use super::write::{Obstacle, TEXT_LIMIT};
@@ -93,20 +96,32 @@ impl<L: Log> Leader<L> {
             () = self.wait_for_state(has_changed) => return Ok(()),
             readings = self.read_for_adoption(&service, lane) => readings,
         };
-        let readings = match readings {
-            Ok(readings) => readings,
-            Err(Obstacle { text, .. }) => {
-                warn!(service = %name, "records cannot be checked: {text}");
-                return self.report_error(&service, Some(text)).await;
-            }
+        let (readings, unread) = readings.unwrap_or_else(|conflict| (vec![], Some(conflict)));
+        let found = Found {
+            service: &service,
+            cluster: &self.context.cluster,
+            readings: &readings,
         };
-        self.report_error(&service, None).await?;
+        let answers = found.answers();
+        // Version 0 would add the servers that no probe tests.
+        let knows_parts = self.log.with_state(State::places_targets);
+        let placement = found.placement().filter(|it| {
+            knows_parts || it.dropped.is_empty() || service.answered_placement(&answers).is_some()
+        });
 
-        let answers: Vec<_> = readings
-            .iter()
-            .map(|(record, reading)| (record, reading.rrset.as_ref()))
-            .collect();
-        let Some(to) = service.answered_placement(&answers) else {
+        // Once the records are adopted, each reports its own error.
+        let error = unread
+            .map(|it| it.text)
+            .filter(|_| placement.is_none() || service.is_only_observed());
+        self.report_error(&service, error.clone()).await?;
+        if let Some(text) = error {
+            warn!(service = %name, "records cannot be checked: {text}");
+            if placement.is_none() {
+                return Ok(());
+            }
+        }
+
+        let Some(to) = placement else {
             // An operator decides: `switch start --override drift` overwrites the values.
             return self
                 .report_drift(&service, Some(not_one_region(&answers)))
@@ -144,24 +159,30 @@ impl<L: Log> Leader<L> {
         Ok(())
     }
 
+    /// The records that can be read, and why the first of the others cannot. The error is a fence that forbids any write.
     async fn read_for_adoption(
         &self,
         service: &ServiceState,
         lane: Lane,
-    ) -> Result<Vec<(Record, Reading)>, Obstacle> {
+    ) -> Result<(Vec<(Record, Reading)>, Option<Obstacle>), Obstacle> {
         let mut readings = vec![];
+        let mut unread = None;
+        let mut failing = BTreeSet::new();
         for record in &service.config().records {
-            let provider = self.provider(&service.config().name, record)?;
-            if let Some(ticket) = self.read_ticket(lane, &[record]) {
-                ticket.wait().await;
+            // Each call to a provider that is down may take its whole timeout.
+            if failing.contains(&(&record.provider, &record.zone)) {
+                continue;
             }
-            let reading = provider
-                .read(record)
-                .await
-                .map_err(|error| Obstacle::of_provider(record, &error))?;
+            let (reading, place) = match self.read_with_place(service, record, lane).await {
+                Ok(read) => read,
+                Err(obstacle) => {
+                    failing.insert((&record.provider, &record.zone));
+                    unread.get_or_insert(obstacle);
+                    continue;
+                }
+            };
 
             // Whose fence it is matters only to a cluster that will write.
-            let place = provider.fence_place(record);
             if !service.is_only_observed()
                 && let Some(why) =
                     fence_conflict(record, &reading.fence, &self.fence(service), &place)
@@ -170,7 +191,25 @@ impl<L: Log> Leader<L> {
             }
             readings.push((record.clone(), reading));
         }
-        Ok(readings)
+        Ok((readings, unread))
+    }
+
+    /// A record, and where its provider keeps the fence.
+    async fn read_with_place(
+        &self,
+        service: &ServiceState,
+        record: &Record,
+        lane: Lane,
+    ) -> Result<(Reading, String), Obstacle> {
+        let provider = self.provider(&service.config().name, record)?;
+        if let Some(ticket) = self.read_ticket(lane, &[record]) {
+            ticket.wait().await;
+        }
+        let reading = provider
+            .read(record)
+            .await
+            .map_err(|error| Obstacle::of_provider(record, &error))?;
+        Ok((reading, provider.fence_place(record)))
     }
 
     /// Logs why the records cannot be read, if that has changed.

@@ -12,6 +12,7 @@
 //! the same epoch (invariant 10).
 
 pub mod adopt;
+mod adopt_choice;
 mod delivery;
 mod dispatch;
 mod gates;

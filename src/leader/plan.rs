@@ -67,7 +67,10 @@ pub fn may_replace(
     };
     let is_late_write = Some(fence.epoch) < known.and_then(RecordDelivery::held_epoch);
     let is_interrupted = !writes_atomically && service.is_partial_switch(record, rrset);
-    fence.cluster == *cluster && (is_late_write || is_interrupted)
+    // A restored cluster may not know the decision that left some servers out.
+    let is_inherited = fence.epoch.incarnation() < service.epoch().incarnation()
+        && service.answered_part(&[(record, Some(rrset))]).is_some();
+    fence.cluster == *cluster && (is_late_write || is_interrupted || is_inherited)
 }
 
 /// Why the cluster and incarnation of `ours` must not write the record: somebody else's fence, or a text that is not a fence.

@@ -72,7 +72,7 @@ impl Reminder {
         warn!(
             %service, weeks,
             "{service} is still served by {active}, although the preferred region {preferred} is up: to move it back, run \
-             `quoratectl switch start {service} --to {preferred} --reason 'back to the preferred region'`"
+             `quoratectl switch home {service} --reason 'back to the preferred region'`"
         );
     }
 }

@@ -149,12 +149,18 @@ impl State {
 
         let whole = match &intent.found {
             _ if intent.cause.powers().author != Author::Records => {
-                service.placement_on(to, &intent.cause)
+                self.placement_on(service, to, &intent.cause)
             }
             Some(found)
                 if found.primary == *to && found.share.is_none() && !found.beside.contains(to) =>
             {
-                found.fitted_to(&service.config)
+                // From version 1 on, any part of a region is that region.
+                let missing = found
+                    .dropped
+                    .values()
+                    .flatten()
+                    .filter(|_| self.places_targets());
+                found.fitted_to(&service.config, &missing.copied().collect())
             }
             _ => Placement::whole(to),
         };
@@ -192,7 +198,7 @@ impl State {
             }
             Destination::Answered => Ok(whole),
 
-            Destination::Planned => Ok(service.planned_placement(intent)),
+            Destination::Planned => Ok(self.planned_placement(service, intent)),
             Destination::Back if service.abort_target()? == *to => Ok(whole),
             Destination::Back => Err(no_way_back),
             Destination::Unmoved => match self.withdrawn_placement(service) {
@@ -307,6 +313,9 @@ impl ServiceState {
 
     /// From now on delivery, `/active` and the lease follow this decision.
     fn take_effect(&mut self, switch: &Switch, now: LogTime) {
+        if !switch.rules_version.is_of_v0() {
+            self.note_departures(switch, now);
+        }
         let before = self.placement.replace(switch.placement());
         if switch.from.as_ref() != Some(&switch.to) {
             self.gate_readings.clear();

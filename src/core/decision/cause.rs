@@ -69,10 +69,14 @@ pub enum Cause {
     Leave { region: RegionName, why: Departure },
     /// A region is up, and becomes active beside the others.
     Join { region: RegionName },
-    /// Single addresses of a region have died or come back.
+    /// Single servers of a region have failed or come back.
     Addresses { region: RegionName },
     /// An operator has drained the primary.
     Drain { by: String, reason: String },
+    /// An operator has drained a server of this region. This and the next exist from version 1 on.
+    DrainServer { region: RegionName },
+    /// Targets die in turn as they get traffic. This region, or its servers, get their part whatever their health is.
+    Spread { region: RegionName },
 }
 
 /// Why a region should lose its traffic, the most urgent first.
@@ -81,6 +85,8 @@ pub enum Departure {
     Down,
     Degraded,
     Drained,
+    /// It filled in with too few servers, and the whole regions are enough again. From version 1 on.
+    Short,
 }
 
 /// A row of the table: what a cause may do.
@@ -89,6 +95,7 @@ pub struct Powers {
     /// The word for it in tables, events and metrics.
     pub word: &'static str,
     pub author: Author,
+    pub subject: Subject,
     pub destination: Destination,
     /// The rules that it must pass, in the order in which `explain` shows them. `candidate-clean` and `drained` may join them.
     pub rules: &'static [Rule],
@@ -110,6 +117,26 @@ pub enum Author {
     Records,
     /// The leader, which keeps traffic where it should be.
     Leader,
+}
+
+/// What a decision changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// It names the primary.
+    Primary,
+    /// Traffic leaves the primary for a minute.
+    PracticeAway,
+    PracticeBack,
+    /// The new region of a rollout gets more.
+    RolloutStep,
+    RolloutBack,
+    /// A region other than the primary.
+    Leaving,
+    Joining,
+    /// The servers of one region.
+    Servers,
+    /// A region or its servers, whatever their health is.
+    Overload,
 }
 
 /// Where a decision may lead.
@@ -164,7 +191,7 @@ impl Recall {
 
 impl Cause {
     /// The words of the table.
-    pub const WORDS: [&str; 17] = [
+    pub const WORDS: [&str; 18] = [
         "adopt",
         "outside",
         "failover",
@@ -182,6 +209,7 @@ impl Cause {
         "join",
         "addresses",
         "drain",
+        "spread",
     ];
 
     /// The table.
@@ -191,31 +219,38 @@ impl Cause {
         use Destination::{Adjusted, Answered, Any, Back, First, Other, Planned, Preferred, Revised, Same, Unmoved};
         use Recall::{ByAnybody, ByLeader, ByPerson, Never};
         use Rule::{ActiveDegraded, ActiveDown, Addresses, CandidateClean, CandidateUp, Drift, Failback, Frozen, MinActive, Steady, Window};
+        use Subject::{Joining, Leaving, Overload, PracticeAway, PracticeBack, Primary, RolloutBack, RolloutStep, Servers};
 
-        let (word, author, destination, recall, has_gates, rules): (_, _, _, _, _, &[Rule]) = match self {
-            Self::Adopt           => ("adopt",     Records, First,     Never,     false, &[]),
-            Self::Outside         => ("outside",   Records, Answered,  ByPerson,  false, &[]),
-            Self::Failover        => ("failover",  Policy,  Other,     ByAnybody, true,  &[ActiveDown, CandidateUp, Steady, Frozen, Window]),
-            Self::Degraded        => ("degraded",  Policy,  Other,     ByAnybody, true,  &[ActiveDegraded, CandidateUp, CandidateClean, Steady, Frozen, Window]),
-            Self::Failback        => ("failback",  Policy,  Preferred, ByAnybody, true,  &[Failback, CandidateUp, Steady, Frozen, Window]),
-            Self::Rollout { .. }  => ("rollout",   Plan,    Planned,   ByAnybody, true,  &[CandidateUp, Frozen, Drift]),
-            Self::TakeBack { .. } => ("take-back", Plan,    Planned,   ByLeader,  true,  &[]),
-            Self::Practice { .. } => ("practice",  Plan,    Other,     ByAnybody, true,  &[CandidateUp, Frozen, Window, Drift]),
-            Self::Manual { .. }   => ("manual",    Person,  Any,       ByPerson,  true,  &[CandidateUp, Drift]),
-            Self::Abort { .. }    => ("abort",     Person,  Back,      Never,     true,  &[CandidateUp]),
-            Self::Revise { .. }   => ("revise",    Person,  Revised,   ByPerson,  false, &[]),
-            Self::Withdraw        => ("withdraw",  Leader,  Unmoved,   Never,     false, &[]),
-            Self::Restore { .. }  => ("restore",   Leader,  Same,      ByPerson,  false, &[CandidateUp, Frozen, Window]),
-            Self::Drain { .. }    => ("drain",     Plan,    Other,     ByAnybody, true,  &[CandidateUp, Steady, Frozen, Drift]),
-            Self::Join { .. }     => ("join",      Policy,  Adjusted,  ByAnybody, true,  &[CandidateUp, Steady, Frozen, Window]),
-            Self::Addresses {..}  => ("addresses", Policy,  Adjusted,  ByAnybody, false, &[Addresses, Frozen, Window]),
+        let (word, author, subject, destination, recall, has_gates, rules): (_, _, _, _, _, _, &[Rule]) = match self {
+            Self::Adopt              => ("adopt",     Records, Primary,      First,     Never,     false, &[]),
+            Self::Outside            => ("outside",   Records, Primary,      Answered,  ByPerson,  false, &[]),
+            Self::Failover           => ("failover",  Policy,  Primary,      Other,     ByAnybody, true,  &[ActiveDown, CandidateUp, Steady, Frozen, Window]),
+            Self::Degraded           => ("degraded",  Policy,  Primary,      Other,     ByAnybody, true,  &[ActiveDegraded, CandidateUp, CandidateClean, Steady, Frozen, Window]),
+            Self::Failback           => ("failback",  Policy,  Primary,      Preferred, ByAnybody, true,  &[Failback, CandidateUp, Steady, Frozen, Window]),
+            Self::Rollout { .. }     => ("rollout",   Plan,    RolloutStep,  Planned,   ByAnybody, true,  &[CandidateUp, Frozen, Drift]),
+            Self::TakeBack { .. }    => ("take-back", Plan,    RolloutBack,  Planned,   ByLeader,  true,  &[]),
+            Self::Manual { .. }      => ("manual",    Person,  Primary,      Any,       ByPerson,  true,  &[CandidateUp, Drift]),
+            Self::Abort { .. }       => ("abort",     Person,  Primary,      Back,      Never,     true,  &[CandidateUp]),
+            Self::Revise { .. }      => ("revise",    Person,  Primary,      Revised,   ByPerson,  false, &[]),
+            Self::Withdraw           => ("withdraw",  Leader,  Primary,      Unmoved,   Never,     false, &[]),
+            Self::Restore { .. }     => ("restore",   Leader,  Primary,      Same,      ByPerson,  false, &[CandidateUp, Frozen, Window]),
+            Self::Drain { .. }       => ("drain",     Plan,    Primary,      Other,     ByAnybody, true,  &[CandidateUp, Steady, Frozen, Drift]),
+            Self::Join { .. }        => ("join",      Policy,  Joining,      Adjusted,  ByAnybody, true,  &[CandidateUp, Steady, Frozen, Window]),
+            Self::Addresses { .. }   => ("addresses", Policy,  Servers,      Adjusted,  ByAnybody, false, &[Addresses, Frozen, Window]),
+            Self::DrainServer { .. } => ("drain",     Plan,    Servers,      Adjusted,  ByAnybody, false, &[Addresses, Frozen]),
+            Self::Spread { .. }      => ("spread",    Policy,  Overload,     Adjusted,  ByAnybody, true,  &[Frozen, Window]),
+            Self::Practice { is_return, .. } => match is_return {
+              false                  => ("practice",  Plan,    PracticeAway, Other,     ByAnybody, true,  &[CandidateUp, Frozen, Window, Drift]),
+              true                   => ("practice",  Plan,    PracticeBack, Other,     ByAnybody, true,  &[CandidateUp, Frozen, Window, Drift]),
+            },
             Self::Leave { why, .. } => match why {
-              Departure::Down     => ("leave",     Policy,  Adjusted,  ByAnybody, false, &[ActiveDown, MinActive, Frozen, Window]),
-              Departure::Degraded => ("leave",     Policy,  Adjusted,  ByAnybody, false, &[ActiveDegraded, MinActive, Frozen, Window]),
-              Departure::Drained  => ("drain",     Plan,    Adjusted,  ByAnybody, false, &[MinActive, Frozen, Drift]),
+              Departure::Down        => ("leave",     Policy,  Leaving,      Adjusted,  ByAnybody, false, &[ActiveDown, MinActive, Frozen, Window]),
+              Departure::Degraded    => ("leave",     Policy,  Leaving,      Adjusted,  ByAnybody, false, &[ActiveDegraded, MinActive, Frozen, Window]),
+              Departure::Drained     => ("drain",     Plan,    Leaving,      Adjusted,  ByAnybody, false, &[MinActive, Frozen, Drift]),
+              Departure::Short       => ("leave",     Policy,  Leaving,      Adjusted,  ByAnybody, false, &[MinActive, Frozen, Window]),
             },
         };
-        Powers { word, author, destination, rules, has_gates, recall }
+        Powers { word, author, subject, destination, rules, has_gates, recall }
     }
 
     /// The word for it in tables and events.
@@ -230,13 +265,58 @@ impl Cause {
 
     /// Whether it makes later switches wait longer. An outage counts once, although the region leaves and joins.
     pub(crate) fn counts_as_flapping(&self) -> bool {
-        self.is_automatic() && !matches!(self, Self::Join { .. } | Self::Addresses { .. })
+        self.is_automatic() && matches!(self.powers().subject, Subject::Primary | Subject::Leaving)
+    }
+
+    /// Whether it leaves a primary that is down.
+    pub fn ends_outage(&self) -> bool {
+        self.departure() == Some(Departure::Down) && self.leaving().is_none()
+    }
+
+    /// Whether a person has named its region.
+    pub fn is_chosen_by_person(&self) -> bool {
+        self.powers().destination == Destination::Any
+    }
+
+    /// Whether it moves all traffic although nothing is wrong where that is, and nobody is watching.
+    pub(crate) fn is_leisurely(&self) -> bool {
+        let Powers {
+            subject,
+            destination,
+            ..
+        } = self.powers();
+        destination == Destination::Preferred
+            || matches!(subject, Subject::PracticeAway | Subject::PracticeBack)
+    }
+
+    /// Whether it can wait until the region that gets the traffic is clean.
+    pub(crate) fn waits_for_clean(&self) -> bool {
+        let Powers {
+            subject,
+            destination,
+            ..
+        } = self.powers();
+        match subject {
+            Subject::Joining | Subject::RolloutStep | Subject::PracticeAway => true,
+            Subject::Primary => {
+                matches!(destination, Destination::Other | Destination::Preferred)
+                    && !self.ends_outage()
+            }
+            Subject::PracticeBack
+            | Subject::RolloutBack
+            | Subject::Leaving
+            | Subject::Servers
+            | Subject::Overload => false,
+        }
     }
 
     /// The region that it is about, if it keeps the primary.
     pub fn region(&self) -> Option<&RegionName> {
-        let (Self::Leave { region, .. } | Self::Join { region } | Self::Addresses { region }) =
-            self
+        let (Self::Leave { region, .. }
+        | Self::Join { region }
+        | Self::Addresses { region }
+        | Self::DrainServer { region }
+        | Self::Spread { region }) = self
         else {
             return None;
         };
@@ -270,6 +350,8 @@ impl Cause {
             | Self::Withdraw
             | Self::Restore { .. }
             | Self::Join { .. }
+            | Self::DrainServer { .. }
+            | Self::Spread { .. }
             | Self::Addresses { .. } => None,
         }
     }
@@ -301,6 +383,8 @@ impl Cause {
             | Self::Withdraw
             | Self::Leave { .. }
             | Self::Join { .. }
+            | Self::DrainServer { .. }
+            | Self::Spread { .. }
             | Self::Addresses { .. }
             | Self::Restore { .. } => ("", ""),
         }
@@ -377,6 +461,20 @@ impl Cause {
                 region,
                 why: Departure::Drained,
             } => ("drain", format!("{region} is drained")),
+            Self::Leave {
+                region,
+                why: Departure::Short,
+            } => (
+                "leave",
+                format!("{region} has too few live servers, and is not needed any more"),
+            ),
+            Self::DrainServer { .. } => ("drain", outage),
+            Self::Spread { region } => (
+                "spread",
+                format!(
+                    "targets die in turn as they get traffic, so all of {region} carries its part"
+                ),
+            ),
             Self::Leave { .. } => ("leave", outage),
             Self::Join { region } => ("join", format!("{region} is up")),
             Self::Addresses { .. } => ("addresses of", outage),

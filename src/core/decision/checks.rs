@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::decision::cause::Cause;
+use crate::decision::cause::{Cause, Destination, Subject};
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Intent;
@@ -22,7 +22,7 @@ impl State {
         // A step of a rollout is about the new region, also while the old one keeps most of the traffic.
         let step = service
             .running_rollout()
-            .filter(|_| matches!(intent.cause, Cause::Rollout { .. }));
+            .filter(|_| intent.cause.powers().subject == Subject::RolloutStep);
         let to = step.map_or(&intent.to, |rollout| &rollout.plan.to);
         let Some(to) = service.config.region(intent.cause.region().unwrap_or(to)) else {
             return vec![];
@@ -87,7 +87,7 @@ impl State {
             Rule::Steady => self.steady(service, to, cause),
             Rule::Drift => drift(service),
             Rule::Failback => failback(service),
-            Rule::Window => self.window(service),
+            Rule::Window => self.window(service, cause),
             Rule::GateReplica => self.replica_gate(service, to),
             Rule::GateLag => self.lag_gate(service, to),
             // It has a result for each gate, so no row of the table names it.
@@ -101,8 +101,10 @@ impl State {
         to: &Region,
         cause: &Cause,
     ) -> RuleResult {
-        if service.takes_over_in_part(&to.name, cause) {
-            return self.candidate_partly_up(service, to, cause);
+        if service.takes_over_in_part(&to.name, cause)
+            || self.joins_in_part(service, &to.name, cause)
+        {
+            return self.candidate_partly_up(service, to);
         }
         let latest = self.latest_results(service, &to.name);
         RuleResult::candidate_up(&to.name, self.tally(service, &to.name), latest)
@@ -126,7 +128,7 @@ impl State {
         let mut undrained = service
             .others()
             .filter(|region| !self.drains.contains_key(*region));
-        if *cause == Cause::Failover && !undrained.any(could_take_over) {
+        if cause.ends_outage() && !undrained.any(could_take_over) {
             return Some(RuleResult::new(
                 Rule::Drained,
                 true,
@@ -179,10 +181,11 @@ impl State {
     /// Whether the candidate has been up long enough: see [`steady`](crate::decision::steady).
     fn steady(&self, service: &ServiceState, to: &Region, cause: &Cause) -> RuleResult {
         // To end an outage, it is enough that one address has been up.
-        let in_part = if *cause == Cause::Failover
+        let in_part = if cause.ends_outage()
             && service
                 .target()
                 .is_some_and(|it| service.is_wholly_down(it))
+            || self.joins_in_part(service, &to.name, cause)
         {
             service.partly_up_since(&to.name)
         } else {
@@ -193,9 +196,17 @@ impl State {
             return RuleResult::new(Rule::Steady, true, Sentence::NotUp(to.name.clone()));
         };
         let (recent, steady) = (&service.recent, service.config.policy.steady);
-        let at = if *cause == Cause::Failback {
-            recent.failback_at(self.log_time, steady, up_since)
-        } else if matches!(cause, Cause::Join { .. }) {
+        let is_failback = cause.powers().destination == Destination::Preferred;
+        let at = if is_failback {
+            // A failback counts on each live server, so each must have been up for long.
+            let servers = service
+                .address_verdicts(&to.name)
+                .filter(|_| self.places_targets());
+            let all_since = servers
+                .filter_map(|(_, it)| it.up_since())
+                .fold(up_since, LogTime::max);
+            recent.failback_at(self.log_time, steady, all_since)
+        } else if cause.powers().subject == Subject::Joining {
             recent.join_at(self.log_time, steady, up_since)
         } else {
             let down_since = service
@@ -209,13 +220,9 @@ impl State {
             )
         };
         // Log time 0 marks a region that was never down.
-        let was_never_down = up_since == LogTime::default() && *cause != Cause::Failback;
+        let was_never_down = up_since == LogTime::default() && !is_failback;
         // A region that has a part of the traffic can have the rest too.
-        let has_traffic = *cause != Cause::Failback
-            && service
-                .placement
-                .as_ref()
-                .is_some_and(|it| it.has(&to.name));
+        let has_traffic = !is_failback && service.has_traffic(&to.name);
         if was_never_down || has_traffic || self.log_time >= at || Sabotage::NotSteady.active() {
             return RuleResult::new(Rule::Steady, true, Sentence::Steady(to.name.clone()));
         }
@@ -237,10 +244,16 @@ impl State {
     }
 
     /// Compares the windows with the wall time of the last command.
-    fn window(&self, service: &ServiceState) -> RuleResult {
+    fn window(&self, service: &ServiceState, cause: &Cause) -> RuleResult {
         let windows = &service.config.policy.windows;
         if windows.is_empty() {
             return RuleResult::new(Rule::Window, true, Sentence::NoWindows);
+        }
+        if let Some(left) = cause.departure().and(cause.leaving().or(service.target()))
+            && service.is_drained(left)
+            && self.places_targets()
+        {
+            return RuleResult::new(Rule::Window, true, Sentence::DrainedInWindow(left.clone()));
         }
         if self.wall == 0 {
             return RuleResult::unknown(Rule::Window, Sentence::NoWallTime);

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use crate::decision::cause::{Cause, Departure};
+use crate::decision::cause::{Cause, Departure, Subject};
 use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::switch::Intent;
 use crate::health::verdict::Verdict;
 use crate::model::names::{LogTime, RegionName, ServiceName, millis};
-use crate::model::service::Failback;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 
@@ -50,7 +49,7 @@ impl State {
         // If the new region of a rollout dies, its traffic belongs in the old one, whatever the order of preference is.
         let planned = self.rollout_intent(service);
         if let Some(intent) = &planned
-            && matches!(intent.cause, Cause::TakeBack { .. })
+            && intent.cause.powers().subject == Subject::RolloutBack
             && service.verdict(&intent.to) == Verdict::Up
             && !service.is_drained(&intent.to)
         {
@@ -65,103 +64,6 @@ impl State {
             })
             .or(planned)
             .or_else(|| self.practice_intent(service))
-    }
-
-    /// The switches that verdicts and drains ask for, whatever the rules say. The most urgent is first.
-    pub(crate) fn wanted_switches(&self, service: &ServiceState) -> Vec<Intent> {
-        let Some(primary) = service.target() else {
-            return vec![];
-        };
-        let mut wanted = vec![];
-        for cause in self
-            .departures(service, primary)
-            .filter_map(|why| self.cause_to_leave(primary, why))
-        {
-            let to = self.failover_candidate(service, &cause);
-            wanted.extend(to.map(|to| service.next_intent(to, cause)));
-        }
-        let failback = if wanted.is_empty() {
-            self.wanted_failback(service)
-        } else {
-            None
-        };
-
-        let adjustments = self.wanted_adjustments(service).into_iter();
-        wanted.extend(adjustments.map(|cause| service.next_intent(primary, cause)));
-        wanted.extend(failback);
-        // `min_active` may let only one region leave, and that must be the dead one.
-        wanted.sort_by_key(|intent| intent.cause.departure() != Some(Departure::Down));
-        wanted
-    }
-
-    fn cause_to_leave(&self, primary: &RegionName, why: Departure) -> Option<Cause> {
-        Some(match why {
-            Departure::Down => Cause::Failover,
-            Departure::Degraded => Cause::Degraded,
-            Departure::Drained => {
-                let drain = self.drains.get(primary)?;
-                Cause::Drain {
-                    by: drain.by.clone(),
-                    reason: drain.reason.clone(),
-                }
-            }
-        })
-    }
-
-    fn wanted_failback(&self, service: &ServiceState) -> Option<Intent> {
-        if service.config.policy.failback == Failback::Manual || service.running_rollout().is_some()
-        {
-            return None;
-        }
-        let regions = service.config.regions.iter();
-        let preferred = regions.take_while(|region| Some(&region.name) != service.target());
-        let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
-        let to = up.min_by_key(|region| {
-            (
-                service.is_drained(&region.name),
-                self.degradation(service, region).is_some(),
-            )
-        })?;
-        Some(service.next_intent(&to.name, Cause::Failback))
-    }
-
-    /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
-    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the drained ones,
-    /// and then those whose watchdogs would let nobody write.
-    fn failover_candidate<'a>(
-        &self,
-        service: &'a ServiceState,
-        cause: &Cause,
-    ) -> Option<&'a RegionName> {
-        let mut up: Vec<&RegionName> = service
-            .others()
-            .filter(|region| {
-                service.verdict(region) == Verdict::Up || service.takes_over_in_part(region, cause)
-            })
-            .collect();
-        // Active regions and those of a rollout come first: they have traffic, or had it a moment ago.
-        let rollout = service.running_rollout();
-        up.sort_by_key(|name| {
-            let region = service.config.region(name);
-            let is_degraded = region.is_some_and(|it| self.degradation(service, it).is_some());
-            let cannot_write =
-                self.watches_writers() && service.obstacle_to_fence(name, self.log_time).is_some();
-            (
-                cannot_write,
-                service.is_drained(name),
-                service.is_partly_up(name),
-                is_degraded,
-                !service.is_active(name),
-                !rollout.is_some_and(|rollout| rollout.has_used(name)),
-            )
-        });
-        let is_permitted = |region: &&&RegionName| {
-            let results = self.check_rules(&service.next_intent(region, cause.clone()));
-            results
-                .iter()
-                .all(|result| result.permits() || !result.rule.is_about_candidate())
-        };
-        up.iter().find(is_permitted).or(up.first()).copied()
     }
 
     /// The failover that a drill checks: to `to`, or to where one would go now. `None` without a second region.
@@ -198,9 +100,7 @@ impl State {
             .target()
             .is_some_and(|target| service.verdict(target) == Verdict::Down);
         if service.config.is_active_active() && !service.is_active(to) && !is_active_down {
-            return Some(
-                service.next_intent(service.target()?, Cause::Join { region: to.clone() }),
-            );
+            return Some(service.next_intent(service.target()?, self.cause_to_join(service, to)));
         }
         let cause = if service.prefers(to) && !is_active_down {
             Cause::Failback
@@ -225,7 +125,7 @@ impl ServiceState {
             Some(Departure::Degraded) => {
                 Some(LogTime(now.0.saturating_sub(millis(SIMULATED_AGAIN))))
             }
-            Some(Departure::Drained) | None => self.up_since(&intent.to),
+            Some(Departure::Drained | Departure::Short) | None => self.up_since(&intent.to),
         };
         let mut simulated = self.switches().take_while(|switch| switch.simulated);
         simulated

@@ -1,6 +1,7 @@
 //! What a switch rests on, and what providers and nameservers answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,9 @@ pub struct Evidence {
     /// The placement before it, if that had several active regions or left out addresses. Votes and gates depend on that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Box<Placement>>,
+    /// The drained servers that had no traffic. The votes do not count them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub absent: BTreeSet<IpAddr>,
 }
 
 impl Evidence {

@@ -10,8 +10,7 @@
 //! |---|---|
 //! | `placement`, `cause` | where traffic goes; why, with the table of what each cause may do |
 //! | `due`, `outside`, `way_back` | what a leader should propose |
-//! | `active_set`, `addresses` | which regions are active beside the primary, and which of their addresses are left out |
-//! | `rules`, `checks`, `gates`, `action_gates`, `steady` | whether it is allowed |
+//! | `rules`, `checks`, `capacity`, `gates`, `action_gates`, `steady` | whether it is allowed |
 //! | `authorise` | how the log checks a proposal again, and what takes effect |
 //! | `lease`, `grants` | which region may run jobs, and which may write |
 //! | `switch`, `evidence`, `votes`, `sentence` | a decision as people see it, and what it rests on |
@@ -19,9 +18,8 @@
 //! | `history`, `seal` | the switches that have ended, and the chain of hashes over them |
 
 mod action_gates;
-mod active_set;
-mod addresses;
 mod authorise;
+mod capacity;
 pub(crate) mod cause;
 mod checks;
 mod due;

@@ -24,9 +24,12 @@ pub struct Placement {
     /// The other active regions, with `active = "all"`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub beside: BTreeSet<RegionName>,
-    /// The dead addresses that the records leave out. No region has an empty entry.
+    /// The addresses that the records leave out: dead, degraded or drained ones. No region has an empty entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dropped: BTreeMap<RegionName, BTreeSet<IpAddr>>,
+    /// The primary serves from its live servers only until it can fail over. So the others still count in its verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopgap: bool,
 }
 
 /// The part of the traffic that a region gets beside the active one.
@@ -45,6 +48,7 @@ impl Placement {
             share: None,
             beside: BTreeSet::new(),
             dropped: BTreeMap::new(),
+            is_stopgap: false,
         }
     }
 
@@ -73,6 +77,15 @@ impl Placement {
         self.dropped.get(region).unwrap_or(&NO_ADDRESSES)
     }
 
+    /// The addresses whose failures do not count against their region.
+    pub fn excused_in(&self, region: &RegionName) -> &BTreeSet<IpAddr> {
+        if self.is_stopgap && *region == self.primary {
+            &NO_ADDRESSES
+        } else {
+            self.dropped_in(region)
+        }
+    }
+
     pub(crate) fn set_dropped(&mut self, region: &RegionName, addresses: BTreeSet<IpAddr>) {
         if addresses.is_empty() {
             self.dropped.remove(region);
@@ -87,8 +100,8 @@ impl Placement {
         self.dropped.remove(region);
     }
 
-    /// What remains of it under another service file.
-    pub(crate) fn fitted_to(&self, service: &Service) -> Self {
+    /// What remains of it under another service file. The addresses in `kept_out` need no probe to stay out.
+    pub(crate) fn fitted_to(&self, service: &Service, kept_out: &BTreeSet<IpAddr>) -> Self {
         let mut fitted = Self {
             dropped: BTreeMap::new(),
             ..self.clone()
@@ -100,11 +113,12 @@ impl Placement {
         // Only a probe can bring an address back, and a region needs one that stays.
         for region in &service.regions {
             let tested = region.tested_addresses();
-            let dropped = self.dropped_in(&region.name) & &tested;
-            if fitted.has(&region.name) && dropped != tested {
-                fitted.set_dropped(&region.name, dropped);
+            let dropped = self.dropped_in(&region.name) & &(&tested | kept_out);
+            if fitted.has(&region.name) {
+                fitted.set_dropped(&region.name, region.spared(&dropped));
             }
         }
+        fitted.is_stopgap &= !fitted.dropped_in(&fitted.primary).is_empty();
         fitted
     }
 

@@ -253,10 +253,47 @@ pub enum Sentence {
     LossUntilFence(ActionName),
     #[error("measured by {0} after the fence")]
     LossAfterFence(StepName),
+    /// This and the following exist from version 1 on.
+    #[error("{}", join(.0, "; "))]
+    All(Vec<Sentence>),
+    #[error("{server} is drained by {by}: {reason}")]
+    ServerDrained {
+        server: String,
+        by: String,
+        reason: Box<Sentence>,
+    },
+    #[error("{0} is not drained")]
+    ServerNotDrained(String),
+    #[error("{0} is drained, but it is the last resort")]
+    ServerLastResort(String),
+    #[error("{} of {} sites see {server} fail more often than `fall` allows", .1.down, .1.sites, server = .0)]
+    ServerDegraded(String, Tally),
+    #[error("{0} is flapping: it has left {1} times in the last hour, and waits longer each time")]
+    Flapping(String, u32),
+    #[error("only {ready} of the {all} servers of {region} could take traffic")]
+    FewServers {
+        region: RegionName,
+        ready: usize,
+        all: usize,
+    },
+    #[error("{0} is drained, and no window holds a drain")]
+    DrainedInWindow(RegionName),
+    #[error("{} die in turn as they get traffic{}: add capacity, or shed load", join(.targets, " and "), if *.is_spread { ", so it is spread over them whatever the probes find" } else { "" })]
+    Overload {
+        targets: Vec<String>,
+        is_spread: bool,
+    },
     /// It came with an entry.
     #[error("{0}")]
     #[serde(untagged)]
     Text(String),
+}
+
+impl Sentence {
+    /// Several in a row.
+    pub(crate) fn all(parts: Vec<Self>) -> Self {
+        <[Self; 1]>::try_from(parts).map_or_else(Self::All, |[only]| only)
+    }
 }
 
 fn describe_addresses(addresses: &[(String, Tally)]) -> String {

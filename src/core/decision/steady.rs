@@ -83,6 +83,10 @@ impl RecentSwitches {
     }
 }
 
+pub(crate) fn longest_failover_wait(steady: Duration) -> Duration {
+    steady.saturating_mul(FAILOVER_WAIT)
+}
+
 /// How long a preferred region must have been up before traffic returns to it automatically, at least.
 pub fn failback_wait(steady: Duration) -> Duration {
     steady.saturating_mul(FAILBACK_WAIT)

@@ -15,7 +15,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decision::cause::Cause;
+use crate::decision::cause::{Cause, Subject};
 use crate::decision::evidence::Evidence;
 use crate::decision::placement::{Placement, Share};
 use crate::decision::rules::Rule;
@@ -53,9 +53,12 @@ pub struct Switch {
     /// The other active regions, with `active = "all"`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub beside: BTreeSet<RegionName>,
-    /// The dead addresses that the records leave out. No region has an empty entry.
+    /// The addresses that the records leave out: dead, degraded or drained ones. No region has an empty entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dropped: BTreeMap<RegionName, BTreeSet<IpAddr>>,
+    /// See [`Placement::is_stopgap`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopgap: bool,
     pub cause: Cause,
     /// When the state authorised it.
     pub authorised: Stamp,
@@ -136,6 +139,7 @@ impl Switch {
             share: to.share,
             beside: to.beside,
             dropped: to.dropped,
+            is_stopgap: to.is_stopgap,
             cause,
             authorised,
             written: None,
@@ -217,6 +221,7 @@ impl Switch {
             share: self.share.clone(),
             beside: self.beside.clone(),
             dropped: self.dropped.clone(),
+            is_stopgap: self.is_stopgap,
         }
     }
 
@@ -229,7 +234,7 @@ impl Switch {
     pub fn moves_traffic(&self) -> bool {
         self.changes_primary()
             || self.cause.region().is_some()
-            || matches!(self.cause, Cause::TakeBack { .. })
+            || self.cause.powers().subject == Subject::RolloutBack
     }
 
     /// The region that it leaves. `min_active` may keep that one's values in the records.

@@ -73,6 +73,7 @@ impl State {
             file: digest(service.source.as_bytes()),
             self_checks,
             lost_writes: None,
+            absent: service.absent_servers(),
             before: service
                 .placement
                 .clone()

@@ -3,10 +3,12 @@
 //! Each is a new decision. Its placement follows from the present service file, the verdicts, and where traffic is according to
 //! delivery. The switch before it says nothing about that: it may never have reached a record.
 
-use crate::decision::cause::{Cause, Departure};
+use std::net::IpAddr;
+
+use crate::decision::cause::{Cause, Departure, Subject};
 use crate::decision::placement::Placement;
 use crate::decision::switch::{Intent, Switch};
-use crate::health::verdict::{CurrentVerdict, Verdict};
+use crate::health::verdict::Verdict;
 use crate::model::names::RegionName;
 use crate::rollout::plan::RolloutStatus;
 use crate::sabotage::Sabotage;
@@ -27,13 +29,28 @@ pub(crate) enum Retreat<'a> {
     DeadEnd,
 }
 
+/// Where a way back leads.
+pub(crate) enum Way {
+    /// Traffic stays exactly where the providers have it.
+    Stay(Placement),
+    To(RegionName),
+}
+
+impl Way {
+    pub fn primary(&self) -> &RegionName {
+        match self {
+            Self::Stay(placement) => &placement.primary,
+            Self::To(region) => region,
+        }
+    }
+}
+
 impl ServiceState {
-    /// The placement of a way back. It moves no traffic from a live region to a dead or drained one.
-    pub(crate) fn way_back(&self, retreat: Retreat<'_>) -> Option<Placement> {
+    /// A way back moves no traffic from a live region to a dead or drained one.
+    pub(crate) fn way_back(&self, retreat: Retreat<'_>) -> Option<Way> {
         let current = self.placement.as_ref()?;
-        let placed_on = |region: &RegionName| self.placement_on(region, &Cause::Withdraw);
         let live = |region: &RegionName| {
-            (self.is_live(region) && !self.is_drained(region)).then(|| placed_on(region))
+            (self.is_live(region) && !self.is_drained(region)).then(|| Way::To(region.clone()))
         };
 
         if let Retreat::Home(home) = retreat {
@@ -42,13 +59,14 @@ impl ServiceState {
                 self.is_live(home) && current.regions().any(|it| !self.is_live(it));
             let is_there = current.primary == *home && (current.share.is_none() || has_dead_share);
             if is_there || Sabotage::UndoByHistory.active() {
-                return Some(placed_on(home));
+                return Some(Way::To(home.clone()));
             }
             return live(home);
         }
         if Sabotage::UndoByHistory.active() {
             let observed = self.switches().find(|switch| switch.observed.is_some())?;
-            return (observed.to != current.primary).then(|| Placement::whole(&observed.to));
+            return (observed.to != current.primary)
+                .then(|| Way::Stay(Placement::whole(&observed.to)));
         }
 
         let origin = self
@@ -64,9 +82,9 @@ impl ServiceState {
                 nearest_first
                     .filter(|region| **region != current.primary)
                     .find_map(live)
-                    .or(unmoved)
+                    .or(unmoved.map(Way::Stay))
             }
-            Retreat::Unsent => self.unmoved(retreat).or_else(|| {
+            Retreat::Unsent => self.unmoved(retreat).map(Way::Stay).or_else(|| {
                 // The records differ. Those that are behind may follow the others, but a share must not be lost that way.
                 let origin = origin.filter(|origin| origin.share.is_none())?;
                 live(&origin.primary)
@@ -94,7 +112,8 @@ impl ServiceState {
             || self.config.regions.iter().any(|it| it.min_up.is_some())
             || !held.is_plain()
             || !current.is_plain();
-        if has_sets && (!is_certain || held.fitted_to(&self.config) != held) {
+        if has_sets && (!is_certain || held.fitted_to(&self.config, self.drained_servers()) != held)
+        {
             return None;
         }
         // Traffic may stay in a drained region, but a write may have taken it out already.
@@ -154,7 +173,7 @@ impl ServiceState {
         let origin = origin.ok_or(Refusal::NothingToGoBackTo(self.epoch))?;
 
         match self.way_back(retreat) {
-            Some(placement) => Ok(placement.primary),
+            Some(way) => Ok(way.primary().clone()),
             None if self.config.region(origin).is_none() => {
                 Err(Refusal::WayBackRemoved(origin.clone()))
             }
@@ -188,23 +207,6 @@ impl ServiceState {
         switch.cause == Cause::Withdraw && self.pending.is_none() && !self.is_at_dead_end()
     }
 
-    /// Whether a verdict still supports one of the changes to the addresses that the providers hold of a region.
-    fn has_reason_for_addresses(&self, region: &RegionName) -> bool {
-        let Some(held) = self.delivery.held_everywhere() else {
-            return true;
-        };
-        let is_supported = |(address, current): (_, &CurrentVerdict)| {
-            let is_dropped = self.dropped_in(region).contains(&address);
-            let refuting = if is_dropped {
-                Verdict::Up
-            } else {
-                Verdict::Down
-            };
-            is_dropped != held.dropped_in(region).contains(&address) && current.verdict != refuting
-        };
-        !held.has(region) || self.address_verdicts(region).any(is_supported)
-    }
-
     /// Whether the region that had the traffic before the open switch is up.
     fn is_origin_up(&self) -> bool {
         self.delivery.origin().is_some_and(|origin| {
@@ -225,14 +227,25 @@ impl State {
         if self.is_frozen(service) {
             return false;
         }
-        if open.cause == Cause::Failover {
-            return !service.is_origin_up();
+        if open.cause.ends_outage() {
+            // A region that stays beside the new primary may be up only because this switch leaves its dead servers out.
+            let is_mended = |origin: &Placement| {
+                !service
+                    .dropped_in(&origin.primary)
+                    .is_subset(origin.excused_in(&origin.primary))
+            };
+            return !service.is_origin_up()
+                || self.places_targets() && service.delivery.origin().is_some_and(is_mended);
         }
-        if let Cause::Join { region } = &open.cause {
-            return service.is_live(region) && !service.is_drained(region);
-        }
-        if let Cause::Addresses { region } = &open.cause {
-            return service.has_reason_for_addresses(region);
+        match (open.cause.powers().subject, open.cause.region()) {
+            (Subject::Joining, Some(region)) => {
+                return service.is_live(region) && !service.is_drained(region);
+            }
+            (Subject::Servers, Some(region)) => {
+                return self.has_reason_for_servers(service, region);
+            }
+            (Subject::Overload, _) => return true,
+            _ => {}
         }
         // The users of a region that leaves a set need any live region, not the primary.
         let has_survivor = open.cause.leaving().is_some()
@@ -245,6 +258,30 @@ impl State {
             _ => {}
         }
         has_survivor || !open.cause.is_automatic() || service.verdict(&open.to) != Verdict::Down
+    }
+
+    /// Whether anything still supports one of the changes to the servers that the providers hold of a region.
+    fn has_reason_for_servers(&self, service: &ServiceState, name: &RegionName) -> bool {
+        let (Some(held), Some(region)) = (
+            service.delivery.held_everywhere(),
+            service.config.region(name),
+        ) else {
+            return true;
+        };
+        let verdict = |address| service.address_verdict(name, address).map(|it| it.verdict);
+        let should_leave = |address: &IpAddr| {
+            verdict(*address).is_some_and(|it| it != Verdict::Up)
+                || self.places_targets() && !self.server(service, region, *address).target.is_fit()
+        };
+        let should_return = |address: &IpAddr| {
+            verdict(*address).map_or(self.places_targets(), |it| it != Verdict::Down)
+        };
+
+        let (before, after) = (held.dropped_in(name), service.dropped_in(name));
+        !held.has(name)
+            || held.is_stopgap && before == after
+            || after.difference(before).any(should_leave)
+            || before.difference(after).any(should_return)
     }
 
     /// The intent that calls off the open switch, if its reason is gone. Only a leader that has sent nothing may propose it,
@@ -270,6 +307,10 @@ impl State {
         } else {
             service.way_back(Retreat::Unsent)
         };
+        let back = back.map(|way| match way {
+            Way::Stay(placement) => placement,
+            Way::To(region) => self.placement_on(service, &region, &Cause::Withdraw),
+        });
         // The records may still hold the region from before an earlier switch, and only steps lead back there.
         back.filter(|it| !service.config.has_steps() || service.target() == Some(&it.primary))
     }

@@ -1,6 +1,7 @@
 //! Finds the placement that records answer, so that Quorate can take them over without moving traffic.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use crate::decision::lease::JobLease;
 use crate::decision::placement::Placement;
@@ -12,14 +13,6 @@ use crate::state::ServiceState;
 impl ServiceState {
     /// The placement that all records answer. Those that do not exist yet fit any, unless only another system may create them.
     pub fn answered_placement(&self, found: &[(&Record, Option<&RrSet>)]) -> Option<Placement> {
-        let fits = |placement: &Placement| {
-            found.iter().all(|(record, rrset)| match rrset {
-                Some(rrset) => placement
-                    .answer(&self.config, record)
-                    .is_some_and(|it| it.values == rrset.values),
-                None => !self.is_only_observed(),
-            })
-        };
         let names = self.config.regions.iter().map(|region| &region.name);
         let whole = self
             .first_region()
@@ -30,15 +23,38 @@ impl ServiceState {
         let earlier = self
             .earlier_sets()
             .filter(|it| it.share.is_none())
-            .map(|it| it.fitted_to(&self.config));
+            .map(|it| it.fitted_to(&self.config, self.drained_servers()));
         whole
-            .chain(self.placement_with(found))
+            .chain(self.placement_with(found, |region, address| {
+                region.min_up.is_some() && region.tested_addresses().contains(&address)
+                    || self.is_server_drained(address)
+            }))
             .chain(earlier)
-            .find(fits)
+            .find(|it| self.is_answered(it, found))
+    }
+
+    /// The same, where any part of a region counts as that region. The other servers are then added, so this is only for records that
+    /// the cluster has written itself.
+    pub fn answered_part(&self, found: &[(&Record, Option<&RrSet>)]) -> Option<Placement> {
+        self.placement_with(found, |_, _| true)
+            .filter(|it| self.is_answered(it, found))
+    }
+
+    fn is_answered(&self, placement: &Placement, found: &[(&Record, Option<&RrSet>)]) -> bool {
+        found.iter().all(|(record, rrset)| match rrset {
+            Some(rrset) => placement
+                .answer(&self.config, record)
+                .is_some_and(|it| it.values == rrset.values),
+            None => !self.is_only_observed(),
+        })
     }
 
     /// The regions that have a value in the records, as far as the file allows such a placement.
-    fn placement_with(&self, found: &[(&Record, Option<&RrSet>)]) -> Option<Placement> {
+    fn placement_with(
+        &self,
+        found: &[(&Record, Option<&RrSet>)],
+        may_lack: impl Fn(&Region, IpAddr) -> bool,
+    ) -> Option<Placement> {
         let values: BTreeSet<&RecordValue> = found
             .iter()
             .filter_map(|(_, rrset)| *rrset)
@@ -65,8 +81,11 @@ impl ServiceState {
 
         let mut placement = Placement::whole(primary);
         placement.beside = names().filter(|name| *name != primary).cloned().collect();
-        for region in regions.iter().filter(|region| region.min_up.is_some()) {
-            let mut missing = region.tested_addresses();
+        for region in &regions {
+            let mut missing: BTreeSet<_> = region
+                .addresses()
+                .filter(|it| may_lack(region, *it))
+                .collect();
             missing.retain(|address| {
                 let has_record = values
                     .iter()
@@ -75,6 +94,7 @@ impl ServiceState {
             });
             placement.set_dropped(&region.name, missing);
         }
-        Some(placement.fitted_to(&self.config))
+        let missing = placement.dropped.values().flatten().copied().collect();
+        Some(placement.fitted_to(&self.config, &missing))
     }
 }

@@ -10,6 +10,7 @@ use crate::decision::placement::NO_ADDRESSES;
 use crate::health::opinion::{LoggedRun, Opinion};
 use crate::health::verdict::{AddressVerdicts, CurrentVerdict, Tally, Verdict};
 use crate::model::names::{LogTime, RegionName};
+use crate::model::record::RecordValue;
 use crate::model::service::Region;
 use crate::state::{ServiceState, State};
 
@@ -89,6 +90,58 @@ impl Region {
         }
     }
 
+    /// The same, as if the region did not have the servers in `absent`.
+    pub fn opinion_apart_from(
+        &self,
+        probes: impl Iterator<Item = Opinion>,
+        dropped: &BTreeSet<IpAddr>,
+        absent: &BTreeSet<IpAddr>,
+    ) -> Opinion {
+        if absent.is_empty() {
+            return self.opinion(probes, dropped);
+        }
+        let absent = self.spared(absent);
+        let counted = self.probes.iter().zip(probes).map(|(probe, opinion)| {
+            if self
+                .address_of(probe)
+                .is_some_and(|it| absent.contains(&it))
+            {
+                Opinion::Down
+            } else {
+                opinion
+            }
+        });
+        self.opinion(counted, &self.spared(&(dropped | &absent)))
+    }
+
+    /// The addresses of its servers.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.values
+            .values()
+            .flatten()
+            .filter_map(RecordValue::address)
+    }
+
+    /// Those that a probe tests.
+    pub fn probed_addresses(&self) -> BTreeSet<IpAddr> {
+        self.probes
+            .iter()
+            .filter_map(|probe| self.address_of(probe))
+            .collect()
+    }
+
+    /// Those of `addresses` that it has. None of them, if it could not be probed or reached without them.
+    pub(crate) fn spared(&self, addresses: &BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
+        let probed = self.probed_addresses();
+        let stays = |address: IpAddr| {
+            !addresses.contains(&address) && (probed.is_empty() || probed.contains(&address))
+        };
+        let can_spare = self.addresses().any(stays);
+        self.addresses()
+            .filter(|it| can_spare && addresses.contains(it))
+            .collect()
+    }
+
     fn opinion_of_listed(
         &self,
         probes: impl Iterator<Item = Opinion>,
@@ -120,7 +173,17 @@ impl State {
         region: &Region,
         address: IpAddr,
     ) -> Tally {
-        self.tally_parts(service, region, |parts| {
+        self.address_tally_by(service, region, address, |run| run.opinion)
+    }
+
+    pub(crate) fn address_tally_by(
+        &self,
+        service: &ServiceState,
+        region: &Region,
+        address: IpAddr,
+        opinion: impl Fn(&LoggedRun) -> Opinion,
+    ) -> Tally {
+        self.tally_parts(service, region, opinion, |parts| {
             parts.addresses.get(&address).copied().unwrap_or_default()
         })
     }
@@ -129,12 +192,13 @@ impl State {
         &self,
         service: &ServiceState,
         region: &Region,
+        opinion: impl Fn(&LoggedRun) -> Opinion,
         judge: impl Fn(Parts) -> Opinion,
     ) -> Tally {
         let opinions = self.by_site(|node| {
             judge(Parts::of(
                 region,
-                self.probe_opinions(node, service, &region.name, |run| run.opinion),
+                self.probe_opinions(node, service, &region.name, &opinion),
             ))
         });
         Tally::count(&opinions, service.config.policy.quorum)
@@ -146,7 +210,7 @@ impl State {
         service: &ServiceState,
         region: &Region,
         dropped: &BTreeSet<IpAddr>,
-        opinion: fn(&LoggedRun) -> Opinion,
+        opinion: impl Fn(&LoggedRun) -> Opinion + Copy,
     ) -> Tally {
         let opinions = self.by_site(|node| {
             region.opinion(
@@ -178,7 +242,7 @@ impl State {
             if !each.is_empty() {
                 let any = after(
                     before.map(|it| &it.any),
-                    self.tally_parts(service, region, Parts::any),
+                    self.tally_parts(service, region, |run| run.opinion, Parts::any),
                 );
                 verdicts.insert(region.name.clone(), AddressVerdicts { any, each });
             }
@@ -206,6 +270,46 @@ impl ServiceState {
             .into_iter()
             .flat_map(|it| &it.each);
         each.map(|(address, current)| (*address, current))
+    }
+
+    pub(crate) fn address_verdict(
+        &self,
+        region: &RegionName,
+        address: IpAddr,
+    ) -> Option<&CurrentVerdict> {
+        self.addresses.get(region)?.each.get(&address)
+    }
+
+    pub(crate) fn addresses_not_up(&self, region: &RegionName) -> BTreeSet<IpAddr> {
+        let lacking = self
+            .address_verdicts(region)
+            .filter(|(_, it)| it.verdict != Verdict::Up);
+        lacking.map(|(address, _)| address).collect()
+    }
+
+    /// The drained servers without traffic. People stop them, so they count neither for their region nor against it.
+    pub(crate) fn absent_servers(&self) -> BTreeSet<IpAddr> {
+        let serves = |address: IpAddr, region: &Region| {
+            region.has_address(address)
+                && self.has_traffic(&region.name)
+                && !self.dropped_in(&region.name).contains(&address)
+        };
+        let drained = self.drained_servers().iter().copied();
+        drained
+            .filter(|it| !self.config.regions.iter().any(|region| serves(*it, region)))
+            .collect()
+    }
+
+    /// A node's opinion on a region as users get it, from one opinion for each probe.
+    pub(crate) fn opinion_on(
+        &self,
+        region: &Region,
+        probes: impl Iterator<Item = Opinion>,
+    ) -> Opinion {
+        let excused = self
+            .placement()
+            .map_or(&NO_ADDRESSES, |it| it.excused_in(&region.name));
+        region.opinion_apart_from(probes, excused, &self.absent_servers())
     }
 
     /// Whether the region is not up, although one of its addresses and all its other probes are.

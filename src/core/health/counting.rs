@@ -107,10 +107,7 @@ impl State {
         let Some(config) = service.config.region(region) else {
             return Opinion::Unknown;
         };
-        config.opinion(
-            self.probe_opinions(node, service, region, opinion),
-            service.dropped_in(region),
-        )
+        service.opinion_on(config, self.probe_opinions(node, service, region, opinion))
     }
 
     /// One node's opinion on each probe of a region.
@@ -216,9 +213,13 @@ impl State {
                 }
             }
         }
+        let notes_falls = self.places_targets();
         for (name, addresses) in changed_addresses {
             if let Some(service) = self.services.get_mut(&name) {
                 service.addresses = addresses;
+                if notes_falls {
+                    service.note_deaths(self.log_time);
+                }
             }
         }
         for (name, region, verdict) in changes {
@@ -226,6 +227,9 @@ impl State {
                 let before = service.verdicts.get(&region);
                 let current = CurrentVerdict::after(before, verdict, self.log_time);
                 service.verdicts.insert(region, current);
+                if notes_falls {
+                    service.note_deaths(self.log_time);
+                }
             }
         }
     }

@@ -17,7 +17,7 @@ use crate::health::lapses::{Recent, Tolerance};
 use crate::health::opinion::{LoggedRun, Opinion};
 use crate::health::verdict::{Tally, Verdict};
 use crate::model::names::{EndpointId, RegionName, Site};
-use crate::model::service::{Policy, Region};
+use crate::model::service::{Policy, Probe, Region};
 use crate::state::{ServiceState, State};
 
 /// A probe that a majority of the sites sees fail, too seldom or too alone for its region to be down.
@@ -71,6 +71,18 @@ impl Policy {
     }
 }
 
+impl ServiceState {
+    fn is_probe_of_absent(&self, region: &RegionName, probe: &Probe) -> bool {
+        let absent = self.absent_servers();
+        let is_absent = |region: &Region| {
+            region
+                .address_of(probe)
+                .is_some_and(|it| region.spared(&absent).contains(&it))
+        };
+        !absent.is_empty() && self.config.region(region).is_some_and(is_absent)
+    }
+}
+
 impl State {
     /// Why a region that is not down is degraded.
     pub fn degradation(&self, service: &ServiceState, region: &Region) -> Option<Degradation> {
@@ -86,6 +98,7 @@ impl State {
         service
             .probes(&region.name)
             .enumerate()
+            .filter(|(_, (probe, _))| !service.is_probe_of_absent(&region.name, probe))
             .find_map(|(i, (probe, id))| {
                 let is_spared = |run: &LoggedRun| !probe.is_of_database() && is_spared(run);
                 let troubled = || {
@@ -120,7 +133,9 @@ impl State {
     pub(crate) fn has_recovered(&self, service: &ServiceState, region: &RegionName) -> bool {
         let harmless = service.config.policy.counted_tolerance().harmless();
         service.probes(region).all(|(probe, id)| {
-            if probe.is_of_database() && self.counted_runs(service, *id).next().is_none() {
+            if probe.is_of_database() && self.counted_runs(service, *id).next().is_none()
+                || service.is_probe_of_absent(region, probe)
+            {
                 return true;
             }
             let good = self.counted_runs(service, *id).filter(|(_, run)| {
@@ -152,13 +167,7 @@ impl State {
         region: &RegionName,
         is_bad: impl Fn(&LoggedRun) -> bool + Copy,
     ) -> Tally {
-        let opinion = move |run: &LoggedRun| {
-            if is_bad(run) {
-                Opinion::Down
-            } else {
-                Opinion::Up
-            }
-        };
+        let opinion = move |run: &LoggedRun| Opinion::up_if(!is_bad(run));
         let opinions = self.opinions_by_site(service, region, opinion);
         Tally::count(&opinions, service.config.policy.quorum)
     }
@@ -172,6 +181,11 @@ impl State {
         Some(self.tally_bad(service, region, |run| {
             tolerance.is_exceeded(run.recent) || has_spare && run.opinion == Opinion::Down
         }))
+    }
+
+    pub(crate) fn exceeds_tolerance(&self, service: &ServiceState, region: &RegionName) -> bool {
+        self.excess(service, region)
+            .is_some_and(|it| it.verdict() == Verdict::Down)
     }
 
     /// The rule `active-degraded`.
@@ -197,18 +211,10 @@ impl State {
         cause: &Cause,
     ) -> Option<RuleResult> {
         let refuse = |detail| RuleResult::new(Rule::CandidateClean, false, detail);
-        let is_optional = matches!(
-            cause,
-            Cause::Degraded
-                | Cause::Failback
-                | Cause::Join { .. }
-                | Cause::Drain { .. }
-                | Cause::Rollout { .. }
-                | Cause::Practice {
-                    is_return: false,
-                    ..
-                }
-        );
+        if let Some(why) = self.lack_of_servers(service, to, cause) {
+            return Some(refuse(why));
+        }
+        let is_optional = cause.waits_for_clean();
         let name = || to.name.clone();
 
         let Some(tolerance) = service.config.policy.tolerance() else {
@@ -220,9 +226,15 @@ impl State {
         };
         match cause {
             _ if is_optional => {
-                let tally = self.tally_bad(service, &to.name, |run| {
-                    run.opinion != Opinion::Up || !tolerance.is_clean(run.recent)
-                });
+                let is_bad =
+                    |run: &LoggedRun| run.opinion != Opinion::Up || !tolerance.is_clean(run.recent);
+                let tally = if self.joins_in_part(service, &to.name, cause) {
+                    self.tally_without(service, to, &service.addresses_not_up(&to.name), |run| {
+                        Opinion::up_if(!is_bad(run))
+                    })
+                } else {
+                    self.tally_bad(service, &to.name, is_bad)
+                };
                 let is_clean = tally.verdict() == Verdict::Up;
                 Some(RuleResult::new(
                     Rule::CandidateClean,

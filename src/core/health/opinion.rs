@@ -41,6 +41,10 @@ pub struct Thresholds {
 }
 
 impl Opinion {
+    pub(crate) fn up_if(is_good: bool) -> Self {
+        if is_good { Self::Up } else { Self::Down }
+    }
+
     /// The opinion after a run of `count` equal outcomes, if it was `self` before.
     #[must_use]
     pub fn after(self, outcome: Outcome, count: u32, thresholds: Thresholds) -> Self {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::decision::cause::{Author, Cause};
+use crate::decision::cause::{Author, Cause, Subject};
 use crate::decision::switch::{Intent, Switch};
 use crate::decision::way_back::Retreat;
 use crate::health::verdict::Verdict;
@@ -62,7 +62,7 @@ impl State {
             by: excursion.by.clone(),
             is_return: true,
         };
-        Some(service.next_intent(&home.primary, cause))
+        Some(service.next_intent(home.primary(), cause))
     }
 }
 
@@ -90,13 +90,7 @@ impl ServiceState {
     /// Lets the stay count from `now`, if the open switch is the way out.
     pub(crate) fn restart_practice(&mut self, now: LogTime) {
         if let (Some(excursion), Some(open)) = (&mut self.excursion, &self.open)
-            && matches!(
-                open.cause,
-                Cause::Practice {
-                    is_return: false,
-                    ..
-                }
-            )
+            && open.cause.powers().subject == Subject::PracticeAway
         {
             excursion.arrived = now;
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::decision::cause::Cause;
+use crate::decision::cause::{Cause, Subject};
 use crate::decision::placement::{Placement, Share};
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
@@ -46,7 +46,7 @@ impl ServiceState {
             return;
         };
 
-        if matches!(switch.cause, Cause::Rollout { .. }) {
+        if switch.cause.powers().subject == Subject::RolloutStep {
             rollout.done += 1;
         } else if leaves_traffic_unmoved && rollout.has_used(&switch.to) {
             // The withdrawn decision ended the rollout, which still has its traffic.
@@ -68,23 +68,10 @@ impl ServiceState {
     /// Lets the time of a step count from `now`, if the open switch is one.
     pub(crate) fn restart_step(&mut self, now: LogTime) {
         if let (Some(rollout), Some(open)) = (&mut self.rollout, &self.open)
-            && matches!(open.cause, Cause::Rollout { .. })
+            && open.cause.powers().subject == Subject::RolloutStep
         {
             rollout.since = now;
         }
-    }
-
-    /// The placement of the step, or of the way back, that the rollout asks for.
-    pub(crate) fn planned_placement(&self, intent: &Intent) -> Placement {
-        let mut placement = self.placement_on(&intent.to, &intent.cause);
-        if let (Cause::Rollout { .. }, Some(rollout)) = (&intent.cause, self.running_rollout())
-            && let Some(percent @ ..100) = rollout.plan.steps.get(rollout.done)
-        {
-            let region = rollout.plan.to.clone();
-            placement.set_dropped(&region, self.dropped_on_arrival(&region, &intent.cause));
-            placement.share = Some(Share { region, percent });
-        }
-        placement
     }
 }
 
@@ -241,6 +228,25 @@ impl State {
         })
     }
 
+    /// The placement of the step, or of the way back, that the rollout asks for.
+    pub(crate) fn planned_placement(&self, service: &ServiceState, intent: &Intent) -> Placement {
+        let stepping = service
+            .running_rollout()
+            .filter(|_| intent.cause.powers().subject == Subject::RolloutStep);
+        let share = stepping.and_then(|rollout| {
+            let percent = rollout
+                .plan
+                .steps
+                .get(rollout.done)
+                .filter(|it| *it < 100)?;
+            Some(Share {
+                region: rollout.plan.to.clone(),
+                percent,
+            })
+        });
+        self.divided_placement(service, &intent.to, share, &intent.cause)
+    }
+
     /// What a rollout asks for now: its next step, or the way back.
     pub(crate) fn rollout_intent(&self, service: &ServiceState) -> Option<Intent> {
         let rollout = service.running_rollout()?;
@@ -277,7 +283,7 @@ impl State {
             return Err(cannot_return(frozen.to_string()));
         }
         let cause = Cause::TakeBack { why: why.clone() };
-        self.permitted(service.next_intent(&home.primary, cause))
+        self.permitted(service.next_intent(home.primary(), cause))
             .map_err(|rule| cannot_return(rule.to_string()))
     }
 
@@ -297,6 +303,15 @@ impl State {
         }
         if service.verdict(to) == Verdict::Down {
             return Some(Sentence::SitesDown(to.clone(), self.tally(service, to)));
+        }
+        if self.places_targets()
+            && self.exceeds_tolerance(service, to)
+            && !self.exceeds_tolerance(service, &rollout.from)
+        {
+            return Some(Sentence::SitesDegraded(
+                to.clone(),
+                self.excess(service, to)?,
+            ));
         }
         if let Some(drain) = self.drains.get(to) {
             return Some(drain.describe(to));

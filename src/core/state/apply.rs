@@ -11,6 +11,7 @@ use crate::health::report::Report;
 use crate::model::names::{NodeId, ServiceName, Site};
 use crate::model::stamp::Stamp;
 use crate::state::command::{Action, Command, Position, Refusal, Response};
+use crate::state::drain::Drain;
 use crate::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
 use crate::state::{ServiceState, State};
 use crate::status::notice::{NoticeChange, Route};
@@ -215,6 +216,14 @@ impl State {
             Action::LeaseShortened { service, revision } => self.update(service, |state| {
                 state.date_longer_leases(*revision, stamp.at)
             }),
+            Action::DrainServer {
+                address,
+                by,
+                reason,
+                lasts,
+            } => Drain::after(self.server_drains.get(address), stamp, by, reason, *lasts)
+                .and_then(|drain| self.set_server_drain(*address, Some(drain))),
+            Action::UndrainServer { address } => self.set_server_drain(*address, None),
             Action::Undrain { region } => self.undrain(region),
             Action::Audited { by, action } => {
                 let audited = action.to_audit(|service| Some(&*self.services.get(service)?.source));

@@ -8,6 +8,7 @@
 //! What is absent on purpose: reads, automatic switches (those have their own evidence), and calls that a
 //! certificate has no right to make. Anybody could send those without end, so the node that denied one writes a log line.
 
+use std::net::IpAddr;
 use std::{collections::VecDeque, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
@@ -151,6 +152,14 @@ pub enum AuditAction {
     },
     /// Let it return.
     Undrain { region: RegionName },
+    /// Take all traffic from a server.
+    DrainServer {
+        address: IpAddr,
+        reason: String,
+        lasts: Option<Duration>,
+    },
+    /// Let it return there.
+    UndrainServer { address: IpAddr },
     /// Approve a switch, or retry or skip one of its steps.
     Intervene {
         service: ServiceName,
@@ -335,6 +344,8 @@ impl AuditAction {
             Self::Unfreeze { .. } => "unfreeze",
             Self::Drain { .. } => "drain",
             Self::Undrain { .. } => "undrain",
+            Self::DrainServer { .. } => "drain-server",
+            Self::UndrainServer { .. } => "undrain-server",
             Self::Intervene { intervention, .. } => match intervention {
                 Intervention::Approve => "approve",
                 Intervention::Retry => "retry-step",
@@ -377,7 +388,9 @@ impl AuditAction {
             | Self::TestProvider(_)
             | Self::TakeVersion(_)
             | Self::Drain { .. }
+            | Self::DrainServer { .. }
             | Self::Undrain { .. }
+            | Self::UndrainServer { .. }
             | Self::Reinstate { .. } => None,
         }
     }
@@ -398,6 +411,7 @@ impl AuditAction {
                 ..
             }
             | Self::Drain { reason, .. }
+            | Self::DrainServer { reason, .. }
             | Self::RestoreCluster { reason, .. }
             | Self::Revoke { reason, .. } => reason,
             Self::Membership(MembershipChange::Transfer { reason, .. }) => reason,
@@ -409,6 +423,7 @@ impl AuditAction {
             | Self::TestProvider(_)
             | Self::TakeVersion(_)
             | Self::Undrain { .. }
+            | Self::UndrainServer { .. }
             | Self::Upkeep { .. }
             | Self::Reinstate { .. } => "",
         }
@@ -449,6 +464,12 @@ impl fmt::Display for AuditAction {
                 ..
             } => write!(f, "{region} for {}", human_duration(*span)),
             Self::Drain { region, .. } | Self::Undrain { region } => region.fmt(f),
+            Self::DrainServer {
+                address,
+                lasts: Some(span),
+                ..
+            } => write!(f, "{address} for {}", human_duration(*span)),
+            Self::DrainServer { address, .. } | Self::UndrainServer { address } => address.fmt(f),
             Self::Freeze {
                 service,
                 lasts: Some(span),

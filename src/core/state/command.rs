@@ -1,6 +1,7 @@
 //! What the log carries: a leader's proposal as a [`Command`], and the [`Response`] of the state that applied it.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -245,6 +246,15 @@ pub enum Action {
         service: ServiceName,
         upkeep: Upkeep,
     },
+    /// As [`Action::Drain`], for one server. This and the next exist from version 1 on.
+    DrainServer {
+        address: IpAddr,
+        by: String,
+        reason: String,
+        lasts: Option<Duration>,
+    },
+    /// Ends the drain of a server.
+    UndrainServer { address: IpAddr },
 }
 
 impl Action {
@@ -357,6 +367,17 @@ impl Action {
                 service: service.clone(),
                 upkeep: upkeep.clone(),
             },
+            Self::DrainServer {
+                address,
+                reason,
+                lasts,
+                ..
+            } => AuditAction::DrainServer {
+                address: *address,
+                reason: reason.clone(),
+                lasts: *lasts,
+            },
+            Self::UndrainServer { address } => AuditAction::UndrainServer { address: *address },
             Self::Undrain { region } => AuditAction::Undrain {
                 region: region.clone(),
             },

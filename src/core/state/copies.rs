@@ -13,7 +13,7 @@ impl State {
         if let Some(service) = self.services.get_mut(name) {
             service.config.policy = policy;
             if let Some(placement) = &mut service.placement {
-                *placement = placement.fitted_to(&service.config);
+                *placement = placement.fitted_to(&service.config, &service.drained_servers);
             }
             self.times.clear();
         }
@@ -29,6 +29,9 @@ impl State {
             .and_then(ServiceState::procedure_mut)
         {
             procedure.awaits_commit = false;
+        }
+        if self.choose_servers_again(name).is_err() {
+            return;
         }
         if let Some(service) = self.services.get_mut(name)
             && let Some(mut pending) = service.pending.take_if(|it| it.switch.epoch == epoch)
@@ -71,6 +74,7 @@ impl State {
             service.lease = before.lease;
             service.writer_lease = before.writer_lease;
             service.recent = before.recent;
+            service.falls = before.falls;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A drain, and the time at which a drain or a freeze ends by itself.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use crate::model::service::LONGEST_TIME;
 use crate::model::stamp::Stamp;
 use crate::state::refusal::Refusal;
 
-/// An operator wants no traffic in a region, of any service.
+/// An operator wants no traffic in a region or on a server, of any service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {
     pub by: String,
@@ -20,6 +21,31 @@ pub struct Drain {
 }
 
 impl Drain {
+    /// A second drain replaces the reason and the end of the `first`.
+    pub(crate) fn after(
+        first: Option<&Self>,
+        stamp: Stamp,
+        by: &str,
+        reason: &str,
+        lasts: Option<Duration>,
+    ) -> Result<Self, Refusal> {
+        Ok(Self {
+            by: by.to_owned(),
+            reason: reason.to_owned(),
+            since: first.map_or(stamp, |first| first.since),
+            until: lasts.map(|span| Deadline::after(stamp, span)).transpose()?,
+        })
+    }
+
+    /// Who drained the server, why, and until when.
+    pub fn describe_server(&self, address: IpAddr) -> Sentence {
+        Sentence::ServerDrained {
+            server: address.to_string(),
+            by: self.by.clone(),
+            reason: Box::new(Deadline::append(self.until, self.reason.as_str().into())),
+        }
+    }
+
     /// Who drained the region, why, and until when.
     pub fn describe(&self, region: &RegionName) -> Sentence {
         Sentence::Drained {

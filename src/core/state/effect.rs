@@ -34,7 +34,7 @@ impl State {
             return Effect::default();
         };
         let target = &placement.primary;
-        let fitted = placement.fitted_to(service);
+        let fitted = placement.fitted_to(service, before.drained_servers());
         let mut dropped = before.wanted_answers();
         let mut answers = vec![];
         for record in &service.records {

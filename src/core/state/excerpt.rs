@@ -58,6 +58,7 @@ impl State {
             voters: self.voters.clone(),
             freeze: self.freeze.clone(),
             drains: self.drains.clone(),
+            server_drains: self.server_drains.clone(),
             services: select(&self.services, [name]),
             removed: select(&self.removed, [name]),
             observations,

@@ -1,5 +1,6 @@
 //! How drains and timed freezes begin and end. Such an entry moves nothing itself: it changes which decisions are due.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::model::names::{RegionName, ServiceName};
@@ -9,7 +10,6 @@ use crate::state::command::{Freeze, Refusal, Response};
 use crate::state::drain::{Deadline, Drain};
 
 impl State {
-    /// A second drain of a region replaces the reason and the end of the first.
     pub(crate) fn drain(
         &mut self,
         stamp: Stamp,
@@ -19,17 +19,12 @@ impl State {
         lasts: Option<Duration>,
     ) -> Result<Response, Refusal> {
         self.check_region(region)?;
-        let drain = Drain {
-            by: by.to_owned(),
-            reason: reason.to_owned(),
-            since: self.drains.get(region).map_or(stamp, |first| first.since),
-            until: lasts.map(|span| Deadline::after(stamp, span)).transpose()?,
-        };
+        let drain = Drain::after(self.drains.get(region), stamp, by, reason, lasts)?;
         if self.drains.get(region) == Some(&drain) {
             return Ok(Response::Unchanged);
         }
         self.drains.insert(region.clone(), drain);
-        self.mark_drained_regions();
+        self.mark_drains();
         Ok(Response::Done)
     }
 
@@ -38,7 +33,7 @@ impl State {
         if self.drains.remove(region).is_none() {
             return Ok(Response::Unchanged);
         }
-        self.mark_drained_regions();
+        self.mark_drains();
         Ok(Response::Done)
     }
 
@@ -53,14 +48,52 @@ impl State {
         }
     }
 
-    /// Lets each service know which of its regions are drained.
-    pub(crate) fn mark_drained_regions(&mut self) {
+    /// Begins or replaces the drain of a server. `None` ends it.
+    pub(crate) fn set_server_drain(
+        &mut self,
+        address: IpAddr,
+        drain: Option<Drain>,
+    ) -> Result<Response, Refusal> {
+        self.check_server(address)?;
+        if self.server_drains.get(&address) == drain.as_ref() {
+            return Ok(Response::Unchanged);
+        }
+        match drain {
+            Some(drain) => self.server_drains.insert(address, drain),
+            None => self.server_drains.remove(&address),
+        };
+        self.mark_drains();
+        // A verdict ignores drained servers.
+        self.refresh_verdicts();
+        Ok(Response::Done)
+    }
+
+    /// As [`Self::check_region`], for a server.
+    pub fn check_server(&self, address: IpAddr) -> Result<(), Refusal> {
+        let mut regions = self.services.values().flat_map(|it| &it.config.regions);
+        if self.server_drains.contains_key(&address) || regions.any(|it| it.has_address(address)) {
+            Ok(())
+        } else {
+            Err(Refusal::UnknownServer(address))
+        }
+    }
+
+    /// Lets each service know which of its regions and servers are drained.
+    pub(crate) fn mark_drains(&mut self) {
         for service in self.services.values_mut() {
             let drained = self
                 .drains
                 .keys()
                 .filter(|it| service.config.region(it).is_some());
             service.drained = drained.cloned().collect();
+            let is_own = |address: &IpAddr| {
+                service
+                    .config
+                    .regions
+                    .iter()
+                    .any(|it| it.has_address(*address))
+            };
+            service.drained_servers = self.server_drains.keys().copied().filter(is_own).collect();
         }
     }
 
@@ -101,7 +134,13 @@ impl State {
         let before = self.drains.len();
         self.drains.retain(|_, drain| !is_over(drain.until));
         if self.drains.len() < before {
-            self.mark_drained_regions();
+            self.mark_drains();
+        }
+        let before = self.server_drains.len();
+        self.server_drains.retain(|_, drain| !is_over(drain.until));
+        if self.server_drains.len() < before {
+            self.mark_drains();
+            self.refresh_verdicts();
         }
     }
 }

@@ -36,6 +36,7 @@ mod times;
 pub(crate) mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -80,6 +81,9 @@ pub struct State {
     /// The regions that should have no traffic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) drains: BTreeMap<RegionName, Drain>,
+    /// The servers that should have none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) server_drains: BTreeMap<IpAddr, Drain>,
     pub(crate) services: BTreeMap<ServiceName, ServiceState>,
     /// What each voter reported.
     pub(crate) observations: BTreeMap<NodeId, NodeObservations>,
@@ -170,6 +174,10 @@ impl State {
 
     pub fn drains(&self) -> &BTreeMap<RegionName, Drain> {
         &self.drains
+    }
+
+    pub fn server_drains(&self) -> &BTreeMap<IpAddr, Drain> {
+        &self.server_drains
     }
 
     pub fn services(&self) -> &BTreeMap<ServiceName, ServiceState> {

@@ -1,5 +1,6 @@
 //! Why the state refuses a command, for the operator who asked.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -149,4 +150,6 @@ pub enum Refusal {
     Steps(#[from] StepRefusal),
     #[error(transparent)]
     Upkeep(#[from] UpkeepRefusal),
+    #[error("no service has a server with the address {0}: see `quoratectl server list`")]
+    UnknownServer(IpAddr),
 }

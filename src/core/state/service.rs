@@ -1,6 +1,7 @@
 //! The state of one service: its file, its verdicts, its decision, and the delivery of that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,7 @@ use crate::health::replication::LoggedSample;
 use crate::health::verdict::{AddressVerdicts, CurrentVerdict, Verdict};
 use crate::model::names::{ActionName, EndpointId, Epoch, LogTime, RegionName};
 use crate::model::service::{Probe, Service};
+use crate::placement::falls::Falls;
 use crate::rollout::plan::{Excursion, Rollout};
 use crate::state::command::Freeze;
 use crate::state::refusal::Refusal;
@@ -103,6 +105,11 @@ pub struct ServiceState {
     /// The last measurement of each region's table.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) replication_samples: BTreeMap<RegionName, LoggedSample>,
+    /// Its servers among the cluster's drains.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) drained_servers: BTreeSet<IpAddr>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) falls: Falls,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -228,6 +235,8 @@ impl ServiceState {
             anchor,
             files: BTreeMap::new(),
             replication_samples: BTreeMap::new(),
+            drained_servers: BTreeSet::new(),
+            falls: Falls::default(),
         }
     }
 
@@ -245,6 +254,7 @@ impl ServiceState {
         self.excursion = None;
         self.end_rollout(self.epoch);
         self.recent = RecentSwitches::default();
+        self.falls = Falls::default();
     }
 
     /// The active region: the primary of the decision in effect.
@@ -268,6 +278,14 @@ impl ServiceState {
 
     pub fn is_drained(&self, region: &RegionName) -> bool {
         self.drained.contains(region)
+    }
+
+    pub fn drained_servers(&self) -> &BTreeSet<IpAddr> {
+        &self.drained_servers
+    }
+
+    pub fn is_server_drained(&self, address: IpAddr) -> bool {
+        self.drained_servers().contains(&address)
     }
 
     /// Where a service begins whose traffic is nowhere yet: the first region that is not drained.

@@ -45,7 +45,7 @@ impl State {
         self.times.clear();
         self.forget_endpoints(&service.name);
         self.refresh_opinions(&service.name);
-        self.mark_drained_regions();
+        self.mark_drains();
         if has_new_answers {
             self.decide_revision(stamp, &service.name, by)?;
         }
@@ -67,7 +67,7 @@ impl State {
         let Some(before) = &state.placement else {
             return Ok(());
         };
-        let placement = before.fitted_to(&state.config);
+        let placement = before.fitted_to(&state.config, state.drained_servers());
         let from = Some(placement.primary.clone());
         let cause = Cause::Revise { by: by.to_owned() };
         state.decide(
@@ -264,7 +264,7 @@ fn revise(
         let moves_addresses = before
             .placement
             .as_ref()
-            .is_some_and(|it| it.fitted_to(service) != *it);
+            .is_some_and(|it| it.fitted_to(service, before.drained_servers()) != *it);
         // Who may apply files need not have the right to approve.
         let changes_consent = service.policy.promotion != before.config.policy.promotion;
         if changes_consent
@@ -316,7 +316,7 @@ fn revise(
         return Ok((state, false));
     };
     let target = &placement.primary;
-    let fitted = placement.fitted_to(service);
+    let fitted = placement.fitted_to(service, before.drained_servers());
     let has_new_answers =
         fitted != *placement || fitted.answers(service) != before.wanted_answers();
     if has_new_mode || service.observe_only && has_new_answers {

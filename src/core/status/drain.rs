@@ -1,16 +1,18 @@
-//! How far a service has left a drained region. It has left only when no nameserver answers the region (invariant 17).
+//! How far a service has left a drained region or server. It has left only when no nameserver answers that (invariant 17).
 
 use std::fmt;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::decision::cause::Cause;
+use crate::decision::cause::Subject;
 use crate::decision::placement::Placement;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Intent;
-use crate::delivery::record::RecordDelivery;
+use crate::delivery::record::{Progress, RecordDelivery};
 use crate::health::verdict::Verdict;
 use crate::model::names::RegionName;
+use crate::placement::target::TargetName;
 use crate::rollout::steps::RolloutWait;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
@@ -44,6 +46,8 @@ pub enum DrainHold {
     /// Nobody knows where the records lead.
     Drift(String),
     LastLiveRegion,
+    /// Without the server, its region would have fewer than so many that probes see up.
+    TooFewServers(RegionName, usize),
     Rule(Box<RuleResult>),
     Rollout(RolloutWait),
     Steps(StepHold),
@@ -57,6 +61,14 @@ impl fmt::Display for DrainHold {
             Self::Drift(what) => write!(f, "a record was changed outside Quorate: {what}"),
             Self::Steps(hold) => hold.fmt(f),
             Self::LastLiveRegion => f.write_str("no other region is up"),
+            Self::TooFewServers(region, 1) => write!(
+                f,
+                "no other server of {region} is probed and ready; `quoratectl region drain {region}` moves all its traffic"
+            ),
+            Self::TooFewServers(region, least) => write!(
+                f,
+                "{region} needs {least} live servers, by `min_up` or `need`; `quoratectl region drain {region}` moves all its traffic"
+            ),
             Self::Rule(result) => write!(f, "{}: {}", result.rule, result.detail),
             Self::Rollout(wait) => write!(f, "the rollout waits: {wait}"),
         }
@@ -77,17 +89,18 @@ impl State {
             };
         }
         if !placement.has(region) {
-            return self.progress_of_records(service, region);
+            let mut earlier = service.delivery.earlier_regions();
+            return self.progress_of_records(service, earlier.any(|it| it == region));
         }
         if service.is_only_observed() {
             return DrainProgress::Held(DrainHold::OnlyObserved);
         }
 
         if let Some(back) = self.rollout_intent(service)
-            && matches!(back.cause, Cause::TakeBack { .. })
+            && back.cause.powers().subject == Subject::RolloutBack
             && back.to != *region
         {
-            return DrainProgress::Due(service.planned_placement(&back));
+            return DrainProgress::Due(self.planned_placement(service, &back));
         }
         if !service.is_active(region)
             && let Err(wait) = self.next_step(service)
@@ -113,15 +126,84 @@ impl State {
         }
     }
 
-    fn progress_of_records(&self, service: &ServiceState, region: &RegionName) -> DrainProgress {
-        let mut earlier = service.delivery.earlier_regions();
+    pub fn server_drain_progress(&self, service: &ServiceState, address: IpAddr) -> DrainProgress {
+        if service.placement().is_none() {
+            return DrainProgress::Held(DrainHold::NotAdopted);
+        }
+        let owners = || {
+            service
+                .config
+                .regions
+                .iter()
+                .filter(|it| it.has_address(address))
+        };
+
+        let Some(region) =
+            owners().find(|it| service.serves(&TargetName::server(&it.name, address)))
+        else {
+            // Delivery knows which regions a nameserver may still answer, but not which of their servers.
+            let is_answered = service
+                .delivery
+                .records()
+                .iter()
+                .all(|it| it.progress() == Progress::Answered);
+            let mut earlier = service.delivery.earlier_regions();
+            return self.progress_of_records(
+                service,
+                !is_answered && earlier.any(|it| owners().any(|owner| owner.name == *it)),
+            );
+        };
+        if service.is_only_observed() {
+            return DrainProgress::Held(DrainHold::OnlyObserved);
+        }
+
+        let server = TargetName::server(&region.name, address);
+        let without_it = |intent: Intent| {
+            Some((
+                self.place(service, &intent)
+                    .ok()
+                    .filter(|it| !server.is_in(it))?,
+                self.blocking_rule(&intent),
+            ))
+        };
+        let ways = self
+            .wanted_switches(service)
+            .into_iter()
+            .filter_map(without_it);
+        let hold = match (
+            ways.min_by_key(|(_, rule)| rule.is_some()),
+            self.step_hold(service),
+        ) {
+            (_, Some(hold))
+                if service.pending().is_some() && self.due_beside_steps(service).is_none() =>
+            {
+                DrainHold::Steps(hold)
+            }
+            (Some((placement, None)), _) => return DrainProgress::Due(placement),
+            (Some((_, Some(result))), _) => DrainHold::Rule(Box::new(result)),
+            (None, _) => DrainHold::TooFewServers(
+                region.name.clone(),
+                region.min_up.or(region.need).unwrap_or(1),
+            ),
+        };
+        let returns_soon = |other: &IpAddr| self.server(service, region, *other).target.is_fit();
+        let awaits_server = matches!(hold, DrainHold::TooFewServers(..))
+            && service.dropped_in(&region.name).iter().any(returns_soon);
+        if awaits_server || self.may_end_soon(service, &hold) {
+            DrainProgress::Waiting(hold)
+        } else {
+            DrainProgress::Held(hold)
+        }
+    }
+
+    fn progress_of_records(&self, service: &ServiceState, may_be_answered: bool) -> DrainProgress {
         let is_contradicted = service
             .delivery
             .records()
             .iter()
             .flat_map(RecordDelivery::answers)
             .any(|it| !it.agrees);
-        if earlier.any(|it| it == region) || is_contradicted {
+        if may_be_answered || is_contradicted {
             return DrainProgress::Moving(self.stalled(service));
         }
         service.drift().map_or(DrainProgress::Clear, |what| {
@@ -157,7 +239,7 @@ impl State {
                     .is_some_and(|at| at.since(self.log_time) <= BRIEF_WAIT)
         };
         let joins_soon = |intent: &Intent| {
-            matches!(intent.cause, Cause::Join { .. })
+            intent.cause.powers().subject == Subject::Joining
                 && self
                     .check_rules(intent)
                     .iter()

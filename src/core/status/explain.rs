@@ -223,8 +223,10 @@ impl State {
             Some(Departure::Degraded) => {
                 format!("{region} is degraded, and should leave the records")
             }
-            Some(Departure::Drained) => format!("{region} should leave the records"),
-            None if matches!(cause, Cause::Join { .. }) => {
+            Some(Departure::Drained | Departure::Short) => {
+                format!("{region} should leave the records")
+            }
+            None if !service.has_traffic(region) => {
                 format!("{region} waits to join the records")
             }
             None => format!("The addresses of {region} should change"),
@@ -262,6 +264,23 @@ impl State {
             if let DrainProgress::Held(why) = self.drain_progress(service, region) {
                 text += &format!(" Its traffic cannot leave: {why}.");
             }
+        }
+        for (address, drain) in self
+            .server_drains
+            .iter()
+            .filter(|(it, _)| service.is_server_drained(**it))
+        {
+            text += &format!(" {}.", drain.describe_server(*address));
+            if let DrainProgress::Held(why) = self.server_drain_progress(service, *address) {
+                text += &format!(" Its traffic cannot leave: {why}.");
+            }
+        }
+        for trouble in self
+            .flapping_servers(service)
+            .into_iter()
+            .chain(self.overload(service))
+        {
+            text += &format!(" {trouble}.");
         }
         text
     }

@@ -69,7 +69,10 @@ impl State {
     /// The kind of a notice that is no part of an outage.
     fn plain_kind_of(&self, topic: &Topic) -> GroupKind {
         let cause = self.switch_of(topic).map(|switch| &switch.cause);
-        if matches!(topic, Topic::Blocked(_) | Topic::Stuck(_)) {
+        if matches!(
+            topic,
+            Topic::Blocked(_) | Topic::Stuck(_) | Topic::Overload(_)
+        ) {
             GroupKind::Alarm
         } else if matches!(cause, Some(Cause::Failback | Cause::Join { .. })) {
             GroupKind::WayBack

@@ -18,6 +18,7 @@ pub(crate) mod group;
 mod grouping;
 mod news;
 pub(crate) mod notice;
+pub(crate) mod outlook;
 pub(crate) mod readiness;
 pub(crate) mod service;
 pub(crate) mod stakes;

@@ -35,6 +35,13 @@ impl State {
             let text = format!("{}; see `quoratectl region list`", drain.describe(region));
             news.insert(Topic::Drain(region.clone()), text);
         }
+        for (address, drain) in self.server_drains() {
+            let text = format!(
+                "{}; see `quoratectl server list`",
+                drain.describe_server(*address)
+            );
+            news.insert(Topic::ServerDrain(*address), text);
+        }
         for (name, service) in &self.services {
             for region in &service.config.regions {
                 news.extend(self.news_of_region(service, region));
@@ -80,6 +87,10 @@ impl State {
                 ),
                 (Topic::Blocked(name.clone()), blocked),
                 (Topic::Frozen(Some(name.clone())), frozen),
+                (
+                    Topic::Overload(name.clone()),
+                    self.overload(service).map(|why| why.to_string()),
+                ),
                 (Topic::Drift(name.clone()), drift),
                 (Topic::NotProtected(name.clone()), unprotected),
                 (Topic::AtRisk(name.clone()), at_risk),
@@ -124,6 +135,8 @@ impl State {
             | Topic::Switch { .. }
             | Topic::Frozen(_)
             | Topic::Drain(_)
+            | Topic::ServerDrain(_)
+            | Topic::Overload(_)
             | &Topic::VERSION
             | Topic::WatchdogCertificate(_)
             | Topic::Certificate(_) => 0,
@@ -233,7 +246,13 @@ impl State {
                 "ALL regions are down, so no switch can help: repair one of them".to_owned(),
             );
         }
-        Some(self.explain(name, None)?.conclusion)
+        let conclusion = self.explain(name, None)?.conclusion;
+        Some(match service.dead_server_with_traffic() {
+            Some((_, address)) if service.dead_active_region().is_none() => {
+                format!("{address} is down, and still in the records. {conclusion}")
+            }
+            _ => conclusion,
+        })
     }
 
     /// Whether the condition of a topic that is not in the [news](Self::news) is known to be over. An election makes verdicts
@@ -312,6 +331,8 @@ impl State {
                 | Topic::Watchdog(_)
                 | Topic::WatchdogCertificate(_)
                 | Topic::Drain(_)
+                | Topic::ServerDrain(_)
+                | Topic::Overload(_)
                 | Topic::Rollout(_),
                 _,
             ) => true,
@@ -324,6 +345,7 @@ impl State {
             return match topic {
                 Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
                 Topic::Drain(region) => format!("region {region} is not drained any more"),
+                Topic::ServerDrain(address) => format!("server {address} is not drained any more"),
                 &Topic::VERSION => self.version_outcome(),
                 Topic::Node(id) => format!("node {id} is healthy again"),
                 Topic::Certificate(id) => format!("node {id} has a new certificate"),
@@ -439,10 +461,13 @@ impl State {
             Topic::WatchdogCertificate(_) => {
                 "no watchdog's certificate expires soon any more".to_owned()
             }
+            Topic::Overload(_) => "nothing has died of its traffic for a while".to_owned(),
             Topic::Rollout(_) => "the rollout does not wait any more".to_owned(),
-            Topic::Node(_) | Topic::Certificate(_) | Topic::Channel(_) | Topic::Drain(_) => {
-                String::new()
-            }
+            Topic::Node(_)
+            | Topic::Certificate(_)
+            | Topic::Channel(_)
+            | Topic::Drain(_)
+            | Topic::ServerDrain(_) => String::new(),
         };
         format!("{name}: {text}")
     }

@@ -126,10 +126,17 @@ impl State {
             }
         }
 
-        // A drained region stands in only for the primary, so it does not count.
+        // A dead region leaves only after a spare one has joined, and that takes more than a failover does.
+        let could_join = |region: &RegionName| {
+            let results =
+                self.check_rules(&service.next_intent(active, self.cause_to_join(service, region)));
+            results
+                .iter()
+                .all(|it| it.permits() || !it.rule.is_about_candidate())
+        };
         let spare = standbys
             .iter()
-            .filter(|it| service.is_active(it) || !service.is_drained(it));
+            .filter(|it| service.is_active(it) || could_join(it));
         if let Some(least @ 2..) = service.config.policy.min_active
             && spare.count() < least
         {

@@ -1,7 +1,9 @@
 //! The status of a service: one pure function of verdicts, decision and delivery.
 
+use std::net::IpAddr;
 use std::{fmt, time::Duration};
 
+use crate::decision::cause::Subject;
 use crate::decision::rules::Rule;
 use crate::decision::sentence::Sentence;
 use crate::delivery::record::RecordDelivery;
@@ -59,7 +61,7 @@ pub enum FailoverStatus {
     NotNeeded,
     /// It is down, and the leader is about to decide, or runs the steps of its decision.
     Due,
-    /// It is down, and this rule holds the failover.
+    /// It or one of its servers is down, and this rule keeps that in the records.
     Blocked(Rule),
     /// It was down, and too few sites agree now, as after an election.
     Unknown,
@@ -154,6 +156,17 @@ impl ServiceState {
         }
     }
 
+    /// The first server with traffic whose last verdict was "down".
+    pub fn dead_server_with_traffic(&self) -> Option<(&RegionName, IpAddr)> {
+        self.placement()?.regions().find_map(|region| {
+            let mut servers = self.address_verdicts(region);
+            let (address, _) = servers.find(|(address, it)| {
+                it.down_since().is_some() && !self.dropped_in(region).contains(address)
+            })?;
+            Some((region, address))
+        })
+    }
+
     /// Whether somebody else has changed a record.
     pub fn has_drift(&self) -> bool {
         self.delivery.changes().next().is_some()
@@ -197,7 +210,7 @@ impl State {
 
     pub fn failover_status(&self, service: &ServiceState) -> FailoverStatus {
         let Some(active) = service.dead_active_region() else {
-            return FailoverStatus::NotNeeded;
+            return self.status_of_servers(service);
         };
         if service.verdict(active) != Verdict::Down {
             return FailoverStatus::Unknown;
@@ -209,6 +222,26 @@ impl State {
         match explanation.and_then(|explanation| explanation.blocked_by) {
             Some(rule) => FailoverStatus::Blocked(rule),
             None => FailoverStatus::Due,
+        }
+    }
+
+    /// A dead server that is kept in the records is an alarm, as a dead region is (invariant 24).
+    fn status_of_servers(&self, service: &ServiceState) -> FailoverStatus {
+        let Some((region, address)) = service.dead_server_with_traffic() else {
+            return FailoverStatus::NotNeeded;
+        };
+        let mut wanted = self.wanted_switches(service).into_iter();
+        let change = wanted.find(|it| {
+            it.cause.powers().subject == Subject::Servers && it.cause.region() == Some(region)
+        });
+        let is_undecided = service
+            .address_verdict(region, address)
+            .is_some_and(|it| it.verdict == Verdict::Undecided);
+        match change.map(|intent| self.blocking_rule(&intent)) {
+            Some(Some(result)) => FailoverStatus::Blocked(result.rule),
+            Some(None) if service.pending().is_some() => FailoverStatus::Blocked(Rule::Addresses),
+            None if is_undecided => FailoverStatus::Unknown,
+            Some(None) | None => FailoverStatus::NotNeeded,
         }
     }
 

@@ -56,7 +56,7 @@ impl State {
         } else {
             waiting
                 .iter()
-                .any(|it| matches!(it, Topic::Blocked(_) | Topic::Stuck(_)))
+                .any(|it| matches!(it, Topic::Blocked(_) | Topic::Stuck(_) | Topic::Overload(_)))
         };
         let occasion = group.due(self.log_time, expects_more, true)?;
 

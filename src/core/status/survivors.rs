@@ -178,7 +178,7 @@ impl State {
             let in_outage = service
                 .config
                 .region(active)
-                .map(|it| it.opinion(in_outage, service.dropped_in(active)));
+                .map(|it| service.opinion_on(it, in_outage));
             nodes.push(Survivor {
                 id: *id,
                 site,

@@ -1,5 +1,7 @@
 //! The topics of notices.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::health::warning::WarningKind;
@@ -48,12 +50,16 @@ pub enum Topic {
     },
     /// An operator wants no traffic in this region.
     Drain(RegionName),
-    /// No test commit of the database arrives. This and the next two exist from version 1 on.
+    /// No test commit of the database arrives. This and the following exist from version 1 on.
     NoWrites(ServiceName),
     /// A watchdog is silent, has a fault, or would get no promises.
     Watchdog(ServiceName),
     /// A watchdog's certificate expires soon.
     WatchdogCertificate(ServiceName),
+    /// An operator wants no traffic on this server.
+    ServerDrain(IpAddr),
+    /// Regions or servers die in turn as they get traffic.
+    Overload(ServiceName),
 }
 
 impl Topic {
@@ -75,17 +81,18 @@ impl Topic {
             &Self::VERSION => "version",
             Self::Node(_) => "node",
             Self::Certificate(_) | Self::WatchdogCertificate(_) => "certificate",
+            Self::Overload(_) => "overload",
             Self::NoWrites(_) => "no-writes",
             Self::Watchdog(_) => "watchdog",
             Self::Channel(_) => "channel",
             Self::Degraded { .. } => "degraded",
             Self::Warning { .. } => "warning",
-            Self::Drain(_) => "drain",
+            Self::Drain(_) | Self::ServerDrain(_) => "drain",
         }
     }
 
     /// The words of all topics.
-    pub const WORDS: [&str; 18] = [
+    pub const WORDS: [&str; 19] = [
         "region-down",
         "switch",
         "stuck",
@@ -104,6 +111,7 @@ impl Topic {
         "version",
         "no-writes",
         "watchdog",
+        "overload",
     ];
 
     /// The service that it is about.
@@ -119,11 +127,16 @@ impl Topic {
             | Self::NotProtected(service)
             | Self::AtRisk(service)
             | Self::NoWrites(service)
+            | Self::Overload(service)
             | Self::Watchdog(service)
             | Self::WatchdogCertificate(service)
             | Self::Rollout(service) => Some(service),
             Self::Frozen(service) => service.as_ref(),
-            Self::Node(_) | Self::Certificate(_) | Self::Channel(_) | Self::Drain(_) => None,
+            Self::Node(_)
+            | Self::Certificate(_)
+            | Self::Channel(_)
+            | Self::Drain(_)
+            | Self::ServerDrain(_) => None,
         }
     }
 }

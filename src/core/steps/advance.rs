@@ -1,6 +1,5 @@
 //! How the leader's reports and people's interventions move the steps on.
 
-use crate::decision::cause::Cause;
 use crate::decision::rules::RuleOutcome;
 use crate::decision::sentence::Sentence;
 use crate::model::action::ActionAnswer;
@@ -132,6 +131,7 @@ impl State {
                 Advance::AcceptCommit => service.current_procedure()?.awaits_commit = false,
                 Advance::TakeEffect => {
                     self.note_promotion(stamp, name)?;
+                    self.choose_servers_again(name)?;
                     self.service_mut(name)?.put_into_effect(stamp)?;
                     // A verdict ignores the addresses that are left out.
                     self.refresh_verdicts_of(name..=name);
@@ -140,6 +140,20 @@ impl State {
         }
         // The last step may be all that the open switch lacked.
         self.service_mut(name)?.advance_switch(stamp);
+        Ok(())
+    }
+
+    /// A pending decision fixes only the primary.
+    pub(crate) fn choose_servers_again(&mut self, name: &ServiceName) -> Result<(), Refusal> {
+        let service = self.known_service(name)?;
+        let Some(switch) = service.pending().filter(|_| self.places_targets()) else {
+            return Ok(());
+        };
+        let placement = self.with_servers(service, switch.placement());
+        if let Some(pending) = &mut self.service_mut(name)?.pending {
+            pending.switch.dropped = placement.dropped;
+            pending.switch.is_stopgap = placement.is_stopgap;
+        }
         Ok(())
     }
 
@@ -179,15 +193,9 @@ impl ServiceState {
 
     fn release(&mut self, stamp: Stamp) -> Result<(), Refusal> {
         // A person's switch is not withdrawn when the old region returns. Then it can keep that region's data after all.
-        let is_manual = self.pending().is_some_and(|it| {
-            matches!(
-                it.cause,
-                Cause::Manual {
-                    is_outage: false,
-                    ..
-                }
-            )
-        });
+        let is_manual = self
+            .pending()
+            .is_some_and(|it| it.cause.is_chosen_by_person() && !it.cause.declares_outage());
         let has_returned = is_manual
             && self
                 .procedure()

@@ -1,6 +1,6 @@
 //! Which steps a decision gets, and which decisions may replace one that is pending.
 
-use crate::decision::cause::{Author, Cause, Departure};
+use crate::decision::cause::{Author, Cause, Departure, Subject};
 use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
 use crate::model::names::{Epoch, RegionName};
@@ -9,6 +9,7 @@ use crate::sabotage::Sabotage;
 use crate::state::refusal::Refusal;
 use crate::state::{HISTORY, ServiceState, State};
 use crate::steps::intervention::StepRefusal;
+use crate::steps::next::{NextMove, StepHold, StepWait};
 use crate::steps::pending::{Pending, Writer};
 use crate::steps::procedure::{Procedure, StepRun};
 
@@ -200,10 +201,19 @@ impl State {
         }
     }
 
-    /// The only automatic decisions while one is pending: its withdrawal, or the failover that overtakes it.
+    /// The only automatic decisions while one is pending: its withdrawal, a change of servers, or the failover that overtakes it.
     pub(crate) fn due_beside_steps(&self, service: &ServiceState) -> Option<Intent> {
         if let Some(withdrawal) = self.withdrawal(service) {
             return Some(withdrawal);
+        }
+        if self.gives_way_to_servers(service) {
+            let mut wanted = self.wanted_switches(service).into_iter();
+            let change = wanted.find(|it| {
+                it.cause.powers().subject == Subject::Servers && self.blocking_rule(it).is_none()
+            });
+            if change.is_some() {
+                return change;
+            }
         }
         let expects_live_primary =
             service.procedure()?.is_planned || service.pending()?.cause == Cause::Degraded;
@@ -211,8 +221,22 @@ impl State {
             return None;
         }
         let mut wanted = self.wanted_switches(service).into_iter();
-        wanted
-            .find(|intent| intent.cause == Cause::Failover && self.blocking_rule(intent).is_none())
+        wanted.find(|intent| intent.cause.ends_outage() && self.blocking_rule(intent).is_none())
+    }
+
+    /// Consent may take hours. Until then nothing is lost if a decision is replaced that the leader makes again by itself.
+    fn gives_way_to_servers(&self, service: &ServiceState) -> bool {
+        let recurs = |it: &Switch| it.cause.is_automatic() || it.cause.departure().is_some();
+        self.places_targets()
+            && !service.is_fenced()
+            && service.pending().is_some_and(recurs)
+            && matches!(
+                self.next_move(service),
+                Some(
+                    NextMove::Hold(StepHold::Approval { .. })
+                        | NextMove::Wait(StepWait::LongerOutage { .. })
+                )
+            )
     }
 
     /// Whether a pending decision should be withdrawn. The log shows that it has changed nothing yet, so any leader may do that.
@@ -238,7 +262,7 @@ impl State {
                 .excess(service, from)
                 .is_none_or(|it| it.verdict() == Verdict::Up),
             Some(Departure::Drained) => !service.is_drained(from),
-            None => false,
+            Some(Departure::Short) | None => false,
         };
         let cannot_arrive = service.verdict(to) == Verdict::Down
             && !service.takes_over_in_part(to, cause)

@@ -1,6 +1,7 @@
 //! Makes states equal that differ only in what no rule reads, so that a model has fewer to check.
 
 use crate::incident::book::Incidents;
+use crate::placement::falls::Falls;
 use crate::{Evidence, Position, RecentSwitches, State, Switch};
 
 fn describe_switch(switch: &Switch) -> String {
@@ -49,6 +50,7 @@ impl State {
             observations.seq = 1;
         }
         for service in self.services.values_mut() {
+            service.falls = Falls::default();
             service.history.clear();
             service.lease = None;
             if let Some(open) = &mut service.open {
@@ -64,6 +66,7 @@ impl State {
             observations.seq = 1;
         }
         for service in self.services.values_mut() {
+            service.falls = Falls::default();
             service.history.retain(|it| it.epoch >= service.epoch);
             let pending = service.pending.iter_mut().map(|it| &mut it.switch);
             for switch in pending.chain(&mut service.open) {
@@ -116,6 +119,7 @@ impl State {
     pub fn forget_details(&mut self) {
         self.incidents = Incidents::default();
         for service in self.services.values_mut() {
+            service.falls = Falls::default();
             service.recent = RecentSwitches::default();
             service.lease = None;
             if let Some(open) = &mut service.open {

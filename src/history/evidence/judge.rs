@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use super::{Fault, steps};
 use quorate_core::{
     Author, Cause, Opinion, Placement, Region, RegionEvidence, RegionName, Rule, RuleResult,
-    Sentence, Service, Site, Stamp, Switch, Tally, Thresholds, Vote,
+    Sentence, Service, Site, Stamp, Switch, Tally, Thresholds, Version, Vote,
 };
 use quorate_stored::upgrade;
 
@@ -224,9 +224,12 @@ impl Judge<'_> {
             return Some("a run of another term was counted");
         }
         let before = self.placement_before();
-        let dropped = before.dropped_in(&region.name);
-        if region.opinion(self.possible_opinions(region, vote, vote.opinion), dropped)
-            == vote.opinion
+        let dropped = before.excused_in(&region.name);
+        if region.opinion_apart_from(
+            self.possible_opinions(region, vote, vote.opinion),
+            dropped,
+            &evidence.absent,
+        ) == vote.opinion
         {
             return None;
         }
@@ -292,7 +295,7 @@ impl Judge<'_> {
             >= self.count(votes).needed as usize
     }
 
-    /// Each address that leaves or returns alone can have been down or up for a quorum.
+    /// Each address that leaves or returns alone can have been down, degraded or up for a quorum.
     fn addresses(&mut self) {
         let Cause::Addresses { region: name } = &self.switch.cause else {
             return;
@@ -311,20 +314,69 @@ impl Judge<'_> {
         };
         let mut leaving = after.dropped_in(name).difference(before.dropped_in(name));
         let mut returning = before.dropped_in(name).difference(after.dropped_in(name));
-        let agrees = leaving.all(|it| may_be(*it, Opinion::Down))
-            && returning.all(|it| may_be(*it, Opinion::Up));
+        // One that no probe tests alone was drained, or missing in an adopted record.
+        let is_untested = |address| {
+            self.places_targets()
+                && self
+                    .service
+                    .region(name)
+                    .is_some_and(|it| !it.tested_addresses().contains(address))
+        };
+        let agrees = leaving
+            .all(|it| may_be(*it, Opinion::Down) || self.is_server_degraded(name, *it))
+            && returning.all(|it| may_be(*it, Opinion::Up) || is_untested(it));
         self.expect(agrees, "/dropped", "the addresses contradict the votes");
+    }
+
+    fn places_targets(&self) -> bool {
+        self.switch.rules_version.cluster_version() >= Some(Version::V1)
+    }
+
+    fn is_server_degraded(&self, name: &RegionName, address: IpAddr) -> bool {
+        let Some(tolerance) = self
+            .service
+            .policy
+            .tolerance()
+            .filter(|_| self.places_targets())
+        else {
+            return false;
+        };
+        self.has_quorum(name, |region, vote| {
+            let mut exceeding = vote
+                .runs
+                .iter()
+                .filter(|run| tolerance.is_exceeded(run.recent));
+            exceeding.any(|run| {
+                region
+                    .probes
+                    .get(run.probe)
+                    .and_then(|it| region.address_of(it))
+                    == Some(address)
+            })
+        })
     }
 
     /// Whether a quorum can have seen the region up without the addresses that the switch leaves out.
     fn is_partly_up(&self, name: &RegionName) -> bool {
-        let placement = self.switch.placement();
-        self.has_quorum(name, |region, vote| {
-            region.opinion(
-                self.possible_opinions(region, vote, Opinion::Up),
-                placement.dropped_in(name),
-            ) == Opinion::Up
-        })
+        let is_up_without = |dropped: &BTreeSet<IpAddr>| {
+            self.has_quorum(name, |region, vote| {
+                region.opinion(self.possible_opinions(region, vote, Opinion::Up), dropped)
+                    == Opinion::Up
+            })
+        };
+        // Steps and a spread choose the servers by more than these votes.
+        let may_differ = self.places_targets()
+            && (self.switch.procedure.is_some() || self.service.policy.spreads_overload);
+        let tested = self
+            .service
+            .region(name)
+            .map(Region::tested_addresses)
+            .unwrap_or_default();
+        is_up_without(self.switch.placement().dropped_in(name))
+            || may_differ
+                && tested
+                    .iter()
+                    .any(|one| is_up_without(&(&tested - &[*one].into())))
     }
 
     /// Whether a quorum of the sites has runs that exceed the policy's tolerance.
@@ -499,7 +551,7 @@ impl Judge<'_> {
             "/authorised",
             format!("earlier than the end of epoch {}", before.epoch),
         );
-        let returns = cause.is_automatic()
+        let returns = cause.is_automatic() && cause.region().is_none()
             && before.cause == Cause::Failover
             && before.from.as_ref() == Some(to) && before.took_effect().is_some() && !before.beside.contains(to)
 // A region that was left for one dead address may have had a live one all the time.

@@ -42,6 +42,7 @@ pub fn plain(name: &str) -> Service {
             min_active: None,
             lease: None,
             promotion: Promotion::Ask,
+            spreads_overload: false,
         },
         guards: vec![],
         observe_only: false,

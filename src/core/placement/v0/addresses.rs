@@ -3,31 +3,26 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::decision::cause::{Cause, Departure};
-use crate::decision::rules::{Rule, RuleResult};
-use crate::decision::sentence::Sentence;
-use crate::health::opinion::LoggedRun;
+use crate::decision::cause::Cause;
+use crate::decision::placement::Placement;
 use crate::health::verdict::Verdict;
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
 use crate::sabotage::Sabotage;
-use crate::state::{ServiceState, State};
+use crate::state::ServiceState;
 
 impl ServiceState {
-    /// Whether a region that is only partly up may get the traffic: where that comes from, nothing works at all.
-    pub(crate) fn takes_over_in_part(&self, to: &RegionName, cause: &Cause) -> bool {
-        let may_end_outage =
-            cause.departure() == Some(Departure::Down) || matches!(cause, Cause::Manual { .. });
-        let from = cause.leaving().or(self.target());
-        // A failover from a live region is only a question, of a drill or of `explain`. It supposes that the whole region dies.
-        let is_dead = |from: &RegionName| {
-            self.is_wholly_down(from) || *cause == Cause::Failover && self.is_live(from)
-        };
-        may_end_outage && self.is_partly_up(to) && from.is_some_and(is_dead)
+    /// Chooses the addresses of the primary, and of the region with a share.
+    pub(crate) fn arrival_in_v0(&self, mut placement: Placement, cause: &Cause) -> Placement {
+        let shared = placement.share.as_ref().map(|share| share.region.clone());
+        for region in shared.into_iter().chain([placement.primary.clone()]) {
+            placement.set_dropped(&region, self.dropped_on_arrival(&region, cause));
+        }
+        placement
     }
 
     /// What is left out when a decision sends traffic to a region.
-    pub(crate) fn dropped_on_arrival(&self, to: &RegionName, cause: &Cause) -> BTreeSet<IpAddr> {
+    pub(super) fn dropped_on_arrival(&self, to: &RegionName, cause: &Cause) -> BTreeSet<IpAddr> {
         if self.takes_over_in_part(to, cause) {
             return self.addresses_that(to, |verdict| verdict != Verdict::Up);
         }
@@ -42,7 +37,11 @@ impl ServiceState {
     }
 
     /// What should be left out of a region that has traffic. An address that is undecided stays as it is.
-    pub(crate) fn addresses_to_drop(&self, region: &Region, now: LogTime) -> BTreeSet<IpAddr> {
+    pub(crate) fn addresses_to_drop_in_v0(
+        &self,
+        region: &Region,
+        now: LogTime,
+    ) -> BTreeSet<IpAddr> {
         let name = &region.name;
         let mut dropped = self.dropped_in(name).clone();
         if !self.drops_addresses(region) || Sabotage::KeepDeadAddresses.active() {
@@ -88,43 +87,5 @@ impl ServiceState {
             .address_verdicts(region)
             .filter(|(_, current)| are(current.verdict));
         such.map(|(address, _)| address).collect()
-    }
-}
-
-impl State {
-    /// The rule `addresses`. It keeps the counts for the evidence.
-    pub(crate) fn changed_addresses(&self, service: &ServiceState, region: &Region) -> RuleResult {
-        let wanted = service.addresses_to_drop(region, self.log_time);
-        let counts: Vec<_> = wanted
-            .symmetric_difference(service.dropped_in(&region.name))
-            .map(|address| {
-                (
-                    address.to_string(),
-                    self.address_tally(service, region, *address),
-                )
-            })
-            .collect();
-        RuleResult::new(
-            Rule::Addresses,
-            !counts.is_empty(),
-            Sentence::Addresses(counts),
-        )
-    }
-
-    /// The rule `candidate-up`, for a region that takes over in part.
-    pub(crate) fn candidate_partly_up(
-        &self,
-        service: &ServiceState,
-        to: &Region,
-        cause: &Cause,
-    ) -> RuleResult {
-        let dropped = service.dropped_on_arrival(&to.name, cause);
-        let tally = self.tally_without(service, to, &dropped, |run| run.opinion);
-        let latest = self.tally_without(service, to, &dropped, LoggedRun::latest);
-        let mut result = RuleResult::candidate_up(&to.name, tally, latest);
-        if result.permits() {
-            result.detail = Sentence::PartlyUp(to.name.clone(), tally);
-        }
-        result
     }
 }

@@ -1,0 +1,201 @@
+//! The rules about what serves after a switch: enough regions, enough servers, and the reason for each server that changes.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use crate::decision::cause::{Cause, Departure, Subject};
+use crate::decision::rules::{Rule, RuleResult};
+use crate::decision::sentence::Sentence;
+use crate::health::opinion::LoggedRun;
+use crate::model::names::RegionName;
+use crate::model::service::Region;
+use crate::placement::target::{Health, TargetName};
+use crate::sabotage::Sabotage;
+use crate::state::{ServiceState, State};
+
+impl ServiceState {
+    /// Whether a region that is only partly up may get the traffic: where that comes from, nothing works at all.
+    pub(crate) fn takes_over_in_part(&self, to: &RegionName, cause: &Cause) -> bool {
+        let may_end_outage =
+            cause.departure() == Some(Departure::Down) || cause.is_chosen_by_person();
+        let from = cause.leaving().or(self.target());
+        // A failover from a live region is only a question, of a drill or of `explain`. It supposes that the whole region dies.
+        let is_dead = |from: &RegionName| {
+            self.is_wholly_down(from) || cause.ends_outage() && self.is_live(from)
+        };
+        may_end_outage && self.is_partly_up(to) && from.is_some_and(is_dead)
+    }
+}
+
+impl State {
+    /// Whether a region that is only partly up may join: the whole ones are too few.
+    pub(crate) fn joins_in_part(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+        cause: &Cause,
+    ) -> bool {
+        self.places_targets()
+            && cause.powers().subject == Subject::Joining
+            && service.is_partly_up(region)
+            && service
+                .target()
+                .is_some_and(|primary| self.wanted_placement(service, primary).has(region))
+    }
+
+    /// The rule `min-active`.
+    pub(crate) fn min_active(
+        &self,
+        service: &ServiceState,
+        leaving: &RegionName,
+        cause: &Cause,
+    ) -> RuleResult {
+        let region = leaving.clone();
+        if self.survivor(service, leaving, cause).is_none() {
+            return RuleResult::new(Rule::MinActive, false, Sentence::NoSurvivor(region));
+        }
+        let staying = service.active_regions().filter(|it| *it != leaving).count();
+        let least = service.config.policy.min_active.unwrap_or(1);
+        RuleResult::new(
+            Rule::MinActive,
+            staying >= least,
+            Sentence::Staying {
+                region,
+                staying,
+                least,
+            },
+        )
+    }
+
+    /// An active region in which the users of `leaving` are better off. A whole one comes first.
+    pub(crate) fn survivor<'a>(
+        &self,
+        service: &'a ServiceState,
+        leaving: &RegionName,
+        cause: &Cause,
+    ) -> Option<&'a Region> {
+        let is_better = |region: &&Region| {
+            let is_good = || {
+                let clean = self.candidate_clean(service, region, &Cause::Degraded);
+                !service.is_drained(&region.name) && clean.is_none_or(|it| it.permits())
+            };
+            self.candidate_up(service, region, cause).permits()
+                && (cause.departure() == Some(Departure::Down) || is_good())
+        };
+        service
+            .active_regions()
+            .filter(|name| *name != leaving)
+            .filter_map(|name| service.config.region(name))
+            .filter(is_better)
+            .min_by_key(|region| service.is_partly_up(&region.name))
+    }
+
+    /// The rule `candidate-up`, for a region that takes over or joins in part.
+    pub(crate) fn candidate_partly_up(&self, service: &ServiceState, to: &Region) -> RuleResult {
+        let lacking = service.addresses_not_up(&to.name);
+        let tally = self.tally_without(service, to, &lacking, |run| run.opinion);
+        let latest = self.tally_without(service, to, &lacking, LoggedRun::latest);
+        let mut result = RuleResult::candidate_up(&to.name, tally, latest);
+        if result.permits() {
+            result.detail = Sentence::PartlyUp(to.name.clone(), tally);
+        }
+        result
+    }
+
+    /// Why a move that nobody needs now would leave users with a smaller part of a region than they have.
+    pub(crate) fn lack_of_servers(
+        &self,
+        service: &ServiceState,
+        to: &Region,
+        cause: &Cause,
+    ) -> Option<Sentence> {
+        let is_judged = self.places_targets()
+            && cause.is_leisurely()
+            && service.is_live(&to.name)
+            && !service.is_active(&to.name);
+        if !is_judged || Sabotage::AnyCapacity.active() {
+            return None;
+        }
+        let count = |region: &Region| {
+            let all = region.addresses().count().max(1);
+            let left_out = self.servers_to_leave_out(service, region);
+            let lacking = region
+                .addresses()
+                .filter(|it| left_out.contains(it) || service.is_server_drained(*it));
+            (all - lacking.count(), all)
+        };
+        let (ready, all) = count(to);
+        let (serving, of_present) = count(service.config.region(service.target()?)?);
+        (ready * of_present < serving * all).then(|| Sentence::FewServers {
+            region: to.name.clone(),
+            ready,
+            all,
+        })
+    }
+
+    /// The rule `addresses`. It keeps the counts for the evidence.
+    pub(crate) fn changed_addresses(&self, service: &ServiceState, region: &Region) -> RuleResult {
+        let wanted = if self.places_targets() {
+            self.servers_to_leave_out(service, region)
+        } else {
+            service.addresses_to_drop_in_v0(region, self.log_time)
+        };
+        let mut changed: BTreeSet<_> = &wanted ^ service.dropped_in(&region.name);
+        if changed.is_empty() && service.placement().is_some_and(|it| it.is_stopgap) {
+            changed = wanted;
+        }
+
+        let mut counts = vec![];
+        let mut remarks = vec![];
+        for address in &changed {
+            match self.reason_beside_verdict(service, region, *address) {
+                Some(reason) => remarks.push(reason),
+                None => counts.push((
+                    address.to_string(),
+                    self.address_tally(service, region, *address),
+                )),
+            }
+            let server = TargetName::server(&region.name, *address);
+            if service.serves(&server) && !service.is_server_drained(*address) {
+                remarks.extend(self.flaps_by_leaving(service, &server));
+            }
+        }
+        if !counts.is_empty() || remarks.is_empty() {
+            remarks.insert(0, Sentence::Addresses(counts));
+        }
+        RuleResult::new(Rule::Addresses, !changed.is_empty(), Sentence::all(remarks))
+    }
+
+    fn reason_beside_verdict(
+        &self,
+        service: &ServiceState,
+        region: &Region,
+        address: IpAddr,
+    ) -> Option<Sentence> {
+        if !self.places_targets() {
+            return None;
+        }
+        let server = self.server(service, region, address).target;
+        match self.server_drains.get(&address) {
+            Some(drain) if server.is_serving => Some(drain.describe_server(address)),
+            Some(_)
+                if self
+                    .servers_to_leave_out(service, region)
+                    .contains(&address) =>
+            {
+                None
+            }
+            Some(_) => Some(Sentence::ServerLastResort(address.to_string())),
+            None if server.health == Health::Degraded && server.is_serving => {
+                Some(Sentence::ServerDegraded(
+                    address.to_string(),
+                    self.server_excess(service, region, address)?,
+                ))
+            }
+            None if service.address_verdict(&region.name, address).is_none() => {
+                Some(Sentence::ServerNotDrained(address.to_string()))
+            }
+            None => None,
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Which region should be the primary.
+
+use crate::decision::cause::{Cause, Departure};
+use crate::decision::switch::Intent;
+use crate::health::verdict::Verdict;
+use crate::model::names::RegionName;
+use crate::model::service::Failback;
+use crate::state::{ServiceState, State};
+
+impl State {
+    /// A switch for each reason to leave the primary, the most urgent first.
+    pub(super) fn moves_of_primary(
+        &self,
+        service: &ServiceState,
+        primary: &RegionName,
+    ) -> Vec<Intent> {
+        let leave = |why| {
+            let cause = self.cause_to_leave(primary, why)?;
+            Some(service.next_intent(self.failover_candidate(service, &cause)?, cause))
+        };
+        self.departures(service, primary)
+            .into_iter()
+            .filter_map(leave)
+            .collect()
+    }
+
+    fn cause_to_leave(&self, primary: &RegionName, why: Departure) -> Option<Cause> {
+        Some(match why {
+            Departure::Down => Cause::Failover,
+            Departure::Degraded => Cause::Degraded,
+            // It has taken over in part, and stays until a failback.
+            Departure::Short => return None,
+            Departure::Drained => {
+                let drain = self.drains.get(primary)?;
+                Cause::Drain {
+                    by: drain.by.clone(),
+                    reason: drain.reason.clone(),
+                }
+            }
+        })
+    }
+
+    pub(super) fn wanted_failback(&self, service: &ServiceState) -> Option<Intent> {
+        if service.config.policy.failback == Failback::Manual || service.running_rollout().is_some()
+        {
+            return None;
+        }
+        let regions = service.config.regions.iter();
+        let preferred = regions.take_while(|region| Some(&region.name) != service.target());
+        let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
+        let to = up.min_by_key(|region| {
+            (
+                service.is_drained(&region.name),
+                self.degradation(service, region).is_some(),
+            )
+        })?;
+        Some(service.next_intent(&to.name, Cause::Failback))
+    }
+
+    /// Where a failover would go: the first region by preference that is up and that the rules permit, else the first that is up.
+    /// The rules then say why it waits. Last come the degraded regions, then those that are partly up, then the drained ones,
+    /// and then those whose watchdogs would let nobody write.
+    pub(crate) fn failover_candidate<'a>(
+        &self,
+        service: &'a ServiceState,
+        cause: &Cause,
+    ) -> Option<&'a RegionName> {
+        let mut up: Vec<&RegionName> = service
+            .others()
+            .filter(|region| {
+                service.verdict(region) == Verdict::Up || service.takes_over_in_part(region, cause)
+            })
+            .collect();
+        // Active regions and those of a rollout come first: they have traffic, or had it a moment ago.
+        let rollout = service.running_rollout();
+        up.sort_by_key(|name| {
+            let region = service.config.region(name);
+            let is_degraded = region.is_some_and(|it| self.degradation(service, it).is_some());
+            let cannot_write =
+                self.watches_writers() && service.obstacle_to_fence(name, self.log_time).is_some();
+            (
+                cannot_write,
+                service.is_drained(name),
+                service.is_partly_up(name),
+                is_degraded,
+                !service.is_active(name),
+                !rollout.is_some_and(|rollout| rollout.has_used(name)),
+            )
+        });
+        let is_permitted = |region: &&&RegionName| {
+            let results = self.check_rules(&service.next_intent(region, cause.clone()));
+            results
+                .iter()
+                .all(|result| result.permits() || !result.rule.is_about_candidate())
+        };
+        up.iter().find(is_permitted).or(up.first()).copied()
+    }
+}

@@ -1,0 +1,133 @@
+//! Where traffic will go if health stays as it is, and whether it could go home.
+
+use std::time::Duration;
+
+use crate::decision::cause::Cause;
+use crate::decision::placement::Placement;
+use crate::decision::rules::Rule;
+use crate::decision::sentence::Sentence;
+use crate::decision::switch::Intent;
+use crate::model::names::{RegionName, ServiceName};
+use crate::state::{ServiceState, State};
+
+/// More moves in a row than any service needs: each of its regions leaves or joins, and changes its servers.
+const MOST_MOVES: usize = 64;
+
+/// An automatic switch that nothing but time holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ComingMove {
+    pub cause: Cause,
+    pub to: Placement,
+    pub wait: Duration,
+}
+
+/// Whether a service can return to the first region of its file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Homecoming {
+    AtHome,
+    /// It is decided, and not over yet.
+    Moving,
+    Ready(Placement),
+    Held(String),
+}
+
+impl ServiceState {
+    /// The region that its file prefers.
+    pub fn home(&self) -> Option<&RegionName> {
+        self.config.regions.first().map(|region| &region.name)
+    }
+}
+
+impl State {
+    /// Makes the due decisions on a copy, and adds those that wait for a known time then.
+    pub fn coming_moves(&self, name: &ServiceName) -> Vec<ComingMove> {
+        if self
+            .services
+            .get(name)
+            .is_none_or(ServiceState::is_only_observed)
+        {
+            return vec![];
+        }
+        let mut copy = self.excerpt(name);
+        let mut moves = vec![];
+        for _ in 0..MOST_MOVES {
+            let Some(intent) = copy.due().pop() else {
+                break;
+            };
+            moves.extend(copy.coming_move(&intent));
+            if copy.authorise(copy.present_stamp(), &intent).is_err() {
+                break;
+            }
+        }
+
+        let service = &copy.services[name];
+        if service.pending().is_none() {
+            let wanted = copy.wanted_switches(service);
+            let waiting = wanted.iter().filter_map(|intent| copy.coming_move(intent));
+            let mut waiting: Vec<_> = waiting.collect();
+            // Once the primary has moved, the other differences are others too.
+            if let Some(first) = waiting
+                .iter()
+                .position(|it| Some(&it.to.primary) != service.target())
+            {
+                waiting.truncate(first + 1);
+            }
+            moves.append(&mut waiting);
+        }
+        moves
+    }
+
+    fn coming_move(&self, intent: &Intent) -> Option<ComingMove> {
+        let service = self.services.get(&intent.service)?;
+        let to = self
+            .place(service, intent)
+            .ok()
+            .filter(|to| Some(to) != service.placement())?;
+        let mut blocking = self
+            .check_rules(intent)
+            .into_iter()
+            .filter(|it| !it.permits());
+        let at = blocking.try_fold(self.log_time, |latest, result| {
+            Some(latest.max(result.clears_at?))
+        })?;
+        Some(ComingMove {
+            cause: intent.cause.clone(),
+            to,
+            wait: at.since(self.log_time),
+        })
+    }
+
+    /// Home must be as good as for an automatic failback, but a person waits for no `steady` and no window.
+    pub fn homecoming(&self, service: &ServiceState) -> Homecoming {
+        let (Some(home), Some(primary)) = (service.home(), service.target()) else {
+            return Homecoming::Held(Sentence::NotAdopted.to_string());
+        };
+        let hold = match service.pending() {
+            Some(pending) if pending.to == *home => return Homecoming::Moving,
+            Some(pending) => Some(format!("a switch to {} runs its steps", pending.to)),
+            None if service.running_rollout().is_some() => {
+                Some("a rollout is under way".to_owned())
+            }
+            None if primary == home && service.delivery.origin().is_some() => {
+                return Homecoming::Moving;
+            }
+            None if primary == home => return Homecoming::AtHome,
+            None if service.is_only_observed() => {
+                Some("Quorate only observes this service".to_owned())
+            }
+            None => service
+                .drift()
+                .map(|what| format!("a record was changed outside Quorate: {what}")),
+        };
+
+        let intent = service.next_intent(home, Cause::Failback);
+        let mut results = self.check_rules(&intent).into_iter();
+        let blocking = results.find(|it| {
+            !it.permits() && !matches!(it.rule, Rule::Failback | Rule::Steady | Rule::Window)
+        });
+        match hold.or(blocking.map(|it| format!("{}: {}", it.rule, it.detail))) {
+            Some(why) => Homecoming::Held(why),
+            None => Homecoming::Ready(self.placement_on(service, home, &intent.cause)),
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Which placement to adopt, given what was read: pure, as [`plan`](crate::plan) is.
+
+use quorate_core::{ClusterId, Epoch, Placement, Record, RrSet, ServiceState};
+use quorate_providers::{FenceReading, Reading};
+
+pub(super) struct Found<'a> {
+    pub service: &'a ServiceState,
+    pub cluster: &'a ClusterId,
+    /// Of the records that could be read.
+    pub readings: &'a [(Record, Reading)],
+}
+
+impl<'a> Found<'a> {
+    pub fn answers(&self) -> Vec<(&'a Record, Option<&'a RrSet>)> {
+        self.answers_that(|_| true)
+    }
+
+    /// `None` if a person must decide, or a provider must answer first.
+    ///
+    /// Records that are new to the cluster must all agree: taking them over moves no traffic. After a restore they are its own, so the
+    /// newest decision that any of them shows counts, and the others follow when they can.
+    pub fn placement(&self) -> Option<Placement> {
+        let is_complete = self.readings.len() == self.service.config().records.len();
+        if is_complete && let Some(agreed) = self.service.answered_placement(&self.answers()) {
+            return Some(agreed);
+        }
+
+        let written = self
+            .readings
+            .iter()
+            .filter(|(_, reading)| reading.rrset.is_some());
+        let newest = written
+            .filter_map(|(_, reading)| self.own_epoch(reading))
+            .max()?;
+        let is_restored = newest.incarnation() < self.service.epoch().incarnation();
+        if !is_complete && !is_restored {
+            return None;
+        }
+        let is_behind = |reading: &Reading| {
+            is_restored && self.own_epoch(reading).is_some_and(|own| own < newest)
+        };
+        let answers = self.answers_that(|reading| !is_behind(reading));
+        self.service
+            .answered_placement(&answers)
+            .or_else(|| self.service.answered_part(&answers))
+    }
+
+    fn answers_that(
+        &self,
+        counts: impl Fn(&Reading) -> bool,
+    ) -> Vec<(&'a Record, Option<&'a RrSet>)> {
+        let counted = self.readings.iter().filter(|(_, reading)| counts(reading));
+        counted
+            .map(|(record, reading)| (record, reading.rrset.as_ref()))
+            .collect()
+    }
+
+    fn own_epoch(&self, reading: &Reading) -> Option<Epoch> {
+        match &reading.fence {
+            FenceReading::Present(fence) if fence.cluster == *self.cluster => Some(fence.epoch),
+            _ => None,
+        }
+    }
+}
