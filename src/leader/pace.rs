@@ -289,7 +289,7 @@ impl<L: Log> Leader<L> {
 
     /// Whether a write that was sent before the last switch, or by an earlier leader, may still take effect.
     pub(super) fn may_be_late(&self, service: &ServiceState, longest_request: Duration) -> bool {
-        let last_cause = self.tenure.start.max(service.recent().last);
+        let last_cause = self.tenure.start.max(service.recent().last());
         self.tenure.now().since(last_cause) < longest_request
     }
 }

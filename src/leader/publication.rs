@@ -33,7 +33,7 @@ impl<L: Log> Leader<L> {
         let AssignedRecord { record, rrset, .. } = assigned;
         let is_skipped = |service: &ServiceState| {
             let policy = &service.config().policy;
-            let waited = self.tenure.now().since(service.recent().last);
+            let waited = self.tenure.now().since(service.recent().last());
             policy.skips_nameservers
                 || Sabotage::ObservedByTimeout.active() && waited > policy.publication_limit() / 2
         };

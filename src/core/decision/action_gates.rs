@@ -20,7 +20,7 @@ impl State {
         cause: &Cause,
     ) -> Vec<RuleResult> {
         service
-            .config
+            .config()
             .gates
             .iter()
             .map(|gate| self.action_gate(service, gate, to, cause))
@@ -67,7 +67,7 @@ impl State {
         };
 
         // A region that is not known as a replica may be the old primary, which lacks all that was written since.
-        if reading.known_outcome == RuleOutcome::Pass || !service.config.promotes() {
+        if reading.known_outcome == RuleOutcome::Pass || !service.config().promotes() {
             self.waive_gate(service, cause, &mut result);
         }
         result
@@ -93,33 +93,22 @@ impl State {
 
 impl ServiceState {
     pub(crate) fn gate_reading(&self, gate: &Gate, to: &RegionName) -> Option<&GateReading> {
-        self.gate_readings.get(&gate.action)?.get(to)
+        self.readings.gate(&gate.action, to)
     }
 
     /// A check may have been under way while the file or the writer changed.
     pub(crate) fn take_gate_sample(&mut self, stamp: Stamp, sample: &GateSample) {
         let has_gate = self
-            .config
+            .config()
             .gates
             .iter()
             .any(|gate| gate.action == sample.action);
         if has_gate
             && self.writer() == Some(&sample.from)
-            && self.config.region(&sample.to).is_some()
+            && self.config().region(&sample.to).is_some()
         {
-            let readings = self.gate_readings.entry(sample.action.clone()).or_default();
-            let reading = GateReading::after(readings.get(&sample.to), sample, stamp);
-            readings.insert(sample.to.clone(), reading);
+            self.readings.note_gate(stamp, sample);
         }
-    }
-
-    /// Forgets the readings of gates and regions that the file no longer has.
-    pub(crate) fn trim_gate_readings(&mut self) {
-        let file = &self.config;
-        self.gate_readings.retain(|action, readings| {
-            readings.retain(|region, _| file.region(region).is_some());
-            file.gates.iter().any(|gate| gate.action == *action)
-        });
     }
 
     /// How far the standby is behind the writer, or was when that one's outage began.

@@ -31,11 +31,12 @@ impl State {
         }
         // One server more or less ends no plan.
         if switch.cause.powers().destination != Destination::Adjusted {
-            service.continue_rollout(&switch);
+            let unsent = service.withdraws_unsent(&switch).then(|| service.epoch());
+            service.plans.continue_rollout(&switch, unsent);
             service.continue_practice(&switch, wall);
         }
         service.note_restoration(&switch);
-        let has_addresses = !service.addresses.is_empty();
+        let has_addresses = !service.health.servers().is_empty();
         if switch.procedure.is_some() {
             service.begin_steps(switch);
             self.advance_steps(stamp, &intent.service)?;
@@ -59,12 +60,14 @@ impl State {
     fn check_intent(&self, stamp: Stamp, intent: &Intent) -> Result<Switch, Refusal> {
         let service = self.known_service(&intent.service)?;
         let author = intent.cause.powers().author;
-        if service.config.observe_only && !matches!(author, Author::Policy | Author::Records) {
+        if service.config().observe_only && !matches!(author, Author::Policy | Author::Records) {
             return Err(Refusal::ObserveOnly(intent.service.clone()));
         }
-        if Sabotage::OpenSwitchBlocks.active() && service.open.is_some() && author == Author::Person
+        if Sabotage::OpenSwitchBlocks.active()
+            && service.open().is_some()
+            && author == Author::Person
         {
-            return Err(Refusal::SwitchOpen(service.epoch));
+            return Err(Refusal::SwitchOpen(service.epoch()));
         }
         check_epoch(service, intent)?;
         self.check_beside_steps(service, intent)?;
@@ -126,7 +129,7 @@ impl State {
         let destination = intent.cause.powers().destination;
 
         // An abort has its own words for a region that is missing.
-        if destination != Destination::Back && service.config.region(to).is_none() {
+        if destination != Destination::Back && service.config().region(to).is_none() {
             return Err(Refusal::NoRegion {
                 service: intent.service.clone(),
                 region: to.clone(),
@@ -160,17 +163,17 @@ impl State {
                     .values()
                     .flatten()
                     .filter(|_| self.places_targets());
-                found.fitted_to(&service.config, &missing.copied().collect())
+                found.fitted_to(service.config(), &missing.copied().collect())
             }
             _ => Placement::whole(to),
         };
         let is_primary = service.target() == Some(to);
-        let no_way_back = Refusal::NothingToGoBackTo(service.epoch);
+        let no_way_back = Refusal::NothingToGoBackTo(service.epoch());
         match destination {
             Destination::First | Destination::Other | Destination::Preferred if is_primary => {
                 Err(service.refuse_target(to))
             }
-            Destination::First if service.placement.is_some() => Err(Refusal::Adopted),
+            Destination::First if service.placement().is_some() => Err(Refusal::Adopted),
             Destination::Preferred if !service.prefers(to) => Err(Refusal::Rule {
                 rule: Rule::Failback,
                 detail: Sentence::NotPreferred(to.clone()),
@@ -187,7 +190,7 @@ impl State {
             Destination::Adjusted => Err(Refusal::NotDue),
             Destination::Revised => Err(Refusal::NotOpen(intent.epoch)),
 
-            Destination::Answered if service.placement.as_ref() == Some(&whole) => {
+            Destination::Answered if service.placement() == Some(&whole) => {
                 Err(service.refuse_target(to))
             }
             Destination::Answered if !service.is_live(to) && !service.is_only_observed() => {
@@ -204,8 +207,8 @@ impl State {
             Destination::Unmoved => match self.withdrawn_placement(service) {
                 Some(placement) if placement.primary == *to => Ok(placement),
                 Some(_) => Err(no_way_back),
-                None if service.open.is_some() => Err(Refusal::SwitchOpen(service.epoch)),
-                None => Err(Refusal::NothingToAbort(service.epoch)),
+                None if service.open().is_some() => Err(Refusal::SwitchOpen(service.epoch())),
+                None => Err(Refusal::NothingToAbort(service.epoch())),
             },
         }
     }
@@ -216,7 +219,7 @@ fn check_epoch(service: &ServiceState, intent: &Intent) -> Result<(), Refusal> {
     let before = Epoch(intent.epoch.0.saturating_sub(1));
     let follows = if intent.cause.powers().destination == Destination::First {
         // An adoption continues from the epoch in this cluster's own fence. A forged one must not lead to a later incarnation.
-        intent.epoch >= next && before.incarnation() == service.epoch.incarnation()
+        intent.epoch >= next && before.incarnation() == service.epoch().incarnation()
     } else {
         intent.epoch == next
     };
@@ -234,10 +237,10 @@ impl ServiceState {
     /// What a person's switch or abort means beside its placement.
     fn obey_person(&mut self, switch: &Switch) {
         // After a restore, it confirms that the cluster may write this service's records.
-        self.unconfirmed = false;
+        self.holds.confirm();
 
         // An abort that keeps the primary chooses no region, unless steps were about to leave that one.
-        let chooses_region = switch.changes_primary() || self.pending.is_some();
+        let chooses_region = switch.changes_primary() || self.pending().is_some();
         let is_abort = switch.cause.powers().destination == Destination::Back;
         if is_abort && !chooses_region {
             return;
@@ -249,7 +252,7 @@ impl ServiceState {
             .as_ref()
             .is_some_and(|from| self.is_frozen_by_switch_to(from))
         {
-            self.frozen = None;
+            self.holds.unfreeze();
         }
 
         // An operator who chooses a region that is down, degraded or drained has a reason. The policy must not undo it at once.
@@ -265,7 +268,7 @@ impl ServiceState {
         } else {
             return;
         };
-        self.frozen = Some(Freeze {
+        self.holds.freeze(Freeze {
             by: switch.cause.by().to_owned(),
             reason,
             until: None,
@@ -274,7 +277,7 @@ impl ServiceState {
 
     fn is_frozen_by_switch_to(&self, region: &RegionName) -> bool {
         matches!(
-            self.frozen.as_ref().map(|freeze| &freeze.reason),
+            self.frozen().map(|freeze| &freeze.reason),
             Some(Sentence::SwitchedToDown(to) | Sentence::SwitchedToDegraded(to) | Sentence::SwitchedToDrained(to)) if to == region
         )
     }
@@ -285,7 +288,7 @@ impl ServiceState {
         self.hand_on_steps(&mut switch);
         self.supersede(stamp);
         self.keep_file(&switch.evidence.file);
-        self.epoch = switch.epoch;
+        self.decisions.advance_to(switch.epoch);
 
         // In observe mode another system moves the records. The policy's own decision is only noted.
         if self.is_only_observed() && switch.cause.is_automatic() {
@@ -301,13 +304,13 @@ impl ServiceState {
             self.roster.depose_writer(stamp, switch.epoch);
         }
         self.take_effect(&switch, stamp.at);
-        if !self.config.has_records() {
+        if !self.config().has_records() {
             self.end_without_records(switch);
         } else if self.is_only_observed() {
             switch.observed = Some(stamp);
             self.archive(switch);
         } else {
-            self.open = Some(switch);
+            self.decisions.begin_delivery(switch);
         }
     }
 
@@ -316,13 +319,13 @@ impl ServiceState {
         if !switch.rules_version.is_of_v0() {
             self.note_departures(switch, now);
         }
-        let before = self.placement.replace(switch.placement());
+        let before = self.decisions.place(switch.placement());
         if switch.from.as_ref() != Some(&switch.to) {
-            self.gate_readings.clear();
+            self.readings.forget_gates();
         }
         if !self.is_only_observed() {
             self.delivery
-                .begin(&self.config.records, before, switch, now);
+                .begin(&self.file.config().records, before, switch, now);
         }
 
         self.pass_leases(switch, now);

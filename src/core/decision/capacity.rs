@@ -55,7 +55,7 @@ impl State {
             return RuleResult::new(Rule::MinActive, false, Sentence::NoSurvivor(region));
         }
         let staying = service.active_regions().filter(|it| *it != leaving).count();
-        let least = service.config.policy.min_active.unwrap_or(1);
+        let least = service.config().policy.min_active.unwrap_or(1);
         RuleResult::new(
             Rule::MinActive,
             staying >= least,
@@ -85,7 +85,7 @@ impl State {
         service
             .active_regions()
             .filter(|name| *name != leaving)
-            .filter_map(|name| service.config.region(name))
+            .filter_map(|name| service.config().region(name))
             .filter(is_better)
             .min_by_key(|region| service.is_partly_up(&region.name))
     }
@@ -125,7 +125,7 @@ impl State {
             (all - lacking.count(), all)
         };
         let (ready, all) = count(to);
-        let (serving, of_present) = count(service.config.region(service.target()?)?);
+        let (serving, of_present) = count(service.config().region(service.target()?)?);
         (ready * of_present < serving * all).then(|| Sentence::FewServers {
             region: to.name.clone(),
             ready,

@@ -24,7 +24,7 @@ impl State {
             .running_rollout()
             .filter(|_| intent.cause.powers().subject == Subject::RolloutStep);
         let to = step.map_or(&intent.to, |rollout| &rollout.plan.to);
-        let Some(to) = service.config.region(intent.cause.region().unwrap_or(to)) else {
+        let Some(to) = service.config().region(intent.cause.region().unwrap_or(to)) else {
             return vec![];
         };
 
@@ -36,7 +36,7 @@ impl State {
             .filter_map(|rule| self.check_rule(*rule, service, to, cause))
             .collect();
         for result in &mut results {
-            result.overridden = result.is_accepted_unknown(&service.config.policy);
+            result.overridden = result.is_accepted_unknown(&service.config().policy);
         }
         if !powers.rules.contains(&Rule::CandidateClean) {
             results.extend(self.candidate_clean(service, to, cause));
@@ -150,12 +150,12 @@ impl State {
     }
 
     pub(crate) fn is_frozen(&self, service: &ServiceState) -> bool {
-        service.frozen.is_some() || self.freeze.is_some()
+        service.frozen().is_some() || self.freeze.is_some()
     }
 
     fn frozen(&self, service: &ServiceState) -> RuleResult {
         let frozen = self.why_frozen(service);
-        let freezes = service.frozen.iter().chain(&self.freeze);
+        let freezes = service.frozen().into_iter().chain(&self.freeze);
         let ends: Option<Vec<_>> = freezes.map(|freeze| Some(freeze.until?.at)).collect();
         RuleResult {
             clears_at: ends.into_iter().flatten().max(),
@@ -169,8 +169,8 @@ impl State {
 
     /// Why automatic switches of a service are stopped.
     pub fn why_frozen(&self, service: &ServiceState) -> Option<Sentence> {
-        let is_whole_cluster = service.frozen.is_none();
-        let Freeze { by, reason, .. } = service.frozen.as_ref().or(self.freeze.as_ref())?.clone();
+        let is_whole_cluster = service.frozen().is_none();
+        let Freeze { by, reason, .. } = service.frozen().or(self.freeze.as_ref())?.clone();
         Some(Sentence::Frozen {
             is_whole_cluster,
             by,
@@ -195,7 +195,7 @@ impl State {
             // The rule `candidate-up` already blocks a region that is not up.
             return RuleResult::new(Rule::Steady, true, Sentence::NotUp(to.name.clone()));
         };
-        let (recent, steady) = (&service.recent, service.config.policy.steady);
+        let (recent, steady) = (&service.recent, service.config().policy.steady);
         let is_failback = cause.powers().destination == Destination::Preferred;
         let at = if is_failback {
             // A failback counts on each live server, so each must have been up for long.
@@ -240,12 +240,12 @@ impl State {
 
     /// Whether a maintenance window holds the automatic switches of a service.
     pub fn is_in_window(&self, service: &ServiceState) -> bool {
-        self.wall != 0 && window::open_at(&service.config.policy.windows, self.wall).is_some()
+        self.wall != 0 && window::open_at(&service.config().policy.windows, self.wall).is_some()
     }
 
     /// Compares the windows with the wall time of the last command.
     fn window(&self, service: &ServiceState, cause: &Cause) -> RuleResult {
-        let windows = &service.config.policy.windows;
+        let windows = &service.config().policy.windows;
         if windows.is_empty() {
             return RuleResult::new(Rule::Window, true, Sentence::NoWindows);
         }
@@ -284,7 +284,7 @@ impl State {
 }
 
 fn failback(service: &ServiceState) -> RuleResult {
-    match service.config.policy.failback {
+    match service.config().policy.failback {
         Failback::Automatic => RuleResult::new(Rule::Failback, true, Sentence::AutomaticFailback),
         Failback::Manual => RuleResult::new(Rule::Failback, false, Sentence::ManualFailback),
     }
@@ -296,7 +296,7 @@ fn drift(service: &ServiceState) -> RuleResult {
         None if service.fence_ahead().is_some() => {
             RuleResult::new(Rule::Drift, false, Sentence::FenceAhead)
         }
-        None if service.config.has_records() => {
+        None if service.config().has_records() => {
             RuleResult::new(Rule::Drift, true, Sentence::NoForeignValues)
         }
         None => RuleResult::new(Rule::Drift, true, Sentence::NoRecords),

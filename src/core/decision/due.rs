@@ -18,7 +18,7 @@ impl State {
     pub fn due(&self) -> Vec<Intent> {
         let is_dead = |service: &ServiceState| {
             service
-                .verdicts
+                .verdicts()
                 .values()
                 .all(|current| current.verdict == Verdict::Down)
         };
@@ -35,7 +35,7 @@ impl State {
         if let Some(first) = service.first_intent_without_records() {
             return Some(first);
         }
-        if service.pending.is_some() {
+        if service.pending().is_some() {
             return self.due_beside_steps(service);
         }
 
@@ -94,12 +94,12 @@ impl State {
             let is_primary_live = service.target().is_some_and(|it| service.is_live(it));
             let mut wanted = self.wanted_switches(service).into_iter();
             let wanted = wanted.find(|intent| is_primary_live || intent.cause.region().is_none());
-            return wanted.or_else(|| self.drill_intent(&service.config.name, None));
+            return wanted.or_else(|| self.drill_intent(&service.config().name, None));
         };
         let is_active_down = service
             .target()
             .is_some_and(|target| service.verdict(target) == Verdict::Down);
-        if service.config.is_active_active() && !service.is_active(to) && !is_active_down {
+        if service.config().is_active_active() && !service.is_active(to) && !is_active_down {
             return Some(service.next_intent(service.target()?, self.cause_to_join(service, to)));
         }
         let cause = if service.prefers(to) && !is_active_down {

@@ -38,10 +38,10 @@ impl State {
                 continue;
             };
             let has_table = state
-                .config
+                .config()
                 .region(&sample.region)
                 .is_some_and(|region| region.dynamodb.is_some());
-            if has_table && state.config.region(&sample.through).is_some() {
+            if has_table && state.config().region(&sample.through).is_some() {
                 let last_known = match sample.lag {
                     Lag::Unknown(_) => state
                         .last_sample(&sample.region)
@@ -53,9 +53,7 @@ impl State {
                     stamp,
                     last_known,
                 };
-                state
-                    .replication_samples
-                    .insert(sample.region.clone(), logged);
+                state.readings.note_table(logged);
             }
         }
     }
@@ -72,7 +70,7 @@ impl State {
         if last.misses_outage(sample) {
             return true;
         }
-        let limit = service.config.policy.max_replication_lag;
+        let limit = service.config().policy.max_replication_lag;
         let has_news = last.is_outdated_by(sample, limit, now)
             || service
                 .down_since(&sample.through)
@@ -90,7 +88,7 @@ impl State {
         region: &RegionName,
     ) -> Result<&'a LoggedSample, Sentence> {
         let logged = service
-            .replication_samples
+            .replication_samples()
             .get(region)
             .ok_or(Sentence::NotRead)?;
         if logged.stamp.term != self.position.term {
@@ -114,7 +112,7 @@ impl State {
     pub fn lag_bound(&self, service: &ServiceState, region: &RegionName) -> LagBound {
         let unknown = |text| LagBound { bound: None, text };
         let Some(table) = service
-            .config
+            .config()
             .region(region)
             .and_then(|region| region.dynamodb.as_ref())
         else {
@@ -184,7 +182,7 @@ impl State {
 
     /// What a switch away from the active region may lose.
     pub(crate) fn lost_writes(&self, service: &ServiceState, intent: &Intent) -> Option<LagBound> {
-        let has_table = service.config.region(&intent.to)?.dynamodb.is_some();
+        let has_table = service.config().region(&intent.to)?.dynamodb.is_some();
         let changes_region =
             intent.cause.powers().has_gates && service.target() != Some(&intent.to);
         (has_table && changes_region).then(|| self.lag_bound(service, &intent.to))
@@ -226,7 +224,7 @@ impl State {
         if gate.outcome == RuleOutcome::Pass {
             return;
         }
-        let policy = &service.config.policy;
+        let policy = &service.config().policy;
         let down_since = service
             .target()
             .and_then(|active| service.down_since(active));
@@ -270,7 +268,7 @@ impl State {
 
     pub(crate) fn lag_gate(&self, service: &ServiceState, to: &Region) -> RuleResult {
         let LagBound { bound, text } = self.lag_bound(service, &to.name);
-        let limit = service.config.policy.max_replication_lag;
+        let limit = service.config().policy.max_replication_lag;
         let detail = Sentence::Lag {
             bound,
             limit,
@@ -307,7 +305,7 @@ fn limit_hold(result: &mut RuleResult, limit: Duration, end: LogTime, now: LogTi
 
 /// How long before the verdict on a region its table may have failed, in the same outage.
 fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
-    let policy = &service.config.policy;
+    let policy = &service.config().policy;
     let confirmation = |probe| {
         policy
             .confirm_interval(probe)
@@ -324,7 +322,7 @@ fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
 impl ServiceState {
     /// The last sample of a region in any term, unless it is about an earlier active region.
     pub fn last_sample(&self, region: &RegionName) -> Option<&LoggedSample> {
-        let logged = self.replication_samples.get(region)?;
+        let logged = self.replication_samples().get(region)?;
         let last_move = self
             .switches()
             .filter(|switch| switch.from.as_ref() != Some(&switch.to))
@@ -335,7 +333,7 @@ impl ServiceState {
 
     /// The longest time from the first failure of a region to its verdict.
     pub fn detection_time(&self, region: &RegionName) -> Duration {
-        let fall = self.config.policy.fall;
+        let fall = self.config().policy.fall;
         let slowest = self
             .probes(region)
             .map(|(probe, _)| {

@@ -51,19 +51,14 @@ impl State {
     /// The decisions that still need an entry from which the wait for the old lease counts.
     pub fn unbegun_lease_waits(&self) -> Vec<(ServiceName, Epoch)> {
         let is_due = |service: &&ServiceState| {
-            let has_begun = service
-                .lease
-                .iter()
-                .chain(&service.writer_lease)
-                .all(JobLease::has_begun_to_wait);
-            !has_begun
+            !service.leases.have_begun_to_wait()
                 && (service.is_fenced()
-                    || self.log_time >= service.recent.last.after(FIRST_REPORT_PATIENCE))
+                    || self.log_time >= service.recent.last().after(FIRST_REPORT_PATIENCE))
         };
         self.services
             .values()
             .filter(is_due)
-            .map(|service| (service.config.name.clone(), service.epoch_of_leases()))
+            .map(|service| (service.config().name.clone(), service.epoch_of_leases()))
             .collect()
     }
 
@@ -71,15 +66,16 @@ impl State {
     pub fn shortened_leases(&self) -> Vec<(ServiceName, u64)> {
         // The cluster before a restore may go on giving them.
         let is_due = |service: &&ServiceState| {
-            !service.unconfirmed
+            !service.is_unconfirmed()
                 && service
-                    .longer_leases
+                    .leases
+                    .longer()
                     .is_some_and(|it| it.last_given.is_none())
         };
         self.services
             .values()
             .filter(is_due)
-            .map(|service| (service.config.name.clone(), service.revision))
+            .map(|service| (service.config().name.clone(), service.revision()))
             .collect()
     }
 }
@@ -92,7 +88,7 @@ impl ServiceState {
         region: &RegionName,
         now: LogTime,
     ) -> Result<Grant, NoLease> {
-        if self.unconfirmed {
+        if self.is_unconfirmed() {
             return Err(NoLease::Unconfirmed);
         }
         let lease = self.lease_of(kind).ok_or(NoLease::NotAdopted)?;
@@ -104,20 +100,20 @@ impl ServiceState {
         } else if holder != *region {
             Err(NoLease::Standby(holder))
         } else if !lease.has_waited(now)
-            || Sabotage::LeaseWaitsForDns.active() && self.open.is_some()
+            || Sabotage::LeaseWaitsForDns.active() && self.open().is_some()
         {
             Err(NoLease::Waiting(holder, self.lease_wait(kind, now)))
         } else {
             Ok(Grant {
-                epoch: self.epoch,
-                length: self.config.policy.lease_length(),
+                epoch: self.epoch(),
+                length: self.config().policy.lease_length(),
             })
         }
     }
 
     /// The region that gets a lease for jobs if it asks at `now`.
     pub fn lease_holder(&self, now: LogTime) -> Option<&RegionName> {
-        let region = self.lease.as_ref()?.region();
+        let region = self.lease()?.region();
         self.grant_lease(LeaseKind::Jobs, region, now)
             .is_ok()
             .then_some(region)
@@ -131,26 +127,23 @@ impl ServiceState {
 
     fn lease_of(&self, kind: LeaseKind) -> Option<&JobLease> {
         match kind {
-            LeaseKind::Jobs => self.lease.as_ref(),
-            LeaseKind::Writer => self.writer_lease.as_ref().or(self.lease.as_ref()),
+            LeaseKind::Jobs => self.lease(),
+            LeaseKind::Writer => self.leases.writer().or(self.lease()),
         }
-    }
-
-    fn leases_mut(&mut self) -> impl Iterator<Item = &mut JobLease> {
-        self.lease.iter_mut().chain(&mut self.writer_lease)
     }
 
     /// When all leases have ended, if none is given after `now`.
     pub(crate) fn end_of_leases(&self, now: LogTime) -> LogTime {
-        let present = now.after(with_margin(self.config.policy.lease_length()));
-        self.longer_leases
+        let present = now.after(with_margin(self.config().policy.lease_length()));
+        self.leases
+            .longer()
             .map_or(present, |longer| present.max(longer.end(now)))
     }
 
     /// The length of the longest lease that may be outstanding.
     pub(crate) fn longest_lease(&self, now: LogTime) -> Duration {
-        let present = self.config.policy.lease_length();
-        self.longer_leases.map_or(present, |longer| {
+        let present = self.config().policy.lease_length();
+        self.leases.longer().map_or(present, |longer| {
             present.max(longer.length.min(longer.end(now).since(now)))
         })
     }
@@ -158,38 +151,31 @@ impl ServiceState {
     /// Leases of this length may have been given until the present entry was committed.
     pub(crate) fn note_given_leases(&mut self, length: Duration) {
         let is_longer =
-            length > self.config.policy.lease_length() && !Sabotage::ForgetLongerLeases.active();
-        self.longer_leases = is_longer.then(|| LongerLeases::until_now(length));
+            length > self.config().policy.lease_length() && !Sabotage::ForgetLongerLeases.active();
+        self.leases
+            .note_longer(is_longer.then(|| LongerLeases::until_now(length)));
     }
 
     /// A leader has applied the file of `revision`, and has proposed the entry at `now` after that.
     pub(crate) fn date_longer_leases(&mut self, revision: u64, now: LogTime) {
-        if let Some(longer) = &mut self.longer_leases
-            && revision == self.revision
-        {
-            longer.last_given.get_or_insert(now);
+        if revision == self.revision() {
+            self.leases.date_longer(now);
         }
     }
 
     /// Gives the leases to the primary of a decision that takes effect.
     pub(crate) fn pass_leases(&mut self, switch: &Switch, now: LogTime) {
         // The cluster before the restore may be alive, and give leases of its own.
-        if self.unconfirmed {
+        if self.is_unconfirmed() {
             return;
         }
         let stopped = self.jobs_stopped_at(now, switch.from.as_ref());
-        self.lease.get_or_insert_with(|| JobLease::new(&switch.to));
-        self.leases_mut()
-            .for_each(|lease| lease.pass_to(&switch.to, stopped, now));
+        self.leases.pass_to(&switch.to, stopped, now);
     }
 
     pub(crate) fn suspend_leases(&mut self, now: LogTime) {
-        if self.writer_lease.is_none() {
-            self.writer_lease = self.lease.clone();
-        }
         let stopped = self.jobs_stopped_at(now, self.target());
-        self.leases_mut()
-            .for_each(|lease| lease.suspend(stopped, now));
+        self.leases.suspend(stopped, now);
     }
 
     /// The earliest moment at which jobs may have stopped in a region that loses the lease now.
@@ -207,8 +193,7 @@ impl ServiceState {
     pub(crate) fn begin_lease_wait(&mut self, epoch: Epoch, now: LogTime) {
         if epoch == self.epoch_of_leases() {
             let end = self.end_of_leases(now);
-            self.leases_mut()
-                .for_each(|lease| lease.begin_wait(now, end));
+            self.leases.begin_wait(now, end);
         }
     }
 
@@ -217,7 +202,7 @@ impl ServiceState {
         if self.is_fenced() {
             self.newest_epoch()
         } else {
-            self.epoch
+            self.epoch()
         }
     }
 }

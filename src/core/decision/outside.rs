@@ -56,14 +56,14 @@ impl State {
         let active = service.target()?;
         let answered = service.regions_set_by_others();
         let first = *answered.first()?;
-        if service.pending.is_some() {
+        if service.pending().is_some() {
             return Some(Err(LeftToPerson::Pending));
         }
 
         let is_dead = |region: &&RegionName| {
             service.verdict(region) == Verdict::Down
                 || !service.dropped_in(region).is_empty()
-                || service.config.region(region).is_none()
+                || service.config().region(region).is_none()
         };
         let dead = answered.iter().copied().filter(is_dead);
         if let Some(dead) = dead.min_by_key(|dead| service.was_restored(dead)) {
@@ -71,17 +71,17 @@ impl State {
         }
 
         // The regions that somebody took out of a set would join again at once.
-        if service.config.is_active_active() {
+        if service.config().is_active_active() {
             return None;
         }
-        if service.config.has_steps() {
+        if service.config().has_steps() {
             return Some(Err(LeftToPerson::HasSteps {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 active: active.clone(),
                 answered: first.clone(),
             }));
         }
-        let is_whole = answered.len() == service.config.records.len()
+        let is_whole = answered.len() == service.config().records.len()
             && answered.iter().all(|region| *region == first);
         Some(match service.verdict(first) {
             Verdict::Up if is_whole => Ok(service.next_intent(first, Cause::Outside)),
@@ -98,7 +98,7 @@ impl State {
     ) -> Result<Intent, LeftToPerson> {
         if service.was_restored(dead) || Sabotage::KeepResets.active() {
             return Err(LeftToPerson::ResetAgain {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 dead: dead.clone(),
                 active: active.clone(),
             });

@@ -27,8 +27,7 @@ const DAY: Duration = Duration::from_hours(24);
 pub struct RecentSwitches {
     /// When the last automatic switches were authorised, the oldest first.
     automatic: VecDeque<LogTime>,
-    /// When the last switch of any kind was authorised.
-    pub last: LogTime,
+    last: LogTime,
 }
 
 impl RecentSwitches {
@@ -41,6 +40,11 @@ impl RecentSwitches {
             }
             self.automatic.push_back(at);
         }
+    }
+
+    /// When the last switch of any kind was authorised.
+    pub fn last(&self) -> LogTime {
+        self.last
     }
 
     /// How many automatic switches the last hour had.

@@ -39,7 +39,7 @@ impl State {
     /// The evidence for a switch of this service now.
     pub(crate) fn evidence(&self, service: &ServiceState, rules: Vec<RuleResult>) -> Evidence {
         let mut regions = BTreeMap::new();
-        for region in &service.config.regions {
+        for region in &service.config().regions {
             let votes = self
                 .voters
                 .iter()
@@ -64,19 +64,19 @@ impl State {
             }
         }
         Evidence {
-            revision: service.revision,
+            revision: service.revision(),
             electorate: self.voters.clone(),
             regions,
             rules,
             receipts: BTreeMap::new(),
             answers: vec![],
-            file: digest(service.source.as_bytes()),
+            file: digest(service.source().as_bytes()),
             self_checks,
             lost_writes: None,
             absent: service.absent_servers(),
             before: service
-                .placement
-                .clone()
+                .placement()
+                .cloned()
                 .filter(|it| !it.is_plain())
                 .map(Box::new),
         }
@@ -240,7 +240,7 @@ impl State {
             });
         };
         let silent = self.log_time.since(observations.received_at);
-        let policy = &service.config.policy;
+        let policy = &service.config().policy;
         let has_lapses = run.recent.bad > 1 && run.recent.lapses > 1;
 
         if silent > service.ttl(probe) {

@@ -48,7 +48,7 @@ impl Way {
 impl ServiceState {
     /// A way back moves no traffic from a live region to a dead or drained one.
     pub(crate) fn way_back(&self, retreat: Retreat<'_>) -> Option<Way> {
-        let current = self.placement.as_ref()?;
+        let current = self.placement()?;
         let live = |region: &RegionName| {
             (self.is_live(region) && !self.is_drained(region)).then(|| Way::To(region.clone()))
         };
@@ -94,12 +94,12 @@ impl ServiceState {
 
     /// What all providers hold instead of the decision, unless a write may have taken a record to another live region.
     fn unmoved(&self, retreat: Retreat<'_>) -> Option<Placement> {
-        let current = self.placement.as_ref()?;
+        let current = self.placement()?;
         let held = self.delivery.held_everywhere()?;
         if held == *current
             || held
                 .regions()
-                .any(|region| self.config.region(region).is_none())
+                .any(|region| self.config().region(region).is_none())
         {
             return None;
         }
@@ -108,11 +108,12 @@ impl ServiceState {
         // Delivery knows which regions a write may have added to a set, but not what it may have taken out.
         let is_certain =
             !may_be_sent && !self.has_drift() && self.delivery.regions_under_way().next().is_none();
-        let has_sets = self.config.is_active_active()
-            || self.config.regions.iter().any(|it| it.min_up.is_some())
+        let has_sets = self.config().is_active_active()
+            || self.config().regions.iter().any(|it| it.min_up.is_some())
             || !held.is_plain()
             || !current.is_plain();
-        if has_sets && (!is_certain || held.fitted_to(&self.config, self.drained_servers()) != held)
+        if has_sets
+            && (!is_certain || held.fitted_to(self.config(), self.drained_servers()) != held)
         {
             return None;
         }
@@ -126,7 +127,7 @@ impl ServiceState {
         }
         // A drain may have overtaken a step of a rollout, whose share before is then outdated.
         let is_drain = |open: &Switch| matches!(open.cause, Cause::Drain { .. });
-        if !is_certain && held.share.is_some() && self.open.as_ref().is_some_and(is_drain) {
+        if !is_certain && held.share.is_some() && self.open().is_some_and(is_drain) {
             return None;
         }
         let is_elsewhere =
@@ -138,8 +139,8 @@ impl ServiceState {
         }
 
         // Only a rollout watches over a share.
-        let has_rollout = self.rollout.as_ref().is_some_and(|rollout| {
-            rollout.is_running() || rollout.status == RolloutStatus::Ended(self.epoch)
+        let has_rollout = self.rollout().is_some_and(|rollout| {
+            rollout.is_running() || rollout.status == RolloutStatus::Ended(self.epoch())
         });
         (held.share.is_none() || has_rollout).then_some(held)
     }
@@ -150,7 +151,7 @@ impl ServiceState {
     /// Why there is none.
     pub fn abort_target(&self) -> Result<RegionName, Refusal> {
         if self.is_past_promotion() {
-            return Err(StepRefusal::Promoted(self.config.name.clone()).into());
+            return Err(StepRefusal::Promoted(self.config().name.clone()).into());
         }
         // Traffic has not moved yet.
         if let (Some(pending), Some(primary)) = (self.pending(), self.target()) {
@@ -162,24 +163,24 @@ impl ServiceState {
         }
         let (retreat, origin) = if let Some(rollout) = self.running_rollout() {
             (Retreat::Home(&rollout.from), Some(&rollout.from))
-        } else if self.open.is_some() {
+        } else if self.open().is_some() {
             let origin = self.delivery.origin().map(|origin| &origin.primary);
             let origin = origin
                 .filter(|origin| self.delivery.may_be_aborted() && self.target() != Some(origin));
             (Retreat::Abort, origin)
         } else {
-            return Err(Refusal::NothingToAbort(self.epoch));
+            return Err(Refusal::NothingToAbort(self.epoch()));
         };
-        let origin = origin.ok_or(Refusal::NothingToGoBackTo(self.epoch))?;
+        let origin = origin.ok_or(Refusal::NothingToGoBackTo(self.epoch()))?;
 
         match self.way_back(retreat) {
             Some(way) => Ok(way.primary().clone()),
-            None if self.config.region(origin).is_none() => {
+            None if self.config().region(origin).is_none() => {
                 Err(Refusal::WayBackRemoved(origin.clone()))
             }
             None if self.is_live(origin) => Err(Refusal::WayBackDrained(origin.clone())),
             None => Err(Refusal::WayBackDown {
-                service: self.config.name.clone(),
+                service: self.config().name.clone(),
                 region: origin.clone(),
             }),
         }
@@ -188,7 +189,7 @@ impl ServiceState {
     /// Whether the open switch is the policy's, and would take traffic from a live region to one that has died since. Any leader
     /// withdraws such a switch, whatever was sent (invariant 14).
     pub(crate) fn is_at_dead_end(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| {
+        self.open().is_some_and(|open| {
             open.cause.is_automatic()
                 && open.changes_primary()
                 && !self.needs_steps_back(open)
@@ -199,12 +200,12 @@ impl ServiceState {
 
     /// A withdrawal runs no steps, so it cannot answer such a switch once that is in effect.
     fn needs_steps_back(&self, open: &Switch) -> bool {
-        open.procedure.is_some() || open.changes_primary() && self.config.has_steps()
+        open.procedure.is_some() || open.changes_primary() && self.config().has_steps()
     }
 
     /// Whether a decision that is about to take effect withdraws one of which nothing was sent.
     pub(crate) fn withdraws_unsent(&self, switch: &Switch) -> bool {
-        switch.cause == Cause::Withdraw && self.pending.is_none() && !self.is_at_dead_end()
+        switch.cause == Cause::Withdraw && self.pending().is_none() && !self.is_at_dead_end()
     }
 
     /// Whether the region that had the traffic before the open switch is up.
@@ -264,7 +265,7 @@ impl State {
     fn has_reason_for_servers(&self, service: &ServiceState, name: &RegionName) -> bool {
         let (Some(held), Some(region)) = (
             service.delivery.held_everywhere(),
-            service.config.region(name),
+            service.config().region(name),
         ) else {
             return true;
         };
@@ -292,14 +293,14 @@ impl State {
     }
 
     pub(crate) fn withdrawn_placement(&self, service: &ServiceState) -> Option<Placement> {
-        if let Some(pending) = &service.pending {
+        if let Some(pending) = service.decisions.pending() {
             return if self.has_lost_reason(service, pending) {
-                service.placement.clone()
+                service.placement().cloned()
             } else {
                 None
             };
         }
-        if self.has_reason(service, service.open.as_ref()?) {
+        if self.has_reason(service, service.open()?) {
             return None;
         }
         let back = if service.is_at_dead_end() {
@@ -312,6 +313,6 @@ impl State {
             Way::To(region) => self.placement_on(service, &region, &Cause::Withdraw),
         });
         // The records may still hold the region from before an earlier switch, and only steps lead back there.
-        back.filter(|it| !service.config.has_steps() || service.target() == Some(&it.primary))
+        back.filter(|it| !service.config().has_steps() || service.target() == Some(&it.primary))
     }
 }

@@ -12,7 +12,7 @@ impl ServiceState {
     /// The active region, as the nodes name it to those who route traffic.
     pub fn answered_region(&self) -> Option<&RegionName> {
         // Here an answer moves traffic as a write does, and a restored state may be old.
-        if self.unconfirmed && !self.config.has_records() {
+        if self.is_unconfirmed() && !self.config().has_records() {
             return None;
         }
         self.target()
@@ -22,14 +22,14 @@ impl ServiceState {
     ///
     /// No record shows where traffic is. After a restore or a change of the mode, the last real switch is the best guess.
     pub fn first_intent_without_records(&self) -> Option<Intent> {
-        if self.config.has_records() || self.placement.is_some() {
+        if self.config().has_records() || self.placement().is_some() {
             return None;
         }
         let last = self
             .switches()
             .find(|switch| switch.took_effect().is_some());
         let region = last
-            .and_then(|switch| self.config.region(&switch.to))
+            .and_then(|switch| self.config().region(&switch.to))
             .map(|region| &region.name)
             .or(self.first_region())?;
         Some(self.next_intent(region, Cause::Adopt))
@@ -41,11 +41,7 @@ impl ServiceState {
         switch.without_records = true;
         self.delivery = Delivery::default();
 
-        // Rollouts and practice count their time from the arrival of the open switch.
-        self.open = Some(switch);
-        self.note_arrival(now);
-        if let Some(switch) = self.open.take() {
-            self.archive(switch);
-        }
+        self.plans.note_arrival(&switch, now);
+        self.archive(switch);
     }
 }

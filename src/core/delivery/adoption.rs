@@ -13,7 +13,7 @@ use crate::state::ServiceState;
 impl ServiceState {
     /// The placement that all records answer. Those that do not exist yet fit any, unless only another system may create them.
     pub fn answered_placement(&self, found: &[(&Record, Option<&RrSet>)]) -> Option<Placement> {
-        let names = self.config.regions.iter().map(|region| &region.name);
+        let names = self.config().regions.iter().map(|region| &region.name);
         let whole = self
             .first_region()
             .into_iter()
@@ -23,7 +23,7 @@ impl ServiceState {
         let earlier = self
             .earlier_sets()
             .filter(|it| it.share.is_none())
-            .map(|it| it.fitted_to(&self.config, self.drained_servers()));
+            .map(|it| it.fitted_to(self.config(), self.drained_servers()));
         whole
             .chain(self.placement_with(found, |region, address| {
                 region.min_up.is_some() && region.tested_addresses().contains(&address)
@@ -43,7 +43,7 @@ impl ServiceState {
     fn is_answered(&self, placement: &Placement, found: &[(&Record, Option<&RrSet>)]) -> bool {
         found.iter().all(|(record, rrset)| match rrset {
             Some(rrset) => placement
-                .answer(&self.config, record)
+                .answer(self.config(), record)
                 .is_some_and(|it| it.values == rrset.values),
             None => !self.is_only_observed(),
         })
@@ -67,7 +67,7 @@ impl ServiceState {
                 .flatten()
                 .any(|it| values.contains(it))
         };
-        let regions: Vec<&Region> = self.config.regions.iter().filter(is_answered).collect();
+        let regions: Vec<&Region> = self.config().regions.iter().filter(is_answered).collect();
         let names = || regions.iter().map(|region| &region.name);
 
         // No record shows where jobs run, so they stay where they were.
@@ -75,7 +75,7 @@ impl ServiceState {
             .switches()
             .find(|it| it.took_effect().is_some())
             .map(|it| &it.to);
-        let last = self.lease.as_ref().map(JobLease::region).or(last);
+        let last = self.lease().map(JobLease::region).or(last);
         let rank = |name: &&RegionName| (Some(*name) != last, self.is_drained(name));
         let primary = names().min_by_key(rank)?;
 
@@ -95,6 +95,6 @@ impl ServiceState {
             placement.set_dropped(&region.name, missing);
         }
         let missing = placement.dropped.values().flatten().copied().collect();
-        Some(placement.fitted_to(&self.config, &missing))
+        Some(placement.fitted_to(self.config(), &missing))
     }
 }

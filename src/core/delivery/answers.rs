@@ -13,15 +13,15 @@ use crate::state::ServiceState;
 impl ServiceState {
     /// What each record should answer by the decision in effect.
     pub fn wanted_answers(&self) -> Vec<(Record, RrSet)> {
-        let Some(placement) = &self.placement else {
+        let Some(placement) = self.placement() else {
             return vec![];
         };
-        placement.answers(&self.config)
+        placement.answers(self.config())
     }
 
     /// What each record answers while `region` is active.
     pub fn answers(&self, region: &RegionName) -> Vec<(Record, RrSet)> {
-        Placement::whole(region).answers(&self.config)
+        Placement::whole(region).answers(self.config())
     }
 
     /// Whether the record has the values of one region, or those that the cluster wrote last, or divides its traffic between regions.
@@ -36,11 +36,11 @@ impl ServiceState {
 
     /// Whether a decision with several regions, or without some addresses, can have written these values.
     pub fn is_set_of_ours(&self, record: &Record, current: &RrSet) -> bool {
-        if self.config.is_active_active() {
+        if self.config().is_active_active() {
             return self.is_partial_switch(record, current);
         }
         self.earlier_sets()
-            .filter_map(|it| it.answer(&self.config, record))
+            .filter_map(|it| it.answer(self.config(), record))
             .any(|it| it.values == current.values)
     }
 
@@ -57,7 +57,7 @@ impl ServiceState {
     pub fn answering_region(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
         let has_values =
             |region: &&Region| region.values.get(&record.rtype) == Some(&current.values);
-        self.config
+        self.config()
             .regions
             .iter()
             .find(has_values)
@@ -83,7 +83,7 @@ impl ServiceState {
         record: &'s Record,
     ) -> impl Iterator<Item = &'s BTreeSet<RecordValue>> {
         let present = self
-            .config
+            .config()
             .regions
             .iter()
             .filter_map(|region| region.values.get(&record.rtype));
@@ -95,7 +95,7 @@ impl ServiceState {
     pub fn dead_region_in(&self, current: &RrSet) -> Option<&RegionName> {
         // A failover that was sent goes on, even if the region that it leaves is back.
         let is_left = |region: &RegionName| {
-            let open = self.open.as_ref();
+            let open = self.open();
             open.is_some_and(|open| {
                 open.cause.departure() == Some(Departure::Down)
                     && open.left_region() == Some(region)
@@ -121,7 +121,7 @@ impl ServiceState {
     /// The region that a record was set to: it has exactly that region's values, or nothing but values of that dead region.
     pub fn region_set_in(&self, record: &Record, current: &RrSet) -> Option<&RegionName> {
         // Of a set, only what is dead in it needs an answer.
-        if self.config.is_active_active() && self.is_partial_switch(record, current) {
+        if self.config().is_active_active() && self.is_partial_switch(record, current) {
             let has_dropped = |region: &&RegionName| {
                 self.dropped_in(region)
                     .iter()
@@ -151,7 +151,7 @@ impl ServiceState {
     /// The regions that have a value, or else the one that had it.
     fn owners(&self, value: &RecordValue) -> Vec<&RegionName> {
         let present = self
-            .config
+            .config()
             .regions
             .iter()
             .filter(|region| has_value(region, value));
@@ -164,7 +164,7 @@ impl ServiceState {
 
     /// Remembers the values that the next service file no longer has. A record, or Terraform, may keep them for long.
     pub(crate) fn keep_former_values(&mut self, next: &Service) {
-        for region in &self.config.regions {
+        for region in &self.file.config().regions {
             let successor = next.region(&region.name);
             // Nobody probes a removed region. One that was alive may be where a person sends traffic on purpose.
             if successor.is_none() && self.is_live(&region.name) {

@@ -18,12 +18,12 @@ use crate::state::refusal::Refusal;
 impl ServiceState {
     /// Whether a report would change anything. The leader logs no other.
     pub fn is_news(&self, record: &Record, report: &RecordReport) -> bool {
-        let (Some(before), Some(placement)) = (self.delivery.record(record), &self.placement)
+        let (Some(before), Some(placement)) = (self.delivery.record(record), self.placement())
         else {
             return false;
         };
         let mut after = before.clone();
-        after.take(report, self.epoch, placement, LogTime::default());
+        after.take(report, self.epoch(), placement, LogTime::default());
         after != *before || self.delivery.has_summary()
     }
 
@@ -35,7 +35,9 @@ impl ServiceState {
             .iter()
             .filter_map(RecordDelivery::fence_ahead);
         fences
-            .filter(|fence| *fence > self.epoch && fence.incarnation() == self.epoch.incarnation())
+            .filter(|fence| {
+                *fence > self.epoch() && fence.incarnation() == self.epoch().incarnation()
+            })
             .max()
     }
 
@@ -43,7 +45,7 @@ impl ServiceState {
     pub fn next_epoch(&self, cause: &Cause) -> Epoch {
         match self.fence_ahead() {
             Some(fence) if cause.overrides(Rule::Drift) => fence.max(self.newest_epoch()).next(),
-            _ if Sabotage::SkipEpochs.active() && self.placement.is_some() => {
+            _ if Sabotage::SkipEpochs.active() && self.placement().is_some() => {
                 self.newest_epoch().next().next()
             }
             _ => self.newest_epoch().next(),
@@ -56,8 +58,10 @@ impl ServiceState {
         epoch: Epoch,
         reports: &[(Record, RecordReport)],
     ) -> Result<Response, Refusal> {
-        let placement = match &self.placement {
-            Some(placement) if epoch == self.epoch && !self.is_only_observed() => placement,
+        let placement = match self.placement() {
+            Some(placement) if epoch == self.epoch() && !self.is_only_observed() => {
+                placement.clone()
+            }
             _ => return Err(Refusal::NotOpen(epoch)),
         };
         self.delivery.set_error(None);
@@ -69,14 +73,15 @@ impl ServiceState {
                 continue;
             };
             // The evidence keeps the receipt of the write, not that of a later reading.
-            if let (RecordReport::Held { receipt }, Some(open)) = (report, &mut self.open)
+            if let (RecordReport::Held { receipt }, Some(open)) =
+                (report, self.decisions.open_mut())
                 && !delivery.is_held()
             {
                 open.evidence
                     .receipts
                     .insert(record.to_string(), receipt.clone());
             }
-            delivery.take(report, epoch, placement, stamp.at);
+            delivery.take(report, epoch, &placement, stamp.at);
         }
 
         self.begin_lease_wait(epoch, stamp.at);
@@ -86,7 +91,7 @@ impl ServiceState {
 
     /// Brings the open switch as far as its slowest record is.
     pub(crate) fn advance_switch(&mut self, stamp: Stamp) {
-        let Some(open) = &mut self.open else {
+        let Some(open) = self.decisions.open_mut() else {
             return;
         };
         let records = self.delivery.records();
@@ -113,7 +118,7 @@ impl ServiceState {
     }
 
     fn stamp_written(&mut self, stamp: Stamp) {
-        if let Some(open) = &mut self.open {
+        if let Some(open) = self.decisions.open_mut() {
             open.written = Some(stamp);
         }
         self.values.note_written(self.wanted_answers());
@@ -121,7 +126,11 @@ impl ServiceState {
     }
 
     fn stamp_observed(&mut self, stamp: Stamp) {
-        if let Some(procedure) = self.open.as_mut().and_then(|open| open.procedure.as_mut()) {
+        if let Some(procedure) = self
+            .decisions
+            .open_mut()
+            .and_then(|open| open.procedure.as_mut())
+        {
             procedure.answered.get_or_insert(stamp);
             if !procedure.is_finished() {
                 return;
@@ -129,16 +138,16 @@ impl ServiceState {
         }
         self.note_arrival(stamp.at);
         self.delivery.end_journey();
-        if let Some(mut open) = self.open.take() {
+        if let Some(mut open) = self.decisions.end_delivery() {
             open.observed = Some(stamp);
             self.archive(open);
         }
     }
 
-    /// A step of a rollout and a practice last for a time, which counts from when traffic has arrived.
-    pub(crate) fn note_arrival(&mut self, now: LogTime) {
-        self.restart_step(now);
-        self.restart_practice(now);
+    fn note_arrival(&mut self, now: LogTime) {
+        if let Some(open) = self.decisions.open() {
+            self.plans.note_arrival(open, now);
+        }
     }
 
     /// Every provider holds the open switch.
@@ -148,7 +157,7 @@ impl ServiceState {
         epoch: Epoch,
         receipts: &BTreeMap<String, String>,
     ) -> Result<Response, Refusal> {
-        let open = match &mut self.open {
+        let open = match self.decisions.open_mut() {
             Some(open) if open.epoch == epoch => open,
             _ => return Err(Refusal::NotOpen(epoch)),
         };
@@ -172,7 +181,7 @@ impl ServiceState {
         epoch: Epoch,
         answers: &[NameserverLine],
     ) -> Result<Response, Refusal> {
-        let open = match &mut self.open {
+        let open = match self.decisions.open_mut() {
             Some(open) if open.epoch == epoch && open.written.is_some() => open,
             _ => return Err(Refusal::NotOpen(epoch)),
         };
@@ -193,7 +202,7 @@ impl ServiceState {
 
     /// Whether a record has been behind the decision for longer than the policy allows.
     pub(crate) fn is_late(&self, record: &RecordDelivery, now: LogTime) -> bool {
-        let limit = self.config.policy.publication_limit();
+        let limit = self.config().policy.publication_limit();
         record
             .behind_since()
             .is_some_and(|since| now >= since.after(limit))
@@ -209,6 +218,6 @@ impl ServiceState {
             record.progress() == Progress::Answered
                 || lacks_only_silent && self.is_late(record, now)
         };
-        self.open.is_some() && !self.delivery.records().iter().all(has_come_to_rest)
+        self.open().is_some() && !self.delivery.records().iter().all(has_come_to_rest)
     }
 }

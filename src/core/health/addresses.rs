@@ -201,7 +201,7 @@ impl State {
                 self.probe_opinions(node, service, &region.name, &opinion),
             ))
         });
-        Tally::count(&opinions, service.config.policy.quorum)
+        Tally::count(&opinions, service.config().policy.quorum)
     }
 
     /// Counts the opinions on a region as if the records left out `dropped`.
@@ -218,7 +218,7 @@ impl State {
                 dropped,
             )
         });
-        Tally::count(&opinions, service.config.policy.quorum)
+        Tally::count(&opinions, service.config().policy.quorum)
     }
 
     /// Counts every address of a service again.
@@ -229,8 +229,8 @@ impl State {
         let after =
             |before, tally: Tally| CurrentVerdict::after(before, tally.verdict(), self.log_time);
         let mut verdicts = BTreeMap::new();
-        for region in &service.config.regions {
-            let before = service.addresses.get(&region.name);
+        for region in &service.config().regions {
+            let before = service.health.servers().get(&region.name);
             let mut each = BTreeMap::new();
             for address in region.tested_addresses() {
                 let tally = self.address_tally(service, region, address);
@@ -254,8 +254,7 @@ impl State {
 impl ServiceState {
     /// The addresses of a region that the decision in effect leaves out.
     pub fn dropped_in(&self, region: &RegionName) -> &BTreeSet<IpAddr> {
-        self.placement
-            .as_ref()
+        self.placement()
             .map_or(&NO_ADDRESSES, |it| it.dropped_in(region))
     }
 
@@ -265,7 +264,8 @@ impl ServiceState {
         region: &RegionName,
     ) -> impl Iterator<Item = (IpAddr, &CurrentVerdict)> + use<'_> {
         let each = self
-            .addresses
+            .health
+            .servers()
             .get(region)
             .into_iter()
             .flat_map(|it| &it.each);
@@ -277,7 +277,7 @@ impl ServiceState {
         region: &RegionName,
         address: IpAddr,
     ) -> Option<&CurrentVerdict> {
-        self.addresses.get(region)?.each.get(&address)
+        self.health.servers().get(region)?.each.get(&address)
     }
 
     pub(crate) fn addresses_not_up(&self, region: &RegionName) -> BTreeSet<IpAddr> {
@@ -296,7 +296,13 @@ impl ServiceState {
         };
         let drained = self.drained_servers().iter().copied();
         drained
-            .filter(|it| !self.config.regions.iter().any(|region| serves(*it, region)))
+            .filter(|it| {
+                !self
+                    .config()
+                    .regions
+                    .iter()
+                    .any(|region| serves(*it, region))
+            })
             .collect()
     }
 
@@ -314,7 +320,8 @@ impl ServiceState {
 
     /// Whether the region is not up, although one of its addresses and all its other probes are.
     pub fn is_partly_up(&self, region: &RegionName) -> bool {
-        self.addresses
+        self.health
+            .servers()
             .get(region)
             .is_some_and(|it| it.any.verdict == Verdict::Up)
             && self.verdict(region) != Verdict::Up
@@ -325,14 +332,15 @@ impl ServiceState {
 
     /// Since when some address of the region could serve.
     pub(crate) fn partly_up_since(&self, region: &RegionName) -> Option<LogTime> {
-        self.addresses.get(region)?.any.up_since()
+        self.health.servers().get(region)?.any.up_since()
     }
 
     /// Whether the region is down, and none of its addresses could serve.
     pub fn is_wholly_down(&self, region: &RegionName) -> bool {
         self.verdict(region) == Verdict::Down
             && self
-                .addresses
+                .health
+                .servers()
                 .get(region)
                 .is_none_or(|it| it.any.verdict == Verdict::Down)
     }

@@ -5,7 +5,7 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use crate::health::opinion::{LoggedRun, NodeObservations, Opinion};
-use crate::health::verdict::{CurrentVerdict, Tally};
+use crate::health::verdict::Tally;
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName, Site};
 use crate::model::service::{Probe, Quorum, Region};
 use crate::sabotage::Sabotage;
@@ -19,7 +19,7 @@ impl State {
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
         Tally::count(
             &self.site_opinions(service, region),
-            service.config.policy.quorum,
+            service.config().policy.quorum,
         )
     }
 
@@ -84,7 +84,7 @@ impl State {
         service: &ServiceState,
         region: &RegionName,
     ) -> Opinion {
-        let policy = &service.config.policy;
+        let policy = &service.config().policy;
         let tolerance = policy.counted_tolerance();
         self.opinion_of(node, service, region, |run| {
             // A slow check is bad, and passes.
@@ -104,7 +104,7 @@ impl State {
         region: &RegionName,
         opinion: impl Fn(&LoggedRun) -> Opinion,
     ) -> Opinion {
-        let Some(config) = service.config.region(region) else {
+        let Some(config) = service.config().region(region) else {
             return Opinion::Unknown;
         };
         service.opinion_on(config, self.probe_opinions(node, service, region, opinion))
@@ -199,13 +199,13 @@ impl State {
         let mut changed_addresses = vec![];
         for (name, service) in self.services.range(names) {
             let addresses = self.count_addresses(service);
-            if addresses != service.addresses {
+            if addresses != *service.health.servers() {
                 changed_addresses.push((name.clone(), addresses));
             }
-            for region in &service.config.regions {
+            for region in &service.config().regions {
                 let verdict = self.tally(service, &region.name).verdict();
                 if service
-                    .verdicts
+                    .verdicts()
                     .get(&region.name)
                     .is_none_or(|current| current.verdict != verdict)
                 {
@@ -216,7 +216,7 @@ impl State {
         let notes_falls = self.places_targets();
         for (name, addresses) in changed_addresses {
             if let Some(service) = self.services.get_mut(&name) {
-                service.addresses = addresses;
+                service.health.note_servers(addresses);
                 if notes_falls {
                     service.note_deaths(self.log_time);
                 }
@@ -224,9 +224,7 @@ impl State {
         }
         for (name, region, verdict) in changes {
             if let Some(service) = self.services.get_mut(&name) {
-                let before = service.verdicts.get(&region);
-                let current = CurrentVerdict::after(before, verdict, self.log_time);
-                service.verdicts.insert(region, current);
+                service.health.note_region(region, verdict, self.log_time);
                 if notes_falls {
                     service.note_deaths(self.log_time);
                 }
@@ -253,6 +251,6 @@ impl State {
 impl ServiceState {
     /// How many of a region's probes may fail while it is up.
     pub(crate) fn spare_probes(&self, region: &RegionName) -> usize {
-        self.config.region(region).map_or(0, Region::spare_probes)
+        self.config().region(region).map_or(0, Region::spare_probes)
     }
 }

@@ -79,7 +79,7 @@ impl ServiceState {
                 .address_of(probe)
                 .is_some_and(|it| region.spared(&absent).contains(&it))
         };
-        !absent.is_empty() && self.config.region(region).is_some_and(is_absent)
+        !absent.is_empty() && self.config().region(region).is_some_and(is_absent)
     }
 }
 
@@ -89,7 +89,7 @@ impl State {
         if service.verdict(&region.name) == Verdict::Down {
             return None;
         }
-        let policy = &service.config.policy;
+        let policy = &service.config().policy;
         let is_spared = |run: &LoggedRun| {
             (region.spare_probes() > 0 || service.drops_addresses(region))
                 && run.opinion == Opinion::Down
@@ -131,7 +131,7 @@ impl State {
     /// Whether a majority sees each probe up, with hardly a lapse. That takes longer than the end of a [degradation](Self::degradation),
     /// so a rate near the limit raises one notice, not many.
     pub(crate) fn has_recovered(&self, service: &ServiceState, region: &RegionName) -> bool {
-        let harmless = service.config.policy.counted_tolerance().harmless();
+        let harmless = service.config().policy.counted_tolerance().harmless();
         service.probes(region).all(|(probe, id)| {
             if probe.is_of_database() && self.counted_runs(service, *id).next().is_none()
                 || service.is_probe_of_absent(region, probe)
@@ -169,13 +169,13 @@ impl State {
     ) -> Tally {
         let opinion = move |run: &LoggedRun| Opinion::up_if(!is_bad(run));
         let opinions = self.opinions_by_site(service, region, opinion);
-        Tally::count(&opinions, service.config.policy.quorum)
+        Tally::count(&opinions, service.config().policy.quorum)
     }
 
     /// The sites that see a region exceed the policy's tolerance. `None` without a tolerance.
     pub(crate) fn excess(&self, service: &ServiceState, region: &RegionName) -> Option<Tally> {
-        let tolerance = service.config.policy.tolerance()?;
-        let config = service.config.region(region)?;
+        let tolerance = service.config().policy.tolerance()?;
+        let config = service.config().region(region)?;
         let has_spare = config.spare_probes() > 0 || config.min_up.is_some();
         // A probe that is down has used up what `need` spares.
         Some(self.tally_bad(service, region, |run| {
@@ -217,7 +217,7 @@ impl State {
         let is_optional = cause.waits_for_clean();
         let name = || to.name.clone();
 
-        let Some(tolerance) = service.config.policy.tolerance() else {
+        let Some(tolerance) = service.config().policy.tolerance() else {
             let is_held = is_optional
                 && self
                     .degradation(service, to)

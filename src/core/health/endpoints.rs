@@ -17,12 +17,12 @@ impl State {
             let Some(service) = self.services.get(&endpoint.service) else {
                 continue;
             };
-            let policy = &service.config.policy;
+            let policy = &service.config().policy;
             endpoints.push(Endpoint {
                 id: *id,
                 service: endpoint.service.clone(),
                 region: endpoint.region.clone(),
-                other_regions: service.config.regions_beside(&endpoint.region),
+                other_regions: service.config().regions_beside(&endpoint.region),
                 confirm_interval: policy.confirm_interval(&endpoint.probe),
                 probe: endpoint.probe.clone(),
                 report_threshold: policy.fall.max(policy.rise),
@@ -38,10 +38,10 @@ impl State {
         let quick = self
             .services
             .values()
-            .filter(|service| service.config.policy.confirm.is_some());
+            .filter(|service| service.config().policy.confirm.is_some());
         let endpoints = quick.flat_map(|service| {
             service
-                .endpoints
+                .endpoints()
                 .iter()
                 .flatten()
                 .map(move |id| (service, id))
@@ -53,7 +53,7 @@ impl State {
                 .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
             let is_young = |run: &LoggedRun| {
                 run.outcome == Outcome::Fail
-                    && run.count < service.config.policy.fall
+                    && run.count < service.config().policy.fall
                     && self.log_time.since(run.at) < recent
             };
             self.observations.values().any(|node| {
@@ -76,14 +76,14 @@ impl State {
         let mut used = BTreeSet::new();
         for (name, state) in &self.services {
             let probes = state
-                .config
+                .config()
                 .regions
                 .iter()
                 .map(|region| region.probes.len());
-            if state.config.name != *name || !probes.eq(state.endpoints.iter().map(Vec::len)) {
+            if state.config().name != *name || !probes.eq(state.endpoints().iter().map(Vec::len)) {
                 return Err(format!("service `{name}` does not fit its own endpoints"));
             }
-            for region in &state.config.regions {
+            for region in &state.config().regions {
                 for (probe, id) in state.probes(&region.name) {
                     let fits = |found: &&EndpointState| {
                         (&found.service, &found.region, &found.probe) == (name, &region.name, probe)
@@ -132,7 +132,7 @@ impl State {
             }
             // What the old probes say of an old address does not hold for the new one. Its failures count at once.
             let has_moved = before
-                .and_then(|before| before.config.region(&region.name))
+                .and_then(|before| before.config().region(&region.name))
                 .is_some_and(|old| old.values != region.values);
             // The rest was edited or added. An added probe follows one that the region had.
             // The probe of a database tests something else, so it follows none, and none follows it.
@@ -193,7 +193,7 @@ impl State {
             .services
             .get(name)
             .into_iter()
-            .flat_map(|service| service.endpoints.iter().flatten().copied());
+            .flat_map(|service| service.endpoints().iter().flatten().copied());
         let current: BTreeSet<EndpointId> = current.collect();
         let followed = current
             .iter()
@@ -221,7 +221,7 @@ impl State {
             return;
         };
         let thresholds = thresholds(service);
-        for id in service.endpoints.iter().flatten() {
+        for id in service.endpoints().iter().flatten() {
             for run in self
                 .observations
                 .values_mut()
@@ -262,7 +262,7 @@ impl State {
 
 /// How many equal observations in a row form an opinion on the service's regions.
 pub(crate) fn thresholds(service: &ServiceState) -> Thresholds {
-    let policy = &service.config.policy;
+    let policy = &service.config().policy;
     Thresholds {
         fall: policy.fall,
         rise: policy.rise,

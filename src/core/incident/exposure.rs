@@ -13,7 +13,7 @@ use crate::state::ServiceState;
 impl ServiceState {
     /// Whether a nameserver may answer the region now. Where Quorate writes no record, that is taken from the decision.
     pub(crate) fn sends_users_to(&self, region: &RegionName, now: LogTime) -> bool {
-        let is_placed = self.placement.as_ref().is_some_and(|it| it.has(region));
+        let is_placed = self.placement().is_some_and(|it| it.has(region));
         let answers_it = |record: &RecordDelivery| {
             if let Some(set_to) = record.change().and_then(|change| change.region.as_ref()) {
                 return set_to == region;
@@ -31,7 +31,7 @@ impl ServiceState {
     }
 
     pub(crate) fn longest_ttl(&self) -> Option<u32> {
-        self.config.records.iter().map(|record| record.ttl).max()
+        self.config().records.iter().map(|record| record.ttl).max()
     }
 
     /// Until when resolvers may keep a region that traffic has left; 0 if it never had any.
@@ -73,12 +73,12 @@ impl Impact {
             self.exposed_until = ENDLESS;
             // Resolvers keep an answer for the TTL that it had, whatever a newer file says.
             self.ttl = self.ttl.max(service.longest_ttl());
-            if let Some(placement) = &service.placement {
+            if let Some(placement) = service.placement() {
                 self.is_partial &= placement
                     .regions()
                     .any(|it| service.is_live(it) || service.is_partly_up(it));
             }
-        } else if self.exposed_until == ENDLESS && service.placement.is_some() {
+        } else if self.exposed_until == ENDLESS && service.placement().is_some() {
             self.exposed_until = expiry(clock, now, self.ttl);
         }
     }

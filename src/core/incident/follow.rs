@@ -35,7 +35,7 @@ impl State {
 
     /// How a service did in the last `span`, which is a week at most.
     pub fn availability(&self, service: &ServiceState, span: Duration) -> Availability {
-        let Some(track) = self.incidents.tracks.get(&service.config.name) else {
+        let Some(track) = self.incidents.tracks.get(&service.config().name) else {
             return Availability::default();
         };
         let now = self.moment();
@@ -117,7 +117,7 @@ impl State {
                 let runs = book.failing.entry(run.endpoint).or_default();
                 if runs.iter().all(|known| known.node != node) {
                     // The earlier failures of the run had no leader to go to.
-                    let interval = service.config.policy.confirm_interval(&endpoint.probe);
+                    let interval = service.config().policy.confirm_interval(&endpoint.probe);
                     let began =
                         received.before(interval.saturating_mul(run.count.saturating_sub(1)));
                     runs.push(FailingRun {
@@ -131,7 +131,7 @@ impl State {
     }
 
     fn follow_service(&self, book: &mut Incidents, service: &ServiceState) {
-        let name = &service.config.name;
+        let name = &service.config().name;
         let now = book.clock.moment(self.log_time);
         if !book.tracks.contains_key(name) {
             let track = Track {
@@ -142,7 +142,7 @@ impl State {
         }
 
         let mut first_failures = BTreeMap::new();
-        for (region, verdict) in &service.verdicts {
+        for (region, verdict) in service.verdicts() {
             if let Some(down) = verdict.down_since()
                 && book
                     .current(name, region)
@@ -204,7 +204,7 @@ impl State {
         let Some(down) = service.down_since(region) else {
             if impact.ended.is_none() {
                 impact.ended = Some(now);
-                impact.is_removed = service.config.region(region).is_none();
+                impact.is_removed = service.config().region(region).is_none();
                 impact.is_worked_around = !service.dropped_in(region).is_empty();
             }
             return;
@@ -268,15 +268,14 @@ impl State {
             ttl: service.longest_ttl(),
             is_partial: service.is_partly_up(region)
                 || service
-                    .placement
-                    .as_ref()
+                    .placement()
                     .is_some_and(|it| it.regions().count() > 1),
             held_by: None,
             moves: vec![],
             omitted_moves: 0,
             exposed_until: service.cached_until(region, &book.clock),
             affected: Periods::default(),
-            epoch: before.map_or(service.epoch, |switch| switch.epoch),
+            epoch: before.map_or(service.epoch(), |switch| switch.epoch),
         }
     }
 }

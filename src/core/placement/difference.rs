@@ -37,7 +37,7 @@ impl State {
         wanted.sort_by_key(|intent| match intent.cause.powers().subject {
             Subject::Overload => 0,
             // Steps take their time, and users should get the live servers meanwhile.
-            Subject::Servers if self.places_targets() && service.config.has_steps() => 1,
+            Subject::Servers if self.places_targets() && service.config().has_steps() => 1,
             // `min_active` may let only one region leave, and that must be the dead one.
             _ if intent.cause.departure() == Some(Departure::Down) => 2,
             _ => 3,
@@ -79,7 +79,7 @@ impl State {
             return causes;
         }
 
-        for region in &service.config.regions {
+        for region in &service.config().regions {
             if present.has(&region.name) {
                 causes.extend(
                     self.change_of_servers(service, present, region)
@@ -94,7 +94,7 @@ impl State {
 
     fn is_short(&self, service: &ServiceState, region: &RegionName) -> bool {
         let region = service
-            .config
+            .config()
             .region(region)
             .filter(|_| !service.is_only_observed());
         region.is_some_and(|it| self.region_health(service, it) == Health::Short)
@@ -146,7 +146,7 @@ impl State {
             return self.adjusted_in_v0(service, cause);
         }
         let mut placement = service.placement()?.clone();
-        let region = service.config.region(cause.region()?)?;
+        let region = service.config().region(cause.region()?)?;
         let name = &region.name;
 
         if let Some(why) = cause.departure() {
@@ -159,7 +159,8 @@ impl State {
         } else if placement.has(name) {
             let (due, wanted) = self.change_of_servers(service, &placement, region)?;
             return (due == *cause).then_some(wanted);
-        } else if service.config.is_active_active() && self.cause_to_join(service, name) == *cause {
+        } else if service.config().is_active_active() && self.cause_to_join(service, name) == *cause
+        {
             placement.beside.insert(name.clone());
         } else {
             return None;

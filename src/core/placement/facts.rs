@@ -66,7 +66,7 @@ impl State {
             let probes = self.probe_opinions(node, service, &region.name, |run| run.opinion);
             region.opinion_apart_from(probes, &NO_ADDRESSES, service.drained_servers())
         });
-        Tally::count(&opinions, service.config.policy.quorum)
+        Tally::count(&opinions, service.config().policy.quorum)
     }
 
     /// A server. If its region has no traffic yet, it arrives with the region and has no wait of its own.
@@ -96,7 +96,7 @@ impl State {
 
         let wait = service
             .falls
-            .wait_of(&name, service.config.policy.steady, self.log_time);
+            .wait_of(&name, service.config().policy.steady, self.log_time);
         let has_waited = |it: &CurrentVerdict| {
             it.up_since()
                 .is_some_and(|since| self.log_time >= since.after(wait))
@@ -149,13 +149,13 @@ impl State {
         region: &Region,
         address: IpAddr,
     ) -> Option<Tally> {
-        let tolerance = service.config.policy.tolerance()?;
+        let tolerance = service.config().policy.tolerance()?;
         let opinion = |run: &LoggedRun| Opinion::up_if(!tolerance.is_exceeded(run.recent));
         Some(self.address_tally_by(service, region, address, opinion))
     }
 
     fn is_server_clean(&self, service: &ServiceState, region: &Region, address: IpAddr) -> bool {
-        let Some(tolerance) = service.config.policy.tolerance() else {
+        let Some(tolerance) = service.config().policy.tolerance() else {
             return true;
         };
         // One run of failures is an outage, and the wait answers that.
@@ -183,7 +183,7 @@ impl State {
             && service
                 .address_verdicts(name)
                 .all(|(_, it)| it.verdict == Verdict::Up)
-            && !service.config.policy.tolerance().is_some_and(has_lapses)
+            && !service.config().policy.tolerance().is_some_and(has_lapses)
     }
 }
 
@@ -199,7 +199,7 @@ impl ServiceState {
 
     /// Whether the region is down, and another one lives to which its traffic should move.
     pub(super) fn awaits_relief(&self, region: &RegionName) -> bool {
-        let mut all = self.config.regions.iter();
+        let mut all = self.config().regions.iter();
         !self.is_live(region)
             && self.has_traffic(region)
             && all.any(|other| self.is_live(&other.name))

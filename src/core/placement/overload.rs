@@ -47,7 +47,7 @@ impl State {
 
     /// Whether a target should have traffic whatever its health is. That ends by time, so one that is really dead leaves again.
     pub(super) fn is_spread_over(&self, service: &ServiceState, target: &TargetName) -> bool {
-        if !service.config.policy.spreads_overload || service.config.has_steps() {
+        if !service.config().policy.spreads_overload || service.config().has_steps() {
             return false;
         }
         let Some(swing) = service
@@ -59,7 +59,7 @@ impl State {
         let swings = |target: &TargetName| {
             let is_partner = |other: &&TargetName| {
                 other.is_apart_from(target)
-                    && (service.config.is_active_active() || other.region == target.region)
+                    && (service.config().is_active_active() || other.region == target.region)
             };
             swing.targets.contains(target) && swing.targets.iter().any(is_partner)
         };
@@ -96,14 +96,14 @@ fn flapping(server: &TargetName, departures: u32) -> Option<Sentence> {
 
 impl ServiceState {
     fn onset(&self) -> Duration {
-        let ttl = self.config.records.iter().map(|record| record.ttl).max();
+        let ttl = self.config().records.iter().map(|record| record.ttl).max();
         ONSET + Duration::from_secs(ttl.unwrap_or_default().min(LONGEST_TTL).into())
     }
 
     /// The longest time from one fall of a swing to the next.
     fn turn(&self) -> Duration {
         self.onset()
-            .saturating_add(longest_failover_wait(self.config.policy.steady))
+            .saturating_add(longest_failover_wait(self.config().policy.steady))
     }
 
     fn swing(&self, now: LogTime) -> Option<Swing<'_>> {
@@ -113,7 +113,7 @@ impl ServiceState {
 
     /// Every target that has a verdict.
     fn targets(&self) -> impl Iterator<Item = TargetName> {
-        self.config.regions.iter().flat_map(|region| {
+        self.config().regions.iter().flat_map(|region| {
             let servers = self
                 .address_verdicts(&region.name)
                 .map(|(address, _)| TargetName::server(&region.name, address));

@@ -41,11 +41,12 @@ impl State {
     }
 
     pub(super) fn wanted_failback(&self, service: &ServiceState) -> Option<Intent> {
-        if service.config.policy.failback == Failback::Manual || service.running_rollout().is_some()
+        if service.config().policy.failback == Failback::Manual
+            || service.running_rollout().is_some()
         {
             return None;
         }
-        let regions = service.config.regions.iter();
+        let regions = service.config().regions.iter();
         let preferred = regions.take_while(|region| Some(&region.name) != service.target());
         let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
         let to = up.min_by_key(|region| {
@@ -74,7 +75,7 @@ impl State {
         // Active regions and those of a rollout come first: they have traffic, or had it a moment ago.
         let rollout = service.running_rollout();
         up.sort_by_key(|name| {
-            let region = service.config.region(name);
+            let region = service.config().region(name);
             let is_degraded = region.is_some_and(|it| self.degradation(service, it).is_some());
             let cannot_write =
                 self.watches_writers() && service.obstacle_to_fence(name, self.log_time).is_some();

@@ -25,8 +25,8 @@ impl State {
         if service.target() == Some(primary) {
             wanted.share = service.share().cloned();
         }
-        if let Some(least) = service.config.policy.min_active {
-            let regions = service.config.regions.iter();
+        if let Some(least) = service.config().policy.min_active {
+            let regions = service.config().regions.iter();
             let targets: Vec<_> = regions
                 .map(|it| self.region_target(service, it, primary))
                 .collect();
@@ -77,7 +77,7 @@ impl State {
         service: &ServiceState,
         mut placement: Placement,
     ) -> Placement {
-        for region in &service.config.regions {
+        for region in &service.config().regions {
             if placement.has(&region.name) {
                 self.place_servers(service, region, &mut placement);
             }
@@ -162,7 +162,7 @@ impl ServiceState {
     /// The regions after a decision that makes `to` the primary, with the servers that they have now.
     pub fn regions_on(&self, to: &RegionName, cause: &Cause) -> Placement {
         let mut placement = Placement::whole(to);
-        if let (Some(before), Some(least)) = (self.placement(), self.config.policy.min_active) {
+        if let (Some(before), Some(least)) = (self.placement(), self.config().policy.min_active) {
             placement.beside = before.active().filter(|it| *it != to).cloned().collect();
             placement.dropped.clone_from(&before.dropped);
             if cause.departure().is_some() && placement.beside.len() >= least {

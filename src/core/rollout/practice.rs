@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::decision::cause::{Author, Cause, Subject};
+use crate::decision::cause::{Author, Cause};
 use crate::decision::switch::{Intent, Switch};
 use crate::decision::way_back::Retreat;
 use crate::health::verdict::Verdict;
@@ -27,16 +27,16 @@ impl State {
     }
 
     fn leave_for_practice(&self, service: &ServiceState) -> Option<Intent> {
-        let practice = service.config.policy.practice.as_ref()?;
+        let practice = service.config().policy.practice.as_ref()?;
         // Until the records are adopted, as after a restore, nobody knows where traffic is.
         service.target()?;
         let closes = practice.window.open_at(self.wall)?;
-        let mut regions = service.config.regions.iter();
+        let mut regions = service.config().regions.iter();
         let is_healthy = regions.all(|region| service.verdict(&region.name) == Verdict::Up)
-            && service.drained.is_empty()
-            && service.open.is_none()
+            && service.holds.drained_regions().is_empty()
+            && service.open().is_none()
             && self.stalled(service).is_none();
-        if !is_healthy || closes == service.practised {
+        if !is_healthy || service.plans.has_practised_until(closes) {
             return None;
         }
         let cause = Cause::Practice {
@@ -53,7 +53,7 @@ impl State {
         excursion: &Excursion,
     ) -> Option<Intent> {
         // A practice waits for a delivery that goes well, but not for one that is stalled.
-        let is_arriving = service.open.is_some() && self.stalled(service).is_none();
+        let is_arriving = service.open().is_some() && self.stalled(service).is_none();
         if is_arriving || self.log_time < excursion.arrived.after(STAY) {
             return None;
         }
@@ -73,7 +73,7 @@ impl ServiceState {
             // The way back leaves the excursion as it is, because a freeze may still withdraw it.
             if !is_return {
                 self.close_practice_window(wall);
-                self.excursion = Some(Excursion {
+                self.plans.begin_practice(Excursion {
                     home: home.clone(),
                     away: switch.to.clone(),
                     by: by.clone(),
@@ -83,30 +83,21 @@ impl ServiceState {
             }
         } else if switch.cause.powers().author != Author::Leader {
             // Somebody else has decided where traffic belongs.
-            self.excursion = None;
-        }
-    }
-
-    /// Lets the stay count from `now`, if the open switch is the way out.
-    pub(crate) fn restart_practice(&mut self, now: LogTime) {
-        if let (Some(excursion), Some(open)) = (&mut self.excursion, &self.open)
-            && open.cause.powers().subject == Subject::PracticeAway
-        {
-            excursion.arrived = now;
+            self.plans.end_practice();
         }
     }
 
     /// Prevents any further practice in the window that is open at `wall`.
     pub(crate) fn close_practice_window(&mut self, wall: u64) {
-        let practice = self.config.policy.practice.as_ref();
+        let practice = self.config().policy.practice.as_ref();
         if let Some(closes) = practice.and_then(|practice| practice.window.open_at(wall)) {
-            self.practised = closes;
+            self.plans.close_practice_window(closes);
         }
     }
 
     /// The practice that is under way. After an outage of its home, the policy for failbacks decides instead.
     pub(crate) fn practice_away(&self) -> Option<&Excursion> {
-        let excursion = self.excursion.as_ref()?;
+        let excursion = self.plans.excursion()?;
         let stayed_up =
             |home: &RegionName| self.up_since(home).is_some_and(|up| up <= excursion.left);
         (self.target() == Some(&excursion.away) && stayed_up(&excursion.home)).then_some(excursion)
@@ -115,12 +106,16 @@ impl ServiceState {
     /// How long users would have waited for a switch like this one in an outage: until the verdict, until DNS answers, and until
     /// resolvers forget the old answer.
     pub(crate) fn outage_of(&self, switch: &Switch, observed: LogTime) -> Duration {
-        let policy = &self.config.policy;
-        let probes = self.config.regions.iter().flat_map(|region| &region.probes);
+        let policy = &self.config().policy;
+        let probes = self
+            .config()
+            .regions
+            .iter()
+            .flat_map(|region| &region.probes);
         let detection = probes
             .map(|probe| policy.confirm_interval(probe) * policy.fall + probe.timeout)
             .max();
-        let ttl = self.config.records.iter().map(|record| record.ttl).max();
+        let ttl = self.config().records.iter().map(|record| record.ttl).max();
         detection.unwrap_or_default()
             + observed.since(switch.authorised.at)
             + Duration::from_secs(ttl.unwrap_or_default().into())

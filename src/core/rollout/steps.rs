@@ -7,7 +7,7 @@ use crate::decision::cause::{Cause, Subject};
 use crate::decision::placement::{Placement, Share};
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
-use crate::decision::switch::{Intent, Switch};
+use crate::decision::switch::Intent;
 use crate::decision::way_back::Retreat;
 use crate::health::verdict::Verdict;
 use crate::model::guard::Guard;
@@ -26,52 +26,7 @@ const GUARD_TTL: u32 = 3;
 impl ServiceState {
     /// The rollout that has not ended.
     pub fn running_rollout(&self) -> Option<&Rollout> {
-        self.rollout.as_ref().filter(|rollout| rollout.is_running())
-    }
-
-    /// Marks a running rollout as ended by the switch of `epoch`.
-    pub(crate) fn end_rollout(&mut self, epoch: Epoch) {
-        if let Some(rollout) = &mut self.rollout
-            && rollout.is_running()
-        {
-            rollout.was_paused = rollout.status == RolloutStatus::Paused;
-            rollout.status = RolloutStatus::Ended(epoch);
-        }
-    }
-
-    /// Lets the rollout follow a decision that is about to take effect.
-    pub(crate) fn continue_rollout(&mut self, switch: &Switch) {
-        let leaves_traffic_unmoved = self.withdraws_unsent(switch);
-        let Some(rollout) = &mut self.rollout else {
-            return;
-        };
-
-        if switch.cause.powers().subject == Subject::RolloutStep {
-            rollout.done += 1;
-        } else if leaves_traffic_unmoved && rollout.has_used(&switch.to) {
-            // The withdrawn decision ended the rollout, which still has its traffic.
-            if rollout.status == RolloutStatus::Ended(self.epoch) {
-                rollout.status = if rollout.was_paused {
-                    RolloutStatus::Paused
-                } else {
-                    RolloutStatus::Running
-                };
-            }
-            if rollout.is_running() {
-                rollout.rewind(switch.placement().percent_of(&rollout.plan.to));
-            }
-        } else {
-            self.end_rollout(switch.epoch);
-        }
-    }
-
-    /// Lets the time of a step count from `now`, if the open switch is one.
-    pub(crate) fn restart_step(&mut self, now: LogTime) {
-        if let (Some(rollout), Some(open)) = (&mut self.rollout, &self.open)
-            && open.cause.powers().subject == Subject::RolloutStep
-        {
-            rollout.since = now;
-        }
+        self.rollout().filter(|rollout| rollout.is_running())
     }
 }
 
@@ -150,20 +105,20 @@ impl State {
                     .insert(result.guard.clone(), (result.clone(), now));
                 rollout.guards.retain(|name, _| {
                     service
-                        .config
+                        .config()
                         .guards
                         .iter()
                         .any(|guard| guard.name == *name)
                 });
             }
         }
-        let is_new = service.rollout.as_ref() != Some(&rollout);
+        let is_new = service.rollout() != Some(&rollout);
         let service = self.service_mut(name)?;
         // A silent nameserver may keep the last step open. No abort must undo a rollout that is complete.
         if rollout.status == RolloutStatus::Complete {
             service.delivery.end_journey();
         }
-        service.rollout = Some(rollout);
+        service.plans.replace_rollout(Some(rollout));
         Ok(if is_new {
             Response::Done
         } else {
@@ -172,11 +127,11 @@ impl State {
     }
 
     fn new_rollout(&self, service: &ServiceState, plan: &RolloutPlan) -> Result<Rollout, Refusal> {
-        let (name, to) = (&service.config.name, &plan.to);
+        let (name, to) = (&service.config().name, &plan.to);
         if let Some(running) = service.running_rollout() {
             return Err(running.refuse_change(name));
         }
-        if service.config.region(to).is_none() {
+        if service.config().region(to).is_none() {
             return Err(Refusal::NoRegion {
                 service: name.clone(),
                 region: to.clone(),
@@ -185,13 +140,13 @@ impl State {
         if service.is_only_observed() {
             return Err(Refusal::ObserveOnly(name.clone()));
         }
-        if service.config.has_steps() {
+        if service.config().has_steps() {
             return Err(StepRefusal::HasSteps(name.clone()).into());
         }
-        if service.pending.is_some() {
+        if service.pending().is_some() {
             return Err(service.refuse_while_pending());
         }
-        if service.config.is_active_active() {
+        if service.config().is_active_active() {
             return Err(Refusal::ActiveActive(name.clone()));
         }
         if let Some(drain) = self.drains.get(to) {
@@ -200,11 +155,11 @@ impl State {
                 detail: drain.describe(to),
             });
         }
-        if !service.config.has_records() && plan.steps.count() > 1 {
+        if !service.config().has_records() && plan.steps.count() > 1 {
             return Err(Refusal::StepsWithoutRecords(name.clone()));
         }
         if service.is_moving(self.log_time) {
-            return Err(Refusal::SwitchOpen(service.epoch));
+            return Err(Refusal::SwitchOpen(service.epoch()));
         }
         let not_adopted = || Refusal::Rule {
             rule: Rule::Drift,
@@ -214,7 +169,7 @@ impl State {
         if from == *to {
             return Err(Refusal::AlreadyActive(from));
         }
-        if service.config.policy.failback == Failback::Automatic && !service.prefers(to) {
+        if service.config().policy.failback == Failback::Automatic && !service.prefers(to) {
             return Err(Refusal::WouldFailBack(from));
         }
         Ok(Rollout {
@@ -324,7 +279,7 @@ impl State {
             }
             RuleOutcome::Pass => false,
         };
-        let guard = service.config.guards.iter().find(fails)?;
+        let guard = service.config().guards.iter().find(fails)?;
         let (GuardResult { site, detail, .. }, _) = rollout.guards.get(&guard.name)?.clone();
         Some(Sentence::Guard {
             guard: guard.name.clone(),
@@ -368,11 +323,11 @@ impl State {
 
     fn wait_for_step(&self, service: &ServiceState, rollout: &Rollout) -> Result<(), RolloutWait> {
         if rollout.status == RolloutStatus::Paused {
-            return Err(RolloutWait::Paused(service.config.name.clone()));
+            return Err(RolloutWait::Paused(service.config().name.clone()));
         }
         if service.is_moving(self.log_time) {
             return Err(RolloutWait::Delivery {
-                epoch: service.epoch,
+                epoch: service.epoch(),
                 stalled: self.stalled(service),
             });
         }
@@ -404,7 +359,7 @@ impl State {
         let blocks = |guard: &&Guard| {
             found(guard).is_none() || self.guard_outcome(rollout, guard) != RuleOutcome::Pass
         };
-        let Some(guard) = service.config.guards.iter().find(blocks) else {
+        let Some(guard) = service.config().guards.iter().find(blocks) else {
             return Ok(());
         };
         let found = found(guard).map_or("no result yet", |(result, _)| &result.detail);

@@ -144,7 +144,7 @@ impl State {
             Action::Freeze {
                 service: Some(service),
                 freeze,
-            } => self.update(service, |state| state.frozen = Some(freeze.clone())),
+            } => self.update(service, |state| state.holds.freeze(freeze.clone())),
             Action::Freeze {
                 service: None,
                 freeze,
@@ -156,14 +156,14 @@ impl State {
                 service: Some(service),
             } => self
                 .service_mut(service)
-                .map(|state| done_if(state.frozen.take().is_some())),
+                .map(|state| done_if(state.holds.unfreeze())),
             Action::Unfreeze { service: None } => {
                 for service in self
                     .services
                     .values_mut()
-                    .filter(|service| service.unconfirmed)
+                    .filter(|service| service.is_unconfirmed())
                 {
-                    service.unconfirmed = false;
+                    service.holds.confirm();
                     service.adopt_again();
                 }
                 Ok(done_if(self.freeze.take().is_some()))
@@ -226,7 +226,7 @@ impl State {
             Action::UndrainServer { address } => self.set_server_drain(*address, None),
             Action::Undrain { region } => self.undrain(region),
             Action::Audited { by, action } => {
-                let audited = action.to_audit(|service| Some(&*self.services.get(service)?.source));
+                let audited = action.to_audit(|service| Some(self.services.get(service)?.source()));
                 let response = self.apply_action(stamp, action);
                 if let Some(action) = audited {
                     self.audit.record(stamp, by, action, response.to_audit());
@@ -308,7 +308,7 @@ impl State {
 
     fn is_without_records(&self, name: &ServiceName) -> bool {
         let service = self.services.get(name);
-        service.is_some_and(|service| !service.config.has_records())
+        service.is_some_and(|service| !service.config().has_records())
     }
 
     pub(crate) fn known_service(&self, name: &ServiceName) -> Result<&ServiceState, Refusal> {

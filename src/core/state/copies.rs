@@ -4,16 +4,17 @@ use crate::decision::placement::Placement;
 use crate::decision::switch::{Inherited, Switch};
 use crate::model::names::{Epoch, ServiceName};
 use crate::model::service::Policy;
-use crate::state::{ServiceState, State};
+use crate::state::State;
 
 /// A replay runs the log on a state of its own.
 impl State {
     /// Gives a service another policy, as if it had always had that one.
     pub fn suppose_policy(&mut self, name: &ServiceName, policy: Policy) {
         if let Some(service) = self.services.get_mut(name) {
-            service.config.policy = policy;
-            if let Some(placement) = &mut service.placement {
-                *placement = placement.fitted_to(&service.config, &service.drained_servers);
+            service.file.suppose_policy(policy);
+            if let Some(placement) = service.placement() {
+                let fitted = placement.fitted_to(service.config(), service.drained_servers());
+                service.decisions.place(fitted);
             }
             self.times.clear();
         }
@@ -26,7 +27,7 @@ impl State {
         if let Some(procedure) = self
             .services
             .get_mut(name)
-            .and_then(ServiceState::procedure_mut)
+            .and_then(|it| it.decisions.procedure_mut())
         {
             procedure.awaits_commit = false;
         }
@@ -34,11 +35,12 @@ impl State {
             return;
         }
         if let Some(service) = self.services.get_mut(name)
-            && let Some(mut pending) = service.pending.take_if(|it| it.switch.epoch == epoch)
+            && service.newest_epoch() == epoch
+            && let Some(mut switch) = service.decisions.end_steps()
         {
-            pending.switch.procedure = None;
-            service.recent.last = stamp.at;
-            service.decide(pending.switch, stamp);
+            switch.procedure = None;
+            service.recent.record(stamp.at, false);
+            service.decide(switch, stamp);
             self.refresh_verdicts_of(name..=name);
         }
     }
@@ -49,30 +51,27 @@ impl State {
             let Some(service) = self.services.get_mut(&name) else {
                 continue;
             };
-            let is_gone = |region| service.config.region(region).is_none();
+            let is_gone = |region| service.config().region(region).is_none();
             if before
-                .placement
-                .iter()
+                .placement()
+                .into_iter()
                 .flat_map(Placement::regions)
                 .any(is_gone)
             {
                 continue;
             }
             // Only this state knows how far the steps have come meanwhile.
-            if before.procedure().is_some() || service.pending.is_some() {
+            if before.procedure().is_some() || service.pending().is_some() {
                 continue;
             }
             if before.target() != service.target() {
-                service.gate_readings.clear();
+                service.readings.forget_gates();
             }
-            if before.config.records == service.config.records {
+            if before.config().records == service.config().records {
                 service.delivery = before.delivery;
             }
-            service.epoch = before.epoch;
-            service.placement = before.placement;
-            service.open = before.open;
-            service.lease = before.lease;
-            service.writer_lease = before.writer_lease;
+            service.decisions.continue_from(before.decisions);
+            service.leases.continue_from(before.leases);
             service.recent = before.recent;
             service.falls = before.falls;
         }
@@ -95,7 +94,11 @@ impl State {
         let Some(service) = self.services.get_mut(name) else {
             return;
         };
-        let switches = service.history.iter_mut().chain(&mut service.open);
+        let switches = service
+            .past
+            .rewrite()
+            .iter_mut()
+            .chain(service.decisions.open_mut());
         for (place, switch) in switches.enumerate() {
             switch.inherited = describe(place, switch);
         }

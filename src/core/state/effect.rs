@@ -11,8 +11,8 @@ impl State {
         let Some(before) = self.services.get(&service.name) else {
             return Effect::default();
         };
-        if before.config.observe_only || service.observe_only {
-            let has_new_mode = before.config.observe_only != service.observe_only;
+        if before.config().observe_only || service.observe_only {
+            let has_new_mode = before.config().observe_only != service.observe_only;
             let target = before
                 .target()
                 .filter(|_| has_new_mode && !service.observe_only);
@@ -27,8 +27,7 @@ impl State {
         }
         // A file without the primary is refused for another reason.
         let Some(placement) = before
-            .placement
-            .as_ref()
+            .placement()
             .filter(|it| service.region(&it.primary).is_some())
         else {
             return Effect::default();
@@ -52,7 +51,7 @@ impl State {
             }
         }
         let failback =
-            failback(service, target).filter(|to| failback(&before.config, target) != Some(to));
+            failback(service, target).filter(|to| failback(before.config(), target) != Some(to));
         Effect {
             answers,
             dropped,
@@ -72,7 +71,7 @@ fn joining(before: &ServiceState, service: &Service) -> Vec<RegionName> {
     names
         .filter(|name| {
             would_join(service, *name)
-                && !would_join(&before.config, *name)
+                && !would_join(before.config(), *name)
                 && !before.is_active(name)
         })
         .cloned()

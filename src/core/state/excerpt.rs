@@ -77,10 +77,9 @@ impl ServiceState {
     /// A copy without the switches that have ended.
     #[must_use]
     pub fn without_history(&self) -> Self {
-        Self {
-            history: [].into(),
-            ..self.clone()
-        }
+        let mut copy = self.clone();
+        *copy.past.rewrite() = [].into();
+        copy
     }
 }
 

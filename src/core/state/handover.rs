@@ -24,13 +24,13 @@ pub(crate) enum WriteAccess<'a> {
 
 impl ServiceState {
     pub fn has_dead_region(&self) -> bool {
-        let mut regions = self.config.regions.iter();
+        let mut regions = self.config().regions.iter();
         regions.any(|region| !self.is_live(&region.name))
     }
 
     /// Whether a switch is open while a region is dead, so that users may be waiting.
     pub fn is_leaving_outage(&self) -> bool {
-        self.open.is_some() && self.has_dead_region()
+        self.open().is_some() && self.has_dead_region()
     }
 }
 
@@ -42,16 +42,16 @@ pub(crate) fn is_more(nodes: &BTreeSet<NodeId>, than: &BTreeSet<NodeId>) -> bool
 impl State {
     pub(crate) fn write_access(&self, node: NodeId, service: &ServiceState) -> WriteAccess<'_> {
         // The reports of an earlier format have no such checks.
-        if !service.config.has_records() || service.is_only_observed() || self.is_provisional {
+        if !service.config().has_records() || service.is_only_observed() || self.is_provisional {
             return WriteAccess::Granted;
         }
         let checks = self
             .current_observations(node)
             .and_then(|it| it.self_check.as_ref()?.records.as_ref());
-        let Some(checks) = checks.filter(|checks| checks.revision >= service.revision) else {
+        let Some(checks) = checks.filter(|checks| checks.revision >= service.revision()) else {
             return WriteAccess::Unchecked;
         };
-        match checks.services.get(&service.config.name) {
+        match checks.services.get(&service.config().name) {
             None => WriteAccess::Granted,
             Some(None) => WriteAccess::Unchecked,
             Some(Some(why)) => WriteAccess::Refused(why),
@@ -124,10 +124,7 @@ impl State {
         candidates: impl Iterator<Item = NodeId>,
     ) -> Option<NodeId> {
         let is_being_written = |service: &&ServiceState| {
-            let is_unwritten = service
-                .open
-                .as_ref()
-                .is_some_and(|open| open.written.is_none());
+            let is_unwritten = service.open().is_some_and(|open| open.written.is_none());
             service.is_leaving_outage()
                 && is_unwritten
                 && service.error().is_none()

@@ -40,7 +40,8 @@ impl State {
     /// Refuses a name that neither a service nor a drain has. A mistyped drain would report that no traffic is left.
     pub fn check_region(&self, region: &RegionName) -> Result<(), Refusal> {
         let mut services = self.services.values();
-        if self.drains.contains_key(region) || services.any(|it| it.config.region(region).is_some())
+        if self.drains.contains_key(region)
+            || services.any(|it| it.config().region(region).is_some())
         {
             Ok(())
         } else {
@@ -70,7 +71,7 @@ impl State {
 
     /// As [`Self::check_region`], for a server.
     pub fn check_server(&self, address: IpAddr) -> Result<(), Refusal> {
-        let mut regions = self.services.values().flat_map(|it| &it.config.regions);
+        let mut regions = self.services.values().flat_map(|it| &it.config().regions);
         if self.server_drains.contains_key(&address) || regions.any(|it| it.has_address(address)) {
             Ok(())
         } else {
@@ -81,19 +82,11 @@ impl State {
     /// Lets each service know which of its regions and servers are drained.
     pub(crate) fn mark_drains(&mut self) {
         for service in self.services.values_mut() {
-            let drained = self
-                .drains
-                .keys()
-                .filter(|it| service.config.region(it).is_some());
-            service.drained = drained.cloned().collect();
-            let is_own = |address: &IpAddr| {
-                service
-                    .config
-                    .regions
-                    .iter()
-                    .any(|it| it.has_address(*address))
-            };
-            service.drained_servers = self.server_drains.keys().copied().filter(is_own).collect();
+            service.holds.follow_drains(
+                service.file.config(),
+                self.drains.keys(),
+                self.server_drains.keys(),
+            );
         }
     }
 
@@ -105,18 +98,18 @@ impl State {
         lasts: Duration,
     ) -> Result<Response, Refusal> {
         let until = Some(Deadline::after(stamp, lasts)?);
-        let freeze = Some(Freeze {
+        let freeze = Freeze {
             by: freeze.by.clone(),
             reason: Deadline::append(until, freeze.reason.clone()),
             until,
-        });
+        };
         match service {
-            Some(name) => self.service_mut(name)?.frozen = freeze,
+            Some(name) => self.service_mut(name)?.holds.freeze(freeze),
             // Only a person confirms a restore.
-            None if self.services.values().any(|it| it.unconfirmed) => {
+            None if self.services.values().any(|it| it.is_unconfirmed()) => {
                 return Err(Refusal::RestoreUnconfirmed);
             }
-            None => self.freeze = freeze,
+            None => self.freeze = Some(freeze),
         }
         Ok(Response::Done)
     }
@@ -128,7 +121,7 @@ impl State {
 
         self.freeze.take_if(|freeze| is_over(freeze.until));
         for service in self.services.values_mut() {
-            service.frozen.take_if(|freeze| is_over(freeze.until));
+            service.holds.pass_deadline(now);
         }
 
         let before = self.drains.len();

@@ -4,7 +4,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `service` | the state of one service |
+//! | `service`, `parts` | the state of one service, and what can happen to each part of it |
 //! | `command`, `refusal`, `version` | what the log carries, what the state answers, and when newer rules begin |
 //! | `apply` | one committed command after the other |
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
@@ -24,6 +24,7 @@ mod effect;
 mod excerpt;
 pub(crate) mod handover;
 mod maintenance;
+pub(crate) mod parts;
 #[cfg(feature = "testing")]
 #[path = "../tests/reduction.rs"]
 mod reduction;
@@ -41,6 +42,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::parts::history::HISTORY;
 pub use self::service::ServiceState;
 use self::service::is_default;
 use crate::decision::seal::Hash;
@@ -57,9 +59,6 @@ use crate::state::drain::Drain;
 use crate::state::revocation::Revocation;
 use crate::state::times::TimesCache;
 use crate::status::notice::Notices;
-
-/// How many ended switches of a service are kept with their evidence.
-pub const HISTORY: usize = 32;
 
 /// Everything that the cluster agreed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

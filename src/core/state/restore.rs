@@ -27,13 +27,14 @@ impl State {
     ) {
         self.incarnation = incarnation;
         for service in self.services.values_mut() {
-            service.epoch = service.newest_epoch().max(Epoch(incarnation.start()));
+            service
+                .decisions
+                .advance_to(service.newest_epoch().max(Epoch(incarnation.start())));
             service.supersede(stamp);
-            service.unconfirmed = true;
+            service.holds.await_confirmation();
             service.adopt_again();
-            service.lease = None;
-            service.writer_lease = None;
-            service.roster.restore(stamp, service.epoch);
+            service.leases.forget_holders();
+            service.roster.restore(stamp, service.epoch());
             // The lost nodes need that long to notice the restore, whatever the policy says.
             service.note_given_leases(LEASE.max(service.longest_lease(stamp.at)));
         }

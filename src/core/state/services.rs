@@ -6,12 +6,13 @@ use crate::decision::cause::Cause;
 use crate::decision::switch::Switch;
 use crate::delivery::records::Delivery;
 use crate::health::report::ENDPOINTS_LIMIT;
-use crate::model::names::{Epoch, RegionName, ServiceName};
+use crate::model::names::{Epoch, ServiceName};
 use crate::model::service::{Failback, LEASE, LONGEST_TIME, Policy, Service};
 use crate::model::stamp::Stamp;
 use crate::model::step::Work;
 use crate::sabotage::Sabotage;
 use crate::state::command::{Refusal, Response};
+use crate::state::parts::file::AppliedFile;
 use crate::state::{RemovedService, ServiceState, State};
 
 impl State {
@@ -24,7 +25,7 @@ impl State {
         confirmed: &str,
     ) -> Result<Response, Refusal> {
         let before = self.services.get(&service.name);
-        if before.is_some_and(|before| before.config == *service) {
+        if before.is_some_and(|before| before.config() == service) {
             return Ok(Response::Unchanged);
         }
         check_times(service)?;
@@ -40,7 +41,9 @@ impl State {
         }
         // Applying a file during a practice window must not start a practice.
         state.close_practice_window(stamp.wall);
-        state.endpoints = self.number_endpoints(before.as_ref(), service);
+        state
+            .file
+            .accept(self.number_endpoints(before.as_ref(), service));
         self.services.insert(service.name.clone(), state);
         self.times.clear();
         self.forget_endpoints(&service.name);
@@ -64,15 +67,15 @@ impl State {
         let evidence = self.evidence(self.known_service(name)?, vec![]);
         let version = self.version.number;
         let state = self.service_mut(name)?;
-        let Some(before) = &state.placement else {
+        let Some(before) = state.placement() else {
             return Ok(());
         };
-        let placement = before.fitted_to(&state.config, state.drained_servers());
+        let placement = before.fitted_to(state.config(), state.drained_servers());
         let from = Some(placement.primary.clone());
         let cause = Cause::Revise { by: by.to_owned() };
         state.decide(
             Switch::new(
-                state.epoch.next(),
+                state.epoch().next(),
                 from,
                 placement,
                 cause,
@@ -90,7 +93,7 @@ impl State {
         for other in self
             .services
             .values()
-            .map(|state| &state.config)
+            .map(|state| state.config())
             .filter(|other| other.name != service.name)
         {
             if let Some(conflict) = service.conflicts(other).next() {
@@ -105,7 +108,7 @@ impl State {
         let replaced = self
             .services
             .get(&service.name)
-            .map_or(0, |before| probe_count(&before.config));
+            .map_or(0, |before| probe_count(before.config()));
         let total = self.endpoints.len() + probe_count(service) - replaced;
         if total > ENDPOINTS_LIMIT {
             Err(Refusal::TooManyEndpoints(total))
@@ -135,11 +138,11 @@ impl State {
         if let Some(rollout) = state.running_rollout() {
             return Err(rollout.refuse_change(name));
         }
-        if state.pending.is_some() {
+        if state.pending().is_some() {
             return Err(state.refuse_while_pending());
         }
         let removed = RemovedService {
-            epoch: state.epoch,
+            epoch: state.epoch(),
             head: state.head(),
             lease: Some(state.longest_lease(stamp.at)).filter(|length| *length != LEASE),
         };
@@ -223,29 +226,15 @@ fn revise(
     for record in state.delivery.records_mut() {
         record.keep_regions(|region| service.region(region).is_some());
     }
-    state.config = service.clone();
-    source.clone_into(&mut state.source);
-    state.revision = stamp.index;
+    state.file = AppliedFile::new(service, source, stamp.index);
     state.note_given_leases(before.longest_lease(stamp.at));
-    state.trim_gate_readings();
+    state.readings.follow_file(before.config(), service);
     state
         .roster
         .forget(stamp, |id| service.region(&id.region).is_none());
     state
-        .verdicts
-        .retain(|region, _| service.region(region).is_some());
-    // Samples of a replaced table say nothing about the new one.
-    let has_same_table = |name: &RegionName| {
-        let table = |service: &Service| {
-            service
-                .region(name)
-                .and_then(|region| region.dynamodb.clone())
-        };
-        table(service) == table(&before.config)
-    };
-    state
-        .replication_samples
-        .retain(|region, logged| has_same_table(region) && has_same_table(&logged.sample.through));
+        .health
+        .keep_regions(|region| service.region(region).is_some());
     let in_dns = |service: &Service| {
         let regions = service
             .regions
@@ -258,19 +247,18 @@ fn revise(
             regions.collect::<Vec<_>>(),
         )
     };
-    if before.pending.is_some() {
+    if before.pending().is_some() {
         // An abort needs the steps that lift the fence.
         let loses_steps = before.is_fenced() && !service.promotes();
         let moves_addresses = before
-            .placement
-            .as_ref()
+            .placement()
             .is_some_and(|it| it.fitted_to(service, before.drained_servers()) != *it);
         // Who may apply files need not have the right to approve.
-        let changes_consent = service.policy.promotion != before.config.policy.promotion;
+        let changes_consent = service.policy.promotion != before.config().policy.promotion;
         if changes_consent
             || loses_steps
             || moves_addresses
-            || in_dns(service) != in_dns(&before.config)
+            || in_dns(service) != in_dns(before.config())
         {
             return Err(before.refuse_while_pending());
         }
@@ -282,14 +270,14 @@ fn revise(
     }
     if let Some(rollout) = before
         .running_rollout()
-        .filter(|_| in_dns(service) != in_dns(&before.config))
+        .filter(|_| in_dns(service) != in_dns(before.config()))
     {
         // Before its first step a rollout has changed nothing, so the file may change. The rollout may even need this change.
         if rollout.done > 0 {
             return Err(rollout.refuse_change(&service.name));
         }
         if service.region(&rollout.plan.to).is_none() || service.is_active_active() {
-            state.rollout = None;
+            state.plans.replace_rollout(None);
         }
     }
     if let Some(rollout) = state.running_rollout()
@@ -308,11 +296,11 @@ fn revise(
         // Nobody reads the dropped records any more, so nobody would end their alarms.
         state.delivery = Delivery::default();
     }
-    let has_new_mode = service.observe_only != before.config.observe_only;
+    let has_new_mode = service.observe_only != before.config().observe_only;
     if has_new_mode && before.is_moving(stamp.at) {
-        return Err(Refusal::SwitchOpen(before.epoch));
+        return Err(Refusal::SwitchOpen(before.epoch()));
     }
-    let Some(placement) = &before.placement else {
+    let Some(placement) = before.placement() else {
         return Ok((state, false));
     };
     let target = &placement.primary;
@@ -345,11 +333,10 @@ fn revise(
         state.values.note_sent(before.wanted_answers());
     }
     // The person confirmed what DNS will answer. So a restored cluster may write these records again.
-    state.unconfirmed = false;
+    state.holds.confirm();
     // An adoption that has written nothing begins again: the records show which region they answer.
     let is_adopting = before
-        .open
-        .as_ref()
+        .open()
         .is_some_and(|open| open.cause == Cause::Adopt && open.written.is_none());
     if is_adopting {
         state.supersede(stamp);

@@ -77,7 +77,7 @@ impl fmt::Display for DrainHold {
 
 impl State {
     pub fn drain_progress(&self, service: &ServiceState, region: &RegionName) -> DrainProgress {
-        let Some(placement) = &service.placement else {
+        let Some(placement) = service.placement() else {
             return DrainProgress::Held(DrainHold::NotAdopted);
         };
         if let Some(pending) = service.pending()
@@ -132,7 +132,7 @@ impl State {
         }
         let owners = || {
             service
-                .config
+                .config()
                 .regions
                 .iter()
                 .filter(|it| it.has_address(address))
@@ -252,7 +252,7 @@ impl State {
         {
             return true;
         }
-        let mut verdicts = service.verdicts.values();
+        let mut verdicts = service.verdicts().values();
         verdicts.any(|it| {
             it.verdict == Verdict::Undecided && self.log_time.since(it.since) < ELECTION_DOUBT
         })

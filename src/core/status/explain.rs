@@ -93,8 +93,8 @@ impl State {
                 .conclusion
                 .push_str(" Quorate only observes this service: nothing is written.");
         }
-        if !service.config.has_records() {
-            explanation.conclusion.push_str(if service.unconfirmed {
+        if !service.config().has_records() {
+            explanation.conclusion.push_str(if service.is_unconfirmed() {
                 " The nodes name no region to the provider's health checks until a person confirms the restore."
             } else {
                 " This service has no records: Quorate does not see what DNS answers."
@@ -123,7 +123,7 @@ impl State {
                 &format!("The record was changed outside Quorate: {drift}.{advice} "),
             );
         }
-        if let (None, Some(why)) = (&service.open, self.stalled(service)) {
+        if let (None, Some(why)) = (service.open(), self.stalled(service)) {
             let warning = if service.error().is_some() {
                 "A switch may fail"
             } else {
@@ -134,7 +134,7 @@ impl State {
                 .push_str(&format!(" {warning}: {why}."));
         }
         // During an outage or a switch, the sentences above say what matters.
-        let is_at_rest = service.dead_active_region().is_none() && service.open.is_none();
+        let is_at_rest = service.dead_active_region().is_none() && service.open().is_none();
         if is_at_rest || service.fence_ahead().is_some() {
             let readiness = self.readiness(service);
             if let Some(why) = readiness.hidden_defects() {
@@ -178,7 +178,7 @@ impl State {
 
     /// How a person replaces values of no region, if a record has such values and some region is up.
     fn overwrite_advice(&self, service: &ServiceState) -> Option<String> {
-        if !service.has_foreign_values() || service.config.observe_only {
+        if !service.has_foreign_values() || service.config().observe_only {
             return None;
         }
         let to = service
@@ -241,8 +241,8 @@ impl State {
             None => format!("Blocked by {}", join(blocking, "; ")),
         };
         let open = service
-            .open
-            .iter()
+            .open()
+            .into_iter()
             .map(|open| format!(" {}.", self.describe_open_switch(service, open)));
         Some(format!("{change}. {outcome}.{}", join(open, "")))
     }
@@ -250,8 +250,8 @@ impl State {
     /// What the name of the primary does not say: the other active regions, the addresses that are left out, and drains.
     fn describe_placement(&self, service: &ServiceState) -> String {
         let mut text = String::new();
-        if let Some(placement) = &service.placement
-            && (service.config.is_active_active() || !placement.is_plain())
+        if let Some(placement) = service.placement()
+            && (service.config().is_active_active() || !placement.is_plain())
         {
             text += &format!(" Active: {placement}.");
         }
@@ -293,7 +293,7 @@ impl State {
     ) -> String {
         let tally = self.tally(service, active);
         let failing = self.failing_probes(service, active);
-        let region = service.config.region(active);
+        let region = service.config().region(active);
         let degradation = region.and_then(|region| self.degradation(service, region));
         // A failure that `need` tolerates, or one of many short ones, is not the beginning of an outage.
         let is_failing = degradation.is_none() && failing.iter().any(|run| run.is_proven);
@@ -317,9 +317,9 @@ impl State {
             .as_ref()
             .map_or(active, |intent| &intent.to);
         let time_left = |at: LogTime| human_duration(at.since(self.log_time));
-        let outcome = if let Some(open) = &service.open {
+        let outcome = if let Some(open) = service.open() {
             self.describe_open_switch(service, open)
-        } else if explanation.due && service.config.observe_only {
+        } else if explanation.due && service.config().observe_only {
             format!("Quorate would switch to {to}")
         } else if explanation.due {
             format!("A switch to {to} is due now")
@@ -351,7 +351,7 @@ impl State {
         {
             let command = self
                 .switch_command(service, to)
-                .filter(|_| !service.config.observe_only);
+                .filter(|_| !service.config().observe_only);
             let advice = command
                 .map(|command| format!(". If {active} is really down: `{command}`"))
                 .unwrap_or_default();
@@ -376,9 +376,9 @@ impl State {
             .map(|result| format!("{}: {}", result.rule, result.detail))
             .collect();
         // During a switch, blocking rules matter only if its target is failing.
-        if !blocking.is_empty() && (service.open.is_none() || is_failing) {
+        if !blocking.is_empty() && (service.open().is_none() || is_failing) {
             conclusion.push_str(&format!(" Blocked by {}.", blocking.join("; ")));
-            if tally.verdict() == Verdict::Down && !service.config.observe_only {
+            if tally.verdict() == Verdict::Down && !service.config().observe_only {
                 conclusion.push_str(&match self.switch_command(service, to) {
                     Some(command)
                         if service.verdict(to) == Verdict::Up || service.is_partly_up(to) =>
@@ -453,7 +453,7 @@ impl State {
 
     /// What an operator types to switch to a region now, whatever blocks the cluster. `None` if that region is down.
     pub fn switch_command(&self, service: &ServiceState, to: &RegionName) -> Option<String> {
-        let name = &service.config.name;
+        let name = &service.config().name;
         let cause = Cause::Manual {
             by: String::new(),
             reason: String::new(),

@@ -48,7 +48,7 @@ impl State {
         &self,
         service: &ServiceState,
     ) -> Option<(RegionName, Option<Duration>)> {
-        if service.config.policy.failback == Failback::Manual {
+        if service.config().policy.failback == Failback::Manual {
             return None;
         }
         let forecast = |to: &RegionName| {
@@ -159,7 +159,7 @@ impl State {
         run: Option<&LoggedRun>,
         wanted: Opinion,
     ) -> LogTime {
-        let policy = &service.config.policy;
+        let policy = &service.config().policy;
         let (outcome, threshold, interval) = if wanted == Opinion::Down {
             (Outcome::Fail, policy.fall, policy.confirm_interval(probe))
         } else {

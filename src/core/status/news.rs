@@ -43,7 +43,7 @@ impl State {
             news.insert(Topic::ServerDrain(*address), text);
         }
         for (name, service) in &self.services {
-            for region in &service.config.regions {
+            for region in &service.config().regions {
                 news.extend(self.news_of_region(service, region));
             }
             for switch in self.switches_to_announce(name, service) {
@@ -60,7 +60,7 @@ impl State {
                 news.insert(topic, text);
             }
             let status = self.status(service);
-            let frozen = service.frozen.as_ref().map(|freeze| {
+            let frozen = service.frozen().map(|freeze| {
                 format!(
                     "automatic switches are stopped by {}: {}",
                     freeze.by, freeze.reason
@@ -157,7 +157,7 @@ impl State {
     }
 
     fn news_of_region(&self, state: &ServiceState, config: &Region) -> Vec<(Topic, String)> {
-        let (name, region) = (&state.config.name, &config.name);
+        let (name, region) = (&state.config().name, &config.name);
         let mut news = vec![];
         if state.down_since(region).is_some() {
             let topic = Topic::RegionDown {
@@ -209,8 +209,8 @@ impl State {
             switch.epoch > last && self.log_time.since(switch.authorised.at) < STALE
                 || switch.epoch == last
                     && service
-                        .open
-                        .iter()
+                        .open()
+                        .into_iter()
                         .chain(service.pending())
                         .any(|it| it.epoch == last)
         };
@@ -238,7 +238,7 @@ impl State {
     }
 
     fn blocked_failover(&self, name: &ServiceName, service: &ServiceState) -> Option<String> {
-        let mut regions = service.config.regions.iter().map(|region| &region.name);
+        let mut regions = service.config().regions.iter().map(|region| &region.name);
         if regions
             .all(|region| service.verdict(region) == Verdict::Down && !service.is_partly_up(region))
         {
@@ -284,7 +284,8 @@ impl State {
             (Topic::Drift(_), Some(service)) => !service.is_moving(self.log_time),
             // One defect may have given way to another.
             (Topic::NotProtected(_), Some(service)) => {
-                service.config.observe_only || self.readiness(service).defects.iter().all(is_chosen)
+                service.config().observe_only
+                    || self.readiness(service).defects.iter().all(is_chosen)
             }
             // A node that dies hides the risk behind a greater one. Only a layout that is always at risk ends the notice too.
             (Topic::AtRisk(_), Some(service)) => {
@@ -292,14 +293,14 @@ impl State {
                 let is_layout = |risk: &Risk| {
                     self.voters.len() < 3 || matches!(risk.gap, Gap::TooFewSites { .. })
                 };
-                service.config.observe_only
+                service.config().observe_only
                     || defects.iter().all(is_chosen)
                         && self.all_nodes_see()
                         && risks.iter().all(is_layout)
             }
             (Topic::Degraded { region, .. }, Some(service)) => self.has_recovered(service, region),
             (Topic::Warning { region, .. }, Some(service)) => {
-                service.config.region(region).is_none() || self.knows_warnings(service, region)
+                service.config().region(region).is_none() || self.knows_warnings(service, region)
             }
             // A pending switch takes its place in the news, and it is still being delivered.
             (Topic::Switch { epoch, .. }, Some(service)) => {
@@ -360,7 +361,7 @@ impl State {
             Topic::RegionDown { region, .. }
             | Topic::Degraded { region, .. }
             | Topic::Warning { region, .. }
-                if service.config.region(region).is_none() =>
+                if service.config().region(region).is_none() =>
             {
                 format!("region {region} was removed from the service")
             }
@@ -421,10 +422,10 @@ impl State {
                     _ => format!("the switch of epoch {epoch} is over"),
                 }
             }
-            Topic::Stuck(_) | Topic::Drift(_) if !service.config.has_records() => {
+            Topic::Stuck(_) | Topic::Drift(_) if !service.config().has_records() => {
                 "the service has no records any more".to_owned()
             }
-            Topic::Stuck(_) if service.config.has_steps() => {
+            Topic::Stuck(_) if service.config().has_steps() => {
                 "no step and no record holds a switch any more".to_owned()
             }
             Topic::Stuck(_) => {
@@ -441,11 +442,12 @@ impl State {
             }
             Topic::Frozen(_) => "automatic switches are allowed again".to_owned(),
             Topic::Drift(_) => "the record is in sync again".to_owned(),
-            Topic::NotProtected(_) | Topic::AtRisk(_) if service.config.observe_only => {
+            Topic::NotProtected(_) | Topic::AtRisk(_) if service.config().observe_only => {
                 "Quorate only observes the service now".to_owned()
             }
             Topic::NotProtected(_)
-                if service.config.promotes() && !service.config.policy.promotion.is_automatic() =>
+                if service.config().promotes()
+                    && !service.config().policy.promotion.is_automatic() =>
             {
                 "a failover would work again, after a person's approval".to_owned()
             }

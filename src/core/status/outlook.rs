@@ -34,7 +34,7 @@ pub enum Homecoming {
 impl ServiceState {
     /// The region that its file prefers.
     pub fn home(&self) -> Option<&RegionName> {
-        self.config.regions.first().map(|region| &region.name)
+        self.config().regions.first().map(|region| &region.name)
     }
 }
 

@@ -85,7 +85,7 @@ pub enum Hindrance {
 impl State {
     pub fn readiness(&self, service: &ServiceState) -> Readiness {
         let mut readiness = Readiness {
-            service: service.config.name.clone(),
+            service: service.config().name.clone(),
             defects: self.defects_of_records(service),
             risks: vec![],
         };
@@ -137,7 +137,7 @@ impl State {
         let spare = standbys
             .iter()
             .filter(|it| service.is_active(it) || could_join(it));
-        if let Some(least @ 2..) = service.config.policy.min_active
+        if let Some(least @ 2..) = service.config().policy.min_active
             && spare.count() < least
         {
             readiness.defects.push(Defect::MinActive(least));
@@ -187,7 +187,7 @@ impl State {
         let mut defects = vec![];
         if self.is_frozen(service) {
             defects.push(Defect::Frozen {
-                is_whole_cluster: service.frozen.is_none(),
+                is_whole_cluster: service.frozen().is_none(),
             });
         }
         if service.fence_ahead().is_some() {
@@ -215,7 +215,7 @@ impl State {
 
     fn unproven_probes(&self, service: &ServiceState) -> Vec<Defect> {
         let mut defects = vec![];
-        for region in &service.config.regions {
+        for region in &service.config().regions {
             // That of the database is a gap of the nodes, because the other probes count without it.
             let listed = service.probes(&region.name).take(region.listed_probes());
             for (i, (_, id)) in listed.enumerate() {
@@ -267,7 +267,7 @@ impl State {
         }
 
         // Such a gate passes and fails by turns, so its last result says little.
-        let sample = service.replication_samples.get(region);
+        let sample = service.replication_samples().get(region);
         if rules.iter().any(|result| result.rule == Rule::GateLag)
             && sample.is_none_or(|logged| logged.sample.lag != Lag::Strong)
             && let Some(slow) = self.slow_heartbeat(service)
@@ -285,7 +285,7 @@ impl State {
 
     /// The voter with the slowest heartbeat, if a healthy table would fail the service's limit while that node leads.
     pub fn slow_heartbeat(&self, service: &ServiceState) -> Option<SlowHeartbeat> {
-        let limit = service.config.policy.max_replication_lag?;
+        let limit = service.config().policy.max_replication_lag?;
         let heartbeat = |node| self.observations.get(node)?.self_check.as_ref()?.heartbeat;
         let (heartbeat, node) = self
             .voters

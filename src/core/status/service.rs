@@ -145,13 +145,13 @@ impl fmt::Display for Obstacle {
 
 impl ServiceState {
     pub fn phase(&self) -> Phase {
-        match &self.open {
+        match self.open() {
             _ if self.is_only_observed() => Phase::Observing,
-            _ if self.pending.is_some() => Phase::Authorised,
+            _ if self.pending().is_some() => Phase::Authorised,
             Some(open) if open.written.is_some() => Phase::Written,
             Some(_) => Phase::Authorised,
-            None if self.placement.is_none() => Phase::Adopting,
-            None if self.config.has_records() => Phase::Serving,
+            None if self.placement().is_none() => Phase::Adopting,
+            None if self.config().has_records() => Phase::Serving,
             None => Phase::Answering,
         }
     }
@@ -215,10 +215,10 @@ impl State {
         if service.verdict(active) != Verdict::Down {
             return FailoverStatus::Unknown;
         }
-        if service.pending.is_some() {
+        if service.pending().is_some() {
             return FailoverStatus::Due;
         }
-        let explanation = self.explain(&service.config.name, None);
+        let explanation = self.explain(&service.config().name, None);
         match explanation.and_then(|explanation| explanation.blocked_by) {
             Some(rule) => FailoverStatus::Blocked(rule),
             None => FailoverStatus::Due,
@@ -273,7 +273,7 @@ impl State {
         }
 
         let record = delivery.record().clone();
-        let limit = service.config.policy.publication_limit();
+        let limit = service.config().policy.publication_limit();
         if !delivery.is_held() {
             return Some(Obstacle::SlowProvider { record, limit });
         }

@@ -162,7 +162,7 @@ impl State {
     /// What the outage of a region means for a service now.
     fn fates(&self, name: &ServiceName, region: &RegionName) -> Vec<(Rank, String)> {
         let service = self.services.get(name);
-        let Some(service) = service.filter(|it| it.config.region(region).is_some()) else {
+        let Some(service) = service.filter(|it| it.config().region(region).is_some()) else {
             return vec![(
                 Rank::Fine,
                 "the region or the service was removed".to_owned(),
@@ -183,9 +183,9 @@ impl State {
             fates.push((Rank::Change, "some of its addresses are up".to_owned()));
         }
 
-        let regions = || service.config.regions.iter().map(|it| &it.name);
+        let regions = || service.config().regions.iter().map(|it| &it.name);
         let live = regions().filter(|it| service.is_live(it)).count();
-        let has_spare = live > service.config.policy.min_active.unwrap_or(1);
+        let has_spare = live > service.config().policy.min_active.unwrap_or(1);
         if live == 0 && !regions().any(|it| service.is_partly_up(it)) {
             fates.push((Rank::Trouble, "ALL regions are down".to_owned()));
         } else if !has_spare && !service.is_live(region) && !service.is_active(region) {
@@ -198,11 +198,11 @@ impl State {
     }
 
     fn fate_of_traffic(&self, service: &ServiceState, region: &RegionName) -> (Rank, String) {
-        let Some(placement) = &service.placement else {
+        let Some(placement) = service.placement() else {
             return (Rank::Trouble, "the records are not adopted".to_owned());
         };
         let is_placed = placement.has(region);
-        let impact = self.incidents.current(&service.config.name, region);
+        let impact = self.incidents.current(&service.config().name, region);
 
         if service.is_live(region) {
             (Rank::Fine, format!("up again, with traffic in {placement}"))
@@ -230,7 +230,7 @@ impl State {
                 Rank::Change,
                 format!("only a standby, traffic stays in {placement}"),
             )
-        } else if service.config.has_records() {
+        } else if service.config().has_records() {
             (
                 Rank::Change,
                 format!("switched, and DNS answers {placement}"),
@@ -260,7 +260,7 @@ impl State {
     fn word_stuck(&self, name: &ServiceName, is_over: bool) -> &'static str {
         let service = self.services.get(name);
         // What held it is not known any more.
-        if is_over && service.is_some_and(|it| it.config.has_steps()) {
+        if is_over && service.is_some_and(|it| it.config().has_steps()) {
             return "switch stuck";
         }
         service

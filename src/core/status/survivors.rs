@@ -176,7 +176,7 @@ impl State {
                 }
             });
             let in_outage = service
-                .config
+                .config()
                 .region(active)
                 .map(|it| service.opinion_on(it, in_outage));
             nodes.push(Survivor {
@@ -222,13 +222,13 @@ impl State {
             if service.is_active(region) {
                 return None;
             }
-            let table = service.config.region(region)?.dynamodb.as_ref()?;
+            let table = service.config().region(region)?.dynamodb.as_ref()?;
             let check = self.observations.get(&node)?.self_check.as_ref()?;
             check.zones.get(&table.place())?.as_deref()
         };
         let errors: Option<Vec<&str>> = standbys.iter().map(table_error).collect();
         match errors.as_deref() {
-            Some([why, ..]) if service.config.policy.gate_unknown == GateUnknown::Hold => {
+            Some([why, ..]) if service.config().policy.gate_unknown == GateUnknown::Hold => {
                 WriteAccess::Refused(why)
             }
             _ => self.write_access(node, service),
@@ -243,7 +243,7 @@ impl State {
     ) -> Option<String> {
         let survivors = self.survivors(service, region, &[]);
         let gap = survivors.too_few_sites(&survivors.nodes.iter().collect::<Vec<_>>())?;
-        Some(gap.describe(&service.config.name))
+        Some(gap.describe(&service.config().name))
     }
 }
 

@@ -150,7 +150,7 @@ impl State {
             return Ok(());
         };
         let placement = self.with_servers(service, switch.placement());
-        if let Some(pending) = &mut self.service_mut(name)?.pending {
+        if let Some(pending) = self.service_mut(name)?.decisions.pending_mut() {
             pending.switch.dropped = placement.dropped;
             pending.switch.is_stopgap = placement.is_stopgap;
         }
@@ -171,8 +171,8 @@ impl State {
         }
         let loss = self.loss_at_promotion(service, procedure, stamp);
         let service = self.service_mut(name)?;
-        service.gate_readings.clear();
-        if let Some(pending) = &mut service.pending {
+        service.readings.forget_gates();
+        if let Some(pending) = service.decisions.pending_mut() {
             pending.switch.evidence.lost_writes = loss;
             pending.writer = Writer::Promoted(pending.switch.to.clone());
         }
@@ -182,12 +182,12 @@ impl State {
 
 impl ServiceState {
     fn current_procedure(&mut self) -> Result<&mut Procedure, Refusal> {
-        let none = StepRefusal::NoSteps(self.config.name.clone());
-        self.procedure_mut().ok_or(none.into())
+        let none = StepRefusal::NoSteps(self.config().name.clone());
+        self.decisions.procedure_mut().ok_or(none.into())
     }
 
     fn current_step(&mut self) -> Result<&mut StepRun, Refusal> {
-        let none = StepRefusal::NoSteps(self.config.name.clone());
+        let none = StepRefusal::NoSteps(self.config().name.clone());
         self.current_procedure()?.current_mut().ok_or(none.into())
     }
 
@@ -211,12 +211,10 @@ impl ServiceState {
             return Ok(());
         }
         self.roster.depose_writer(stamp, self.newest_epoch());
-        if self.leaves_open_successor()
-            && let Some(lease) = &mut self.writer_lease
-        {
-            lease.wait_again();
+        if self.leaves_open_successor() {
+            self.leases.repeat_writers_wait();
         }
-        if let Some(pending) = &mut self.pending
+        if let Some(pending) = self.decisions.pending_mut()
             && pending.writer == Writer::Untouched
         {
             pending.writer = Writer::Fenced;
@@ -250,14 +248,13 @@ impl ServiceState {
             .steps
             .iter()
             .any(|run| run.step.action().is_none())
-            && let Some(lease) = &mut self.writer_lease
         {
-            lease.end_wait(stamp.at);
+            self.leases.end_writers_wait(stamp.at);
         }
-        if let Some(pending) = self.pending.take() {
+        if let Some(switch) = self.decisions.end_steps() {
             // Late writes and failbacks count from when traffic moves.
-            self.recent.last = stamp.at;
-            self.decide(pending.switch, stamp);
+            self.recent.record(stamp.at, false);
+            self.decide(switch, stamp);
         }
         Ok(())
     }
@@ -288,10 +285,10 @@ impl ServiceState {
             .and_then(Procedure::current)
             .filter(|run| run.status == StepStatus::Failed);
         let old = &failed
-            .ok_or_else(|| StepRefusal::NotFailed(self.config.name.clone()))?
+            .ok_or_else(|| StepRefusal::NotFailed(self.config().name.clone()))?
             .step;
         let step = self
-            .config
+            .config()
             .steps
             .iter()
             .find(|new| new.name == old.name && new.phase == old.phase)
@@ -310,7 +307,7 @@ impl ServiceState {
         let run = self.current_step()?;
         if run.step.name != *step || run.attempts == 0 {
             return Err(StepRefusal::NotCurrent {
-                service: self.config.name.clone(),
+                service: self.config().name.clone(),
                 step: step.clone(),
             }
             .into());

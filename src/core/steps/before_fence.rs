@@ -29,7 +29,7 @@ impl State {
         }
         let hold = |why| {
             Some(NextMove::Hold(StepHold::BeforeFence {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 why,
             }))
         };
@@ -49,7 +49,7 @@ impl State {
 
         match &procedure.preflight {
             Some(Preflight::Failed { step, why }) => Some(NextMove::Hold(StepHold::Check {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 step: step.clone(),
                 why: why.clone(),
             })),
@@ -99,7 +99,11 @@ impl ServiceState {
                 released: None,
                 preflight: Some(Preflight::Passed { at, .. }),
                 ..
-            }) if to == region => self.watchdogs.get(region).is_none_or(|seen| *seen < at.at),
+            }) if to == region => self
+                .readings
+                .watchdogs()
+                .get(region)
+                .is_none_or(|seen| *seen < at.at),
             _ => false,
         }
     }

@@ -43,12 +43,12 @@ impl ServiceState {
     /// The checks of all gates and steps for a switch to `to`, each with whether it is optional.
     pub fn action_checks(&self, to: &RegionName) -> Vec<(ActionCall, bool)> {
         let of_gates = self
-            .config
+            .config()
             .gates
             .iter()
             .filter_map(|gate| Some((self.gate_check(gate, to)?, false)));
         let of_steps = self
-            .config
+            .config()
             .steps
             .iter()
             .filter_map(|step| Some((self.step_check(step, to)?, step.is_optional)));
@@ -85,7 +85,7 @@ impl ServiceState {
         self.is_standby(to).then(|| ActionCall {
             action: action.clone(),
             is_run: false,
-            service: self.config.name.clone(),
+            service: self.config().name.clone(),
             phase,
             step: name.to_owned(),
             from: from.clone(),
@@ -105,8 +105,8 @@ impl State {
         service: &ServiceState,
         standbys: &[&RegionName],
     ) -> Vec<StepDefect> {
-        let file = &service.config;
-        if service.pending.is_some() {
+        let file = service.config();
+        if service.pending().is_some() {
             return vec![StepDefect::Pending(file.name.clone())];
         }
         let mut defects = Vec::from_iter(self.no_writes(service).map(StepDefect::NoWrites));
@@ -140,11 +140,11 @@ impl State {
         service: &ServiceState,
         standbys: &[&RegionName],
     ) -> Option<StepDefect> {
-        let name = &service.config.name;
+        let name = &service.config().name;
         let self_check = self.live_observations(node)?.self_check.as_ref();
         let checks = self_check.and_then(|it| it.actions.get(name));
         let Some(checks) = checks
-            .filter(|it| it.revision == service.revision && Some(&it.from) == service.writer())
+            .filter(|it| it.revision == service.revision() && Some(&it.from) == service.writer())
         else {
             return Some(StepDefect::Unchecked);
         };

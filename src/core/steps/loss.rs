@@ -35,7 +35,7 @@ impl State {
         let lease = service.end_of_leases(self.log_time).since(self.log_time);
         service.worst_loss(&intent.to, |gate, reading| {
             let action = gate.action.clone();
-            Some(if service.config.promotes() {
+            Some(if service.config().promotes() {
                 LagBound {
                     bound: Some(reading.measured?.grown_until(now).saturating_add(lease)),
                     text: Sentence::LossExpected(action),
@@ -128,7 +128,7 @@ impl ServiceState {
     }
 
     fn gates_with_lag(&self, to: &RegionName) -> impl Iterator<Item = &Gate> {
-        self.config.gates.iter().filter(|gate| {
+        self.config().gates.iter().filter(|gate| {
             gate.max_lag.is_some()
                 || self
                     .gate_reading(gate, to)

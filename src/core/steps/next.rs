@@ -175,7 +175,7 @@ impl State {
             .is_zero();
         if has_had_lease {
             NextMove::Hold(StepHold::NoCommit {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 why: self.why_no_commit(service),
             })
         } else {
@@ -206,9 +206,9 @@ impl State {
         {
             return None;
         }
-        let name = service.config.name.clone();
+        let name = service.config().name.clone();
         let is_persons = switch.cause.powers().author == Author::Person;
-        match service.config.policy.promotion {
+        match service.config().policy.promotion {
             Promotion::Ask | Promotion::Automatic { .. } if is_persons => None,
             Promotion::Ask | Promotion::AlwaysAsk => Some(NextMove::Hold(StepHold::Approval {
                 service: name,
@@ -260,7 +260,7 @@ impl State {
                 NextMove::Wait(StepWait::Rule(result))
             } else {
                 NextMove::Hold(StepHold::Rule {
-                    service: service.config.name.clone(),
+                    service: service.config().name.clone(),
                     to: switch.to.clone(),
                     result,
                 })
@@ -277,7 +277,7 @@ impl State {
         let step = &run.step;
         if run.status == StepStatus::Failed {
             return NextMove::Hold(StepHold::Failed {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 step: step.name.clone(),
                 why: run
                     .detail
@@ -309,7 +309,7 @@ impl State {
                 let call = ActionCall {
                     action: action.clone(),
                     is_run: true,
-                    service: service.config.name.clone(),
+                    service: service.config().name.clone(),
                     phase: step.phase.word(),
                     step: step.name.to_string(),
                     from: procedure.from.clone(),
@@ -338,7 +338,7 @@ impl State {
             NextMove::Wait(StepWait::Watchdog(why))
         } else {
             NextMove::Hold(StepHold::BeforePromotion {
-                service: service.config.name.clone(),
+                service: service.config().name.clone(),
                 step: step.clone(),
                 from: procedure.from.clone(),
                 why,
@@ -357,8 +357,8 @@ impl State {
         // The fence says nothing about the leases of a third region.
         if let Some(fence) = fence
             && service
-                .writer_lease
-                .as_ref()
+                .leases
+                .writer()
                 .is_some_and(|it| it.waits_only_for(from))
         {
             return NextMove::end_step(StepStatus::Done, Sentence::SparedBy(fence.clone()));

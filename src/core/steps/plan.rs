@@ -16,22 +16,17 @@ use crate::steps::procedure::{Procedure, StepRun};
 impl ServiceState {
     /// The newest decision, until its steps let it take effect.
     pub fn pending(&self) -> Option<&Switch> {
-        self.pending.as_ref().map(|pending| &pending.switch)
+        self.decisions.pending().map(|pending| &pending.switch)
     }
 
     /// The epoch of the newest decision, in effect or not.
     pub fn newest_epoch(&self) -> Epoch {
-        self.pending().map_or(self.epoch, |pending| pending.epoch)
+        self.pending().map_or(self.epoch(), |pending| pending.epoch)
     }
 
     /// The steps of the newest switch, while that is under way.
     pub fn procedure(&self) -> Option<&Procedure> {
-        self.pending().or(self.open.as_ref())?.procedure.as_deref()
-    }
-
-    pub(crate) fn procedure_mut(&mut self) -> Option<&mut Procedure> {
-        let pending = self.pending.as_mut().map(|pending| &mut pending.switch);
-        pending.or(self.open.as_mut())?.procedure.as_deref_mut()
+        self.pending().or(self.open())?.procedure.as_deref()
     }
 
     /// The region with the newest data: the primary, or the one whose promotion has begun since.
@@ -47,13 +42,13 @@ impl ServiceState {
 
     /// Whether steps have ended the primary's lease.
     pub fn is_fenced(&self) -> bool {
-        self.pending
-            .as_ref()
+        self.decisions
+            .pending()
             .is_some_and(|pending| pending.writer != Writer::Untouched)
     }
 
     pub(super) fn promoted(&self) -> Option<&RegionName> {
-        match &self.pending.as_ref()?.writer {
+        match &self.decisions.pending()?.writer {
             Writer::Promoted(region) => Some(region),
             Writer::Untouched | Writer::Fenced => None,
         }
@@ -62,22 +57,23 @@ impl ServiceState {
     /// The newest switch to this region since the one in effect.
     pub(super) fn interrupted_switch_to(&self, region: &RegionName) -> Option<&Switch> {
         self.switches()
-            .take_while(|it| it.epoch > self.epoch)
+            .take_while(|it| it.epoch > self.epoch())
             .find(|it| it.to == *region)
     }
 
     /// Whether it is too late to abort what is under way.
     pub(crate) fn is_past_promotion(&self) -> bool {
-        if self.pending.is_some() {
+        if self.pending().is_some() {
             return self.promoted().is_some();
         }
         self.procedure().is_some_and(Procedure::moves_writer)
-            || self.config.promotes() && self.delivery.origin().is_some()
+            || self.config().promotes() && self.delivery.origin().is_some()
     }
 
     /// `None` if the decision takes effect at once, and nothing follows it.
     pub(crate) fn procedure_for(&self, intent: &Intent) -> Option<Procedure> {
-        if !self.config.has_steps() || self.is_only_observed() || intent.cause == Cause::Withdraw {
+        if !self.config().has_steps() || self.is_only_observed() || intent.cause == Cause::Withdraw
+        {
             return None;
         }
         let to = &intent.to;
@@ -100,7 +96,7 @@ impl ServiceState {
         // A primary that was only fenced has all the data, and still has the traffic.
         let only_lifts_fence = writer == to && self.promoted().is_none();
         let steps = self
-            .config
+            .config()
             .steps
             .iter()
             .filter(|step| !only_lifts_fence || step.phase == StepPhase::Promote);
@@ -125,23 +121,18 @@ impl ServiceState {
 
     /// Makes a switch with steps the newest decision.
     pub(crate) fn begin_steps(&mut self, switch: Switch) {
-        let mut writer = Writer::Untouched;
-        if let Some(mut before) = self.pending.take() {
-            before.switch.superseded = Some(switch.authorised);
-            self.replaced.push(before.switch);
-            writer = before.writer;
-        }
+        let writer = self.decisions.replace_pending(switch.authorised);
         // The history is in the order of the epochs, so the replaced switches wait for the open one.
-        if self.open.is_none() || self.replaced.len() >= HISTORY {
+        if self.open().is_none() || self.decisions.replaced().len() >= HISTORY {
             self.supersede(switch.authorised);
         }
         self.keep_file(&switch.evidence.file);
-        self.pending = Some(Box::new(Pending { switch, writer }));
+        self.decisions.begin_steps(switch, writer);
     }
 
     /// Lets a decision that keeps the primary finish the steps of the open switch, which it is about to supersede.
     pub(crate) fn hand_on_steps(&self, switch: &mut Switch) {
-        let open = self.open.as_ref().and_then(|it| it.procedure.as_deref());
+        let open = self.open().and_then(|it| it.procedure.as_deref());
         let Some(left) = open.filter(|it| !it.is_finished() && it.to == switch.to) else {
             return;
         };
@@ -169,7 +160,7 @@ impl ServiceState {
 
     pub(crate) fn refuse_while_pending(&self) -> Refusal {
         StepRefusal::Pending {
-            service: self.config.name.clone(),
+            service: self.config().name.clone(),
             epoch: self.newest_epoch(),
         }
         .into()
@@ -184,15 +175,15 @@ impl State {
         intent: &Intent,
     ) -> Result<(), Refusal> {
         let is_persons = intent.cause.powers().author == Author::Person;
-        if service.pending.is_some()
+        if service.pending().is_some()
             && !is_persons
             && self.due_beside_steps(service).as_ref() != Some(intent)
         {
             return Err(service.refuse_while_pending());
         }
-        if !service.config.has_steps() {
+        if !service.config().has_steps() {
             Ok(())
-        } else if is_persons && service.unconfirmed {
+        } else if is_persons && service.is_unconfirmed() {
             Err(StepRefusal::Unconfirmed.into())
         } else if intent.cause == Cause::Outside && !service.is_only_observed() {
             Err(StepRefusal::HasSteps(intent.service.clone()).into())

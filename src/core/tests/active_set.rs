@@ -125,13 +125,7 @@ fn a_file_that_changes_the_set_needs_a_confirmation() {
 #[test]
 fn each_outage_is_simulated_once_in_observe_mode() {
     let mut cluster = Cluster::at_rest(active_active(1));
-    cluster
-        .state
-        .services
-        .get_mut("app")
-        .unwrap()
-        .config
-        .observe_only = true;
+    cluster.state.suppose_file(|app, _| app.observe_only = true);
     assert_eq!(
         cluster.kill(&[0, 1]).play(),
         "failover: ap + us; leave: eu + ap"

@@ -54,7 +54,7 @@ fn play(cluster: &mut Cluster, step: &Move) {
         Move::Silence(silent, ms) => cluster.silence(*silent, Duration::from_millis(*ms)),
         Move::Step => drop(cluster.step()),
         Move::Settle => {
-            let epoch = cluster.service("app").epoch;
+            let epoch = cluster.service("app").epoch();
             cluster.apply(Action::Written {
                 service: app(),
                 epoch,
@@ -159,27 +159,27 @@ proptest! {
             play(&mut cluster, step);
             let is = cluster.service("app");
 
-            prop_assert!(is.epoch == was.epoch || is.epoch == was.epoch.next(), "invariant 1: {} after {}", is.epoch, was.epoch);
+            prop_assert!(is.epoch() == was.epoch() || is.epoch() == was.epoch().next(), "invariant 1: {} after {}", is.epoch(), was.epoch());
             prop_assert!(cluster.state.log_time >= before.log_time);
             for region in &is.config().regions {
                 let counted = cluster.state.tally(is, &region.name).verdict();
                 prop_assert_eq!(is.verdict(&region.name), counted, "the verdict on {} is not the counted one", &region.name);
             }
-            if is.epoch != was.epoch {
-                let switch = is.switches().find(|switch| switch.epoch == is.epoch).unwrap();
+            if is.epoch() != was.epoch() {
+                let switch = is.switches().find(|switch| switch.epoch == is.epoch()).unwrap();
                 if matches!(switch.cause, Cause::Abort { .. }) {
-                    prop_assert!(was.open.is_some(), "an abort without an open switch");
+                    prop_assert!(was.open().is_some(), "an abort without an open switch");
                     let leaves_live_region = was.target().is_some_and(|target| was.is_live(target));
                     prop_assert!(was.is_live(&switch.to) || !leaves_live_region, "invariant 15: a write may have been sent, and {} is down", switch.to);
                 }
                 if switch.cause == Cause::Failover {
                     let from = switch.from.as_ref().unwrap().as_str();
                     prop_assert!(quorum_down(&before, from), "invariant 3: {from} was not down for a quorum");
-                    prop_assert!(was.frozen.is_none() && before.freeze.is_none(), "frozen");
+                    prop_assert!(was.frozen().is_none() && before.freeze.is_none(), "frozen");
                     let up_since = was.up_since(&switch.to).unwrap();
                     let down_since = was.down_since(switch.from.as_ref().unwrap()).unwrap();
                     let at = switch.authorised.at;
-                    let steady = at.since(up_since.min(down_since.max(was.recent.last)));
+                    let steady = at.since(up_since.min(down_since.max(was.recent.last())));
                     let needed = was.config().policy.steady * 4.min(1 << was.recent.in_last_hour(at).min(2));
                     let was_never_down = up_since == LogTime::default();
                     prop_assert!(was_never_down || steady >= needed, "invariant 11: steady for {steady:?}, {needed:?} needed");

@@ -77,6 +77,7 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
             min_active: None,
             lease: None,
             promotion: crate::Promotion::Ask,
+            spreads_overload: false,
         },
         guards: vec![],
         observe_only: false,
@@ -321,7 +322,7 @@ impl Cluster {
     pub fn settle(&mut self, name: &str) {
         let (service, epoch) = (
             name.parse::<ServiceName>().unwrap(),
-            self.service(name).epoch,
+            self.service(name).epoch(),
         );
         let receipts = BTreeMap::new();
         assert_eq!(
@@ -346,9 +347,9 @@ impl Cluster {
     pub fn delivers(&mut self, name: &str, record: usize, report: RecordReport) -> Response {
         let service = self.service(name);
         self.apply(Action::Delivery {
-            service: service.config.name.clone(),
-            epoch: service.epoch,
-            reports: vec![(service.config.records[record].clone(), report)],
+            service: service.config().name.clone(),
+            epoch: service.epoch(),
+            reports: vec![(service.config().records[record].clone(), report)],
         })
     }
 

@@ -20,7 +20,7 @@ fn a_probe_that_never_passed_takes_no_region_down() {
     app.regions[0].probes[0].timeout = Duration::from_millis(7);
     assert_eq!(cluster.apply_service(&app), Response::Done);
     let (edited, eu) = (
-        cluster.service("app").endpoints[0][0].0,
+        cluster.service("app").endpoints()[0][0].0,
         "eu".parse().unwrap(),
     );
     assert_eq!(
@@ -101,7 +101,7 @@ fn a_proven_probe_decides_alone() {
     app.regions[0].probes[0].timeout = Duration::from_millis(7);
     cluster.apply_service(&app);
     let (edited, eu) = (
-        cluster.service("app").endpoints[0][0].0,
+        cluster.service("app").endpoints()[0][0].0,
         "eu".parse().unwrap(),
     );
     cluster.sees(1, edited, Pass, 1);

@@ -16,7 +16,7 @@ fn follow(cluster: &mut Cluster, to: &str) {
     };
     let intent = Intent {
         service: "app".parse().unwrap(),
-        epoch: service.epoch.next(),
+        epoch: service.epoch().next(),
         to: to.parse().unwrap(),
         cause,
         found: None,
@@ -37,14 +37,14 @@ fn all_see(cluster: &mut Cluster, endpoint: u32, outcome: Outcome) {
 fn news(cluster: &mut Cluster, known: &mut usize) -> Vec<(&'static str, SwitchStatus)> {
     while !cluster.step().is_empty() {}
     let app = cluster.service("app");
-    assert_eq!(app.open, None, "a leader writes what is open");
+    assert_eq!(app.open(), None, "a leader writes what is open");
     let news = app
-        .history
+        .history()
         .iter()
         .skip(*known)
         .map(|switch| (switch.cause.word(), switch.status()))
         .collect();
-    *known = app.history.len();
+    *known = app.history().len();
     news
 }
 
@@ -57,7 +57,7 @@ fn each_outage_is_one_simulated_switch() {
     let mut cluster = Cluster::serving(&[service("app", &["eu", "us", "ap"])]);
     assert_eq!(cluster.apply_service(&observed), Response::Done);
     follow(&mut cluster, "eu");
-    let mut known = cluster.service("app").history.len();
+    let mut known = cluster.service("app").history().len();
     let failover = ("failover", SwitchStatus::Simulated);
 
     all_see(&mut cluster, EU, Fail);
@@ -68,7 +68,7 @@ fn each_outage_is_one_simulated_switch() {
         Some(&"eu".parse().unwrap()),
         "the record has not moved"
     );
-    let text = app.history.back().unwrap().describe(&app.config().name);
+    let text = app.history().back().unwrap().describe(&app.config().name);
     assert_eq!(
         text,
         "app: would have switched eu -> us, because 3 of 3 sites report eu down; nothing was written"
@@ -139,7 +139,10 @@ fn a_new_mode_must_be_confirmed_and_starts_with_what_the_record_answers() {
             "the leader reads the record first"
         );
         follow(&mut cluster, "us");
-        assert_eq!(cluster.service("app").open.is_some(), !service.observe_only);
+        assert_eq!(
+            cluster.service("app").open().is_some(),
+            !service.observe_only
+        );
     }
 }
 
@@ -169,7 +172,7 @@ fn a_restored_cluster_writes_nothing_until_a_person_decides() {
         follow(&mut cluster, "eu");
         let app = cluster.service("app");
         assert!(
-            app.is_only_observed() && app.open.is_none() && app.serving().is_some(),
+            app.is_only_observed() && app.open().is_none() && app.serving().is_some(),
             "nothing is to be written"
         );
         cluster
@@ -184,7 +187,7 @@ fn a_restored_cluster_writes_nothing_until_a_person_decides() {
         let mut cluster = restored();
         decide(&mut cluster);
         assert!(
-            cluster.service("app").open.is_some() && !cluster.service("app").is_only_observed()
+            cluster.service("app").open().is_some() && !cluster.service("app").is_only_observed()
         );
     }
     let mut cluster = restored();

@@ -51,9 +51,9 @@ impl State {
         }
         for service in self.services.values_mut() {
             service.falls = Falls::default();
-            service.history.clear();
-            service.lease = None;
-            if let Some(open) = &mut service.open {
+            service.past.rewrite().clear();
+            service.leases.forget_holders();
+            if let Some(open) = service.decisions.open_mut() {
                 open.evidence = Evidence::default();
             }
         }
@@ -67,13 +67,21 @@ impl State {
         }
         for service in self.services.values_mut() {
             service.falls = Falls::default();
-            service.history.retain(|it| it.epoch >= service.epoch);
-            let pending = service.pending.iter_mut().map(|it| &mut it.switch);
-            for switch in pending.chain(&mut service.open) {
+            service
+                .past
+                .rewrite()
+                .retain(|it| it.epoch >= service.decisions.epoch());
+            let forget = |switch: &mut Switch| {
                 switch.evidence = Evidence {
                     lost_writes: switch.evidence.lost_writes.take(),
                     ..Evidence::default()
                 };
+            };
+            if let Some(pending) = service.decisions.pending_mut() {
+                forget(&mut pending.switch);
+            }
+            if let Some(open) = service.decisions.open_mut() {
+                forget(open);
             }
         }
     }
@@ -82,23 +90,18 @@ impl State {
     pub fn describe_steps(&self) -> String {
         let mut text = format!("{:?}{:?}", self.log_time, self.position);
         for it in self.services.values() {
-            let writer = it.pending.as_ref().map(|pending| &pending.writer);
-            let decision = (it.epoch, it.target(), writer, &it.recent, &it.frozen);
-            let leases = (
-                it.config.policy.lease,
-                &it.lease,
-                &it.writer_lease,
-                it.longer_leases,
-            );
-            let known = (
-                &it.verdicts,
-                &it.gate_readings,
-                &it.watchdogs,
-                it.delivery.origin(),
-            );
+            let writer = it.decisions.pending().map(|pending| &pending.writer);
+            let decision = (it.epoch(), it.target(), writer, &it.recent, it.frozen());
+            let leases = (it.config().policy.lease, &it.leases);
+            let known = (it.verdicts(), &it.readings, it.delivery.origin());
             text += &format!("{decision:?}{leases:?}{known:?}");
-            text.extend(it.open.iter().chain(it.pending()).map(describe_switch));
-            let without_effect = it.switches().take_while(|switch| switch.epoch > it.epoch);
+            text.extend(
+                it.open()
+                    .into_iter()
+                    .chain(it.pending())
+                    .map(describe_switch),
+            );
+            let without_effect = it.switches().take_while(|switch| switch.epoch > it.epoch());
             for steps in without_effect.filter_map(|switch| switch.procedure.as_ref()) {
                 text += &format!("{}>{}", steps.from, steps.to);
             }
@@ -111,7 +114,7 @@ impl State {
         self.forget_reports();
         self.position = Position { term: 1, index: 1 };
         for service in self.services.values_mut() {
-            service.verdicts.clear();
+            service.health.keep_regions(|_| false);
         }
     }
 
@@ -121,16 +124,17 @@ impl State {
         for service in self.services.values_mut() {
             service.falls = Falls::default();
             service.recent = RecentSwitches::default();
-            service.lease = None;
-            if let Some(open) = &mut service.open {
+            service.leases.forget_holders();
+            if let Some(open) = service.decisions.open_mut() {
                 open.evidence = Evidence::default();
             }
 
-            let last = service.history.back().map(|last| last.epoch);
+            let last = service.history().back().map(|last| last.epoch);
             service
-                .history
+                .past
+                .rewrite()
                 .retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
-            for switch in &mut service.history {
+            for switch in service.past.rewrite() {
                 switch.evidence = Evidence::default();
                 switch.from = None;
                 switch.authorised.term = 0;

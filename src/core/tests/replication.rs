@@ -75,7 +75,7 @@ fn west_dies(cluster: &mut Cluster) {
 }
 
 fn evidence(cluster: &Cluster) -> Evidence {
-    let open = cluster.service("app").open.clone();
+    let open = cluster.service("app").open().cloned();
     open.expect("a switch is open").evidence
 }
 
@@ -201,7 +201,7 @@ fn a_sample_from_before_the_outage_bounds_the_loss_by_the_verdict() {
         "the outage needs a later sample"
     );
     let app = cluster.service("app");
-    let down = app.verdicts["west"].since;
+    let down = app.verdicts()["west"].since;
     let behind = cluster.state.lag_bound(app, &"east".parse().unwrap());
     assert_eq!(
         behind.bound,
@@ -436,7 +436,7 @@ fn reasons_are_bounded() {
     );
     let logged_sample = cluster
         .service("app")
-        .replication_samples
+        .replication_samples()
         .values()
         .next()
         .unwrap();

@@ -54,7 +54,7 @@ fn start(steps: &str) -> Action {
 }
 
 fn found(cluster: &Cluster, outcome: RuleOutcome) -> Action {
-    let since = cluster.service("app").rollout.as_ref().unwrap().since;
+    let since = cluster.service("app").rollout().unwrap().since;
     let (guard, site, detail) = (
         "errors".parse().unwrap(),
         "a".parse().unwrap(),
@@ -76,7 +76,7 @@ fn look(cluster: &mut Cluster, outcome: RuleOutcome) {
 }
 
 fn ends(cluster: &Cluster) -> RolloutStatus {
-    cluster.service("app").rollout.as_ref().unwrap().status
+    cluster.service("app").rollout().unwrap().status
 }
 
 /// Where the traffic goes, in the words of the last switch and of the record.
@@ -104,7 +104,7 @@ fn next(cluster: &mut Cluster) -> Option<String> {
     authorised.then(|| {
         cluster
             .service("app")
-            .history
+            .history()
             .back()
             .unwrap()
             .describe(&"app".parse().unwrap())
@@ -170,7 +170,7 @@ fn each_step_is_taken_once_whoever_leads() {
     );
     assert_eq!(ends(&cluster), RolloutStatus::Complete);
     assert_eq!(cluster.state.finished_rollouts(), []);
-    assert_eq!(cluster.service("app").epoch, Epoch(4));
+    assert_eq!(cluster.service("app").epoch(), Epoch(4));
 }
 
 #[test]
@@ -514,7 +514,7 @@ fn no_abort_undoes_a_complete_rollout_whose_last_step_is_still_open() {
         cluster.apply(change(RolloutChange::Complete)),
         Response::Done
     );
-    assert!(cluster.service("app").open.is_some());
+    assert!(cluster.service("app").open().is_some());
 
     let refusal = Refusal::NothingToGoBackTo(Epoch(2));
     assert_eq!(

@@ -42,7 +42,7 @@ fn a_quorum_of_sites_moves_the_service_once() {
         [],
         "the intent is open: nothing more is due"
     );
-    let open = cluster.service("app").open.clone().unwrap();
+    let open = cluster.service("app").open().cloned().unwrap();
     assert_eq!(
         (open.from.unwrap().as_str(), open.to.as_str(), open.epoch),
         ("eu", "us", Epoch(2))
@@ -218,7 +218,7 @@ fn the_new_region_dies_soon_after_a_failover() {
     assert_eq!(cluster.step(), []);
     cluster.pass_time(Duration::from_secs(1));
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
-    assert_eq!(cluster.service("app").frozen, None);
+    assert_eq!(cluster.service("app").frozen(), None);
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_region_that_flaps_for_an_hour_causes_one_switch() {
             cluster.sees(node, EU, outcome, 3);
         }
         switches += cluster.step().len();
-        if cluster.service("app").open.is_some() {
+        if cluster.service("app").open().is_some() {
             cluster.settle("app");
         }
         cluster.pass_time(Duration::from_secs(60));
@@ -253,9 +253,9 @@ fn a_target_that_dies_during_the_switch_is_left_at_once() {
     }
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
     let app = cluster.service("app");
-    assert_eq!(app.open.as_ref().unwrap().to.as_str(), "ap");
+    assert_eq!(app.open().unwrap().to.as_str(), "ap");
     assert_eq!(
-        app.history.back().unwrap().status(),
+        app.history().back().unwrap().status(),
         SwitchStatus::Superseded
     );
 }
@@ -288,7 +288,7 @@ fn a_switch_without_a_reason_is_withdrawn() {
     );
     two_see(&mut cluster, US, Fail);
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
-    let open = cluster.service("app").open.clone().unwrap();
+    let open = cluster.service("app").open().cloned().unwrap();
     assert_eq!((open.to.as_str(), open.cause), ("eu", Cause::Withdraw));
     cluster.settle("app");
     assert_eq!(cluster.service("app").serving().unwrap().as_str(), "eu");
@@ -320,13 +320,13 @@ fn an_open_switch_blocks_no_person() {
     app.policy.fall = 4;
     assert_eq!(cluster.apply_service(&app), Response::Done);
     assert_eq!(
-        cluster.service("app").epoch,
+        cluster.service("app").epoch(),
         Epoch(2),
         "the switch goes on: the file changes none of its values"
     );
     app.records[0].ttl = 30;
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    let open = cluster.service("app").open.clone().unwrap();
+    let open = cluster.service("app").open().cloned().unwrap();
     assert_eq!(
         (open.epoch, open.to.as_str()),
         (Epoch(3), "us"),
@@ -370,7 +370,7 @@ fn a_manual_switch_overrides_a_rule_only_by_its_name() {
     let response = cluster.apply(cluster.manual("app", "eu", &["candidate-up"]));
     assert_eq!(response, Response::Authorised(Epoch(3)));
     let app = cluster.service("app");
-    let rules = &app.open.as_ref().unwrap().evidence.rules;
+    let rules = &app.open().unwrap().evidence.rules;
     assert!(
         rules
             .iter()
@@ -378,7 +378,7 @@ fn a_manual_switch_overrides_a_rule_only_by_its_name() {
         "the evidence names it"
     );
     assert_eq!(
-        app.frozen.as_ref().unwrap().reason.to_string(),
+        app.frozen().unwrap().reason.to_string(),
         "switched to eu, which was down",
         "nothing undoes it at once"
     );
@@ -473,7 +473,7 @@ fn a_failback_waits_until_the_region_is_up_for_long() {
     cluster.pass_time(Duration::from_secs(1));
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);
     assert_eq!(
-        cluster.service("app").open.as_ref().unwrap().cause,
+        cluster.service("app").open().unwrap().cause,
         Cause::Failback
     );
 }
@@ -562,15 +562,15 @@ fn only_a_file_that_changes_dns_takes_a_new_epoch() {
     app.policy.fall = 5;
     app.regions[1].probes[0].interval = Duration::from_secs(4);
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    assert!(cluster.service("app").open.is_none());
+    assert!(cluster.service("app").open().is_none());
     assert_eq!(
-        cluster.service("app").endpoints,
+        cluster.service("app").endpoints(),
         [[EndpointId(0)], [EndpointId(2)]],
         "a changed probe is another endpoint"
     );
     app.records[0].ttl = 30;
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    let open = cluster.service("app").open.clone().unwrap();
+    let open = cluster.service("app").open().cloned().unwrap();
     assert_eq!(
         (open.epoch, open.cause),
         (Epoch(2), Cause::Revise { by: "bob".into() })
@@ -589,7 +589,7 @@ fn only_a_file_that_changes_dns_takes_a_new_epoch() {
         Response::Done
     );
     assert_eq!(cluster.apply_service(&app), Response::Done);
-    assert_eq!(cluster.service("app").epoch, Epoch(2));
+    assert_eq!(cluster.service("app").epoch(), Epoch(2));
 }
 
 #[test]
@@ -621,7 +621,7 @@ fn a_failover_that_was_not_sent_can_be_aborted() {
     let abort = cluster.abort("app", "eu");
     assert_eq!(cluster.apply(abort.clone()), Response::Authorised(Epoch(3)));
     let app = cluster.service("app");
-    let open = app.open.clone().unwrap();
+    let open = app.open().cloned().unwrap();
     assert_eq!(
         (
             open.from.unwrap().as_str(),
@@ -641,7 +641,7 @@ fn a_failover_that_was_not_sent_can_be_aborted() {
         "{up:?}"
     );
     assert_eq!(
-        app.history.back().unwrap().status(),
+        app.history().back().unwrap().status(),
         SwitchStatus::Superseded
     );
     assert!(

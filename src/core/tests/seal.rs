@@ -52,17 +52,17 @@ fn ended_switches_never_change_and_each_is_bound_to_the_one_before() {
     }
     let app = cluster.service("app");
     assert_eq!(
-        (app.history.len(), app.head().as_ref()),
+        (app.history().len(), app.head().as_ref()),
         (HISTORY, heads.last())
     );
     assert_eq!(
-        app.anchor.as_ref(),
+        app.anchor(),
         Some(&heads[heads.len() - HISTORY - 1]),
         "the hash of the last dropped switch"
     );
     assert_eq!(
         app.chain().next().unwrap().bundle["previous"],
-        app.anchor.as_deref().unwrap()
+        app.anchor().unwrap().as_str()
     );
     assert_eq!(cluster.state, twin.state, "invariant 8");
 }
@@ -110,7 +110,7 @@ fn every_field_of_a_switch_is_in_its_hash() {
     let mut cluster = Cluster::serving(&[service("app", &["eu", "us"])]);
     switch(&mut cluster, 0);
     let app = cluster.service("app");
-    let last = app.history.back().unwrap().clone();
+    let last = app.history().back().unwrap().clone();
     let name = &app.config().name;
     let hash = |switch: &Switch| switch.seal(name, None).hash;
     let stamp = Stamp {
@@ -196,13 +196,15 @@ fn the_evidence_has_the_file_and_every_self_check() {
         base: Some(100),
         ..Report::default()
     }]));
-    cluster.state.services.get_mut("app").unwrap().source = "name='app'".into();
+    cluster
+        .state
+        .suppose_file(|_, source| *source = "name='app'".into());
     let start = cluster.manual("app", "us", &["candidate-up"]);
     cluster.apply(start);
-    let evidence = &cluster.service("app").open.as_ref().unwrap().evidence;
+    let evidence = &cluster.service("app").open().unwrap().evidence;
     let file = (
         evidence.file.as_str(),
-        cluster.service("app").files[&evidence.file].as_str(),
+        cluster.service("app").files()[&evidence.file].as_str(),
     );
     assert_eq!(file, (digest(b"name='app'").as_str(), "name='app'"));
     assert_eq!(evidence.self_checks[&1].controls, self_check(None).controls);

@@ -95,3 +95,16 @@ impl Cluster {
         self.state.status(self.service("app"))
     }
 }
+
+impl State {
+    /// Changes the file of `app` and its text, as if they had always been so.
+    pub(crate) fn suppose_file(&mut self, change: impl FnOnce(&mut Service, &mut String)) {
+        let app = self.services.get_mut("app").unwrap();
+        let (mut config, mut source) = (app.config().clone(), app.source().to_owned());
+        change(&mut config, &mut source);
+        let mut file =
+            crate::state::parts::file::AppliedFile::new(&config, &source, app.revision());
+        file.accept(app.endpoints().to_vec());
+        app.file = file;
+    }
+}

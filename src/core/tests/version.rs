@@ -38,7 +38,7 @@ fn take(cluster: &mut Cluster) {
 fn sealed(cluster: &Cluster) -> Vec<Sealed> {
     let app = cluster.service("app");
     app.switches()
-        .map(|switch| switch.seal(&app.config.name, None))
+        .map(|switch| switch.seal(&app.config().name, None))
         .collect()
 }
 

@@ -39,14 +39,17 @@ fn a_failover_is_decided_and_claims_nothing_about_dns() {
     let mut cluster = answering();
     kill_eu(&mut cluster);
     let app = cluster.service("app");
-    let switch = app.history.back().unwrap();
+    let switch = app.history().back().unwrap();
     assert_eq!(switch.status(), SwitchStatus::Decided);
     assert_eq!((switch.written, switch.observed), (None, None));
     assert_eq!(app.phase(), Phase::Answering);
-    assert_eq!(app.abort_target(), Err(Refusal::NothingToAbort(app.epoch)));
+    assert_eq!(
+        app.abort_target(),
+        Err(Refusal::NothingToAbort(app.epoch()))
+    );
     let topic = Topic::Switch {
-        service: app.config.name.clone(),
-        epoch: app.epoch,
+        service: app.config().name.clone(),
+        epoch: app.epoch(),
     };
     assert!(cluster.state.news().contains_key(&topic));
     assert_eq!(
@@ -92,7 +95,7 @@ fn dropping_the_records_keeps_the_region_and_ends_their_alarms() {
 fn a_restored_cluster_names_no_region_until_a_person_confirms_its_last_one() {
     let mut cluster = answering();
     kill_eu(&mut cluster);
-    let stamp = cluster.service("app").history.back().unwrap().authorised;
+    let stamp = cluster.service("app").history().back().unwrap().authorised;
     let entry = |cluster: &mut Cluster| {
         cluster.step();
         answered(cluster).map(str::to_owned)

@@ -36,7 +36,7 @@ pub enum NoWrites {
 
 impl ServiceState {
     pub(crate) fn has_database(&self) -> bool {
-        self.config.promotes()
+        self.config().promotes()
             || self
                 .target()
                 .is_some_and(|primary| self.roster.covers(primary))
@@ -49,7 +49,7 @@ impl State {
         if !service.has_database() || !self.watches_writers() || Sabotage::SilentWriter.active() {
             return None;
         }
-        let last_sign = || service.watchdogs.get(service.target()?).copied();
+        let last_sign = || service.readings.watchdogs().get(service.target()?).copied();
         let last_commit = service.roster.last_commit().or_else(last_sign)?;
         (self.log_time.since(last_commit) >= COMMIT_TTL).then(|| self.why_no_commit(service))
     }
@@ -105,7 +105,7 @@ impl State {
         let first = members.find_map(warning)?;
         Some(format!(
             "{first}: see `quoratectl watchdog list {}`",
-            service.config.name
+            service.config().name
         ))
     }
 

@@ -46,12 +46,13 @@ impl ServiceState {
             }
             role => role,
         };
-        let is_vouched = member.is_some_and(RosterMember::vouches) && self.config.needs_watchdog();
+        let is_vouched =
+            member.is_some_and(RosterMember::vouches) && self.config().needs_watchdog();
         Briefing {
             role,
-            epoch: self.epoch,
+            epoch: self.epoch(),
             floor: self.floor(),
-            length: self.config.policy.lease_length(),
+            length: self.config().policy.lease_length(),
             revision: self.roster.revision(),
             is_listed: member.is_some(),
             vouchers: if is_vouched {
@@ -86,7 +87,7 @@ impl ServiceState {
     fn may_be_primary(&self, region: &RegionName) -> bool {
         let mut without_effect = self
             .switches()
-            .take_while(|switch| switch.epoch > self.epoch);
+            .take_while(|switch| switch.epoch > self.epoch());
         self.target() == Some(region)
             || without_effect.any(|switch| switch.to == *region && switch.has_begun_promotion())
     }
@@ -126,7 +127,7 @@ impl ServiceState {
         certificate: &WatchdogCertificate,
     ) {
         let region = &report.id.region;
-        if self.config.region(region).is_none() {
+        if self.config().region(region).is_none() {
             return;
         }
         self.note_watchdog(region, stamp.at);
@@ -136,7 +137,7 @@ impl ServiceState {
             self.roster.expect_commits(stamp.at);
             if let Some(commit) = report.commit {
                 self.roster
-                    .note_commit(commit.epoch.min(self.epoch), stamp.at.before(commit.age));
+                    .note_commit(commit.epoch.min(self.epoch()), stamp.at.before(commit.age));
             }
         }
     }

@@ -41,7 +41,7 @@ impl ServiceState {
     /// What would leave the service without a writer if the primary were fenced now, for a switch to `to`.
     pub fn obstacle_to_fence(&self, to: &RegionName, now: LogTime) -> Option<WriterObstacle> {
         let from = self.writer()?;
-        if from == to || self.is_fenced() || !self.config.promotes() {
+        if from == to || self.is_fenced() || !self.config().promotes() {
             return None;
         }
         if let Some(pause) = self.paused() {
@@ -53,7 +53,7 @@ impl ServiceState {
         if let Some(fault) = self.common_fault(to, now) {
             return Some(fault);
         }
-        if !self.config.needs_watchdog() {
+        if !self.config().needs_watchdog() {
             return None;
         }
         match self.witnesses(from, to) {
@@ -125,7 +125,7 @@ impl ServiceState {
 
     /// A database that has never had a watchdog writes without one.
     pub(crate) fn uses_watchdogs(&self, now: LogTime) -> bool {
-        self.config.needs_watchdog() && !self.watchdogs.is_empty()
+        self.config().needs_watchdog() && !self.readings.watchdogs().is_empty()
             || self
                 .writer()
                 .is_some_and(|writer| self.has_watchdog(writer, now))
@@ -133,14 +133,14 @@ impl ServiceState {
 
     pub fn paused(&self) -> Option<WriterObstacle> {
         self.roster.pause().map(|pause| WriterObstacle::Paused {
-            service: self.config.name.clone(),
+            service: self.config().name.clone(),
             by: pause.by.clone(),
             reason: pause.reason.clone(),
         })
     }
 
     pub(crate) fn no_watchdog(&self, region: &RegionName) -> WriterObstacle {
-        let service = &self.config.name;
+        let service = &self.config().name;
         let mut members = self.roster.members().iter();
         let command = if members.any(|member| member.report.guards_port) {
             format!("watchdog run {service} {region}")

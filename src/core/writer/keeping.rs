@@ -25,7 +25,7 @@ impl ServiceState {
             Upkeep::Forget(id) => match self.roster.member(id) {
                 None => {
                     return Err(UpkeepRefusal::NotListed(
-                        self.config.name.clone(),
+                        self.config().name.clone(),
                         id.clone(),
                     ));
                 }
@@ -39,13 +39,13 @@ impl ServiceState {
     }
 
     fn check_pause(&self, stamp: Stamp) -> Result<(), UpkeepRefusal> {
-        let name = self.config.name.clone();
+        let name = self.config().name.clone();
         let has_watchdog = |region| self.roster.running_in(region, stamp.at).next().is_some();
-        if !self.config.needs_watchdog() {
+        if !self.config().needs_watchdog() {
             Err(UpkeepRefusal::NoLeaseWait(name))
-        } else if self.unconfirmed {
+        } else if self.is_unconfirmed() {
             Err(UpkeepRefusal::Unconfirmed)
-        } else if self.pending.is_some() || self.is_past_promotion() {
+        } else if self.pending().is_some() || self.is_past_promotion() {
             // While a record names the old primary, a restored cluster would give that one the lease.
             Err(UpkeepRefusal::Pending(name))
         } else if !self.target().is_some_and(has_watchdog) {

@@ -16,12 +16,12 @@ impl ServiceState {
         let is_due = !self.saw_watchdog(region, SIGN_INTERVAL, now)
             || self.awaits_sign_of(region)
             || self.awaits_presumed_commit(region, now);
-        self.config.region(region).is_some() && is_due
+        self.config().region(region).is_some() && is_due
     }
 
     /// The regions whose database may depend on the lease. A silent watchdog counts: its standbys may vouch for it.
     pub fn watched_regions(&self, now: LogTime) -> Vec<&RegionName> {
-        let regions = self.config.regions.iter().map(|region| &region.name);
+        let regions = self.config().regions.iter().map(|region| &region.name);
         regions
             .filter(|region| {
                 self.roster.covers(region) || self.saw_watchdog(region, LONGEST_ABSENCE, now)
@@ -43,9 +43,7 @@ impl ServiceState {
     }
 
     pub(crate) fn note_watchdog(&mut self, region: &RegionName, now: LogTime) {
-        self.watchdogs.insert(region.clone(), now);
-        self.watchdogs
-            .retain(|region, _| self.config.region(region).is_some());
+        self.readings.note_watchdog(self.file.config(), region, now);
     }
 
     pub(super) fn saw_watchdog(
@@ -54,7 +52,8 @@ impl ServiceState {
         within: Duration,
         before: LogTime,
     ) -> bool {
-        self.watchdogs
+        self.readings
+            .watchdogs()
             .get(region)
             .is_some_and(|seen| before.since(*seen) < within)
     }

@@ -516,7 +516,7 @@ impl World {
             app.placement(),
             open,
             rollout,
-            app.recent().last,
+            app.recent().last(),
         );
         let known = (app.delivery(), app.verdicts());
         let real = (

@@ -26,7 +26,7 @@ impl ServiceState {
         if self.takes_over_in_part(to, cause) {
             return self.addresses_that(to, |verdict| verdict != Verdict::Up);
         }
-        let has_traffic = self.placement.as_ref().is_some_and(|it| it.has(to));
+        let has_traffic = self.placement().is_some_and(|it| it.has(to));
         let has_live_address = !self
             .addresses_that(to, |verdict| verdict == Verdict::Up)
             .is_empty();
@@ -62,7 +62,7 @@ impl ServiceState {
         for (address, current) in self.address_verdicts(name) {
             let is_steady = current
                 .up_since()
-                .is_some_and(|since| now >= since.after(self.config.policy.steady));
+                .is_some_and(|since| now >= since.after(self.config().policy.steady));
             if up.contains(&address)
                 && (is_steady || is_needed(address))
                 && !Sabotage::NoReturn.active()

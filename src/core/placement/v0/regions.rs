@@ -9,7 +9,7 @@ impl State {
     /// The changes that keep the primary and that the verdicts ask for, the most urgent first.
     pub(crate) fn adjustments_in_v0(&self, service: &ServiceState) -> Vec<Cause> {
         let mut wanted = vec![];
-        let Some(placement) = &service.placement else {
+        let Some(placement) = service.placement() else {
             return wanted;
         };
         for region in &placement.beside {
@@ -24,7 +24,7 @@ impl State {
             return wanted;
         }
 
-        for config in &service.config.regions {
+        for config in &service.config().regions {
             let region = config.name.clone();
             if placement.has(&region) {
                 if service.addresses_to_drop_in_v0(config, self.log_time)
@@ -32,7 +32,7 @@ impl State {
                 {
                     wanted.push(Cause::Addresses { region });
                 }
-            } else if service.config.is_active_active()
+            } else if service.config().is_active_active()
                 && service.verdict(&region) == Verdict::Up
                 && !service.is_drained(&region)
             {
@@ -51,8 +51,8 @@ impl State {
         if !self.adjustments_in_v0(service).contains(cause) {
             return None;
         }
-        let mut placement = service.placement.clone()?;
-        let region = service.config.region(cause.region()?)?;
+        let mut placement = service.placement().cloned()?;
+        let region = service.config().region(cause.region()?)?;
         let name = &region.name;
         if cause.leaving().is_some() {
             placement.remove(name);

@@ -198,7 +198,7 @@ impl World {
     }
 
     fn delivery(&self, service: &ServiceState) -> Option<Action> {
-        let record = &service.config.records.first()?;
+        let record = &service.config().records.first()?;
         let report = if let Some(written) = service.open()?.written {
             let line = |delay| NameserverLine {
                 record: record.to_string(),
@@ -207,7 +207,7 @@ impl World {
                 agrees: self.state.log_time.since(written.at).as_secs() >= delay,
             };
             RecordReport::Answers(vec![line(1), line(2)])
-        } else if self.unwritable.contains(&service.config.name) {
+        } else if self.unwritable.contains(&service.config().name) {
             RecordReport::Failed {
                 why: "REFUSED".into(),
             }
@@ -217,8 +217,8 @@ impl World {
             }
         };
         Some(Action::Delivery {
-            service: service.config.name.clone(),
-            epoch: service.epoch,
+            service: service.config().name.clone(),
+            epoch: service.epoch(),
             reports: vec![((*record).clone(), report)],
         })
     }

@@ -93,7 +93,7 @@ impl Cluster {
         let from = self.database().writer().unwrap().clone();
         let sample = GateSample {
             action: "lag".parse().unwrap(),
-            to: self.database().config.regions_beside(&from).remove(0),
+            to: self.database().config().regions_beside(&from).remove(0),
             from,
             began: LogTime(self.now),
             answer: ActionAnswer {
