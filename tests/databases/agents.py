@@ -1,18 +1,19 @@
 """The agent and the steps under the port fence, with the port always open. harness.py has the usage."""
 
 import os
+import re
 import shutil
-import signal
 import socket
 import struct
+import time
 from subprocess import Popen
 
 from harness import (
-    CLEANUP,
     IS_POSTGRESQL,
     PATIENCE,
     PORTS,
     PROGRAM,
+    WAITING_CLIENTS,
     Server,
     await_no_lag,
     call,
@@ -54,14 +55,31 @@ def is_idle_when_repeated(server: Server, order: str, answer: str) -> bool:
     return changes(server) == before
 
 
+def commits_silently(server: Server) -> bool:
+    logged = server.log.read_text()
+    return server.order("write 1") == "committed" and server.log.read_text() == logged
+
+
+def take_connections(server: Server, count: int) -> list[Popen[str]]:
+    """A client that has left may keep its connection for a moment."""
+    sessions = []
+    while len(sessions) < count:
+        try:
+            sessions.append(server.begin("COMMIT"))
+        except AssertionError as refusal:
+            if not re.search("Too many connections|slots are reserved", str(refusal)):
+                raise
+            time.sleep(1)
+    return sessions
+
+
 def orders_tell_the_role_and_disturb_nobody(west: Server, east: Server) -> None:
     writer = west.begin("BEGIN")
     reader = east.begin("BEGIN")
     assert is_idle_when_repeated(west, "look 1", "primary") and is_idle_when_repeated(west, "write 1", "committed")
     assert is_idle_when_repeated(east, "write 1", "passive") and is_idle_when_repeated(east, "stop 1", "replica")
-    logged = west.log.read_text()
-    west.obeys("write 1", "committed")
-    assert west.log.read_text() == logged
+    # A server also logs things of its own.
+    until("orders log nothing", lambda: all(commits_silently(west) for _ in range(3)))
     assert reader.communicate("SELECT 2;")[0] == "2\n" and can_write(writer)
     assert west.order("write").startswith("failed")
 
@@ -101,7 +119,7 @@ def a_client_that_was_just_connecting_gets_no_commit(west: Server, _east: Server
         greeting = b"user\0app\0database\0postgres\0\0"
         query = f"BEGIN READ WRITE; {insert()}; COMMIT\0".encode()
         client.sendall(struct.pack("!II", 8 + len(greeting), 3 << 16) + greeting + b"Q" + struct.pack("!I", 4 + len(query)) + query)
-        until("its commit waits", lambda: west.do("admin", "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
+        until("its commit waits", lambda: west.do("admin", WAITING_CLIENTS))
         west.lose_lease(1)
         assert b"COMMIT" not in client.makefile("rb").read()
     west.gain_lease(1)
@@ -114,7 +132,10 @@ def the_test_commit_fails_when_a_client_would(west: Server, _east: Server) -> No
     west.configure(read_only, "DEFAULT")
 
     west.restart("max_connections = 10")
-    crowd = [west.begin("COMMIT") for _ in range(7 if IS_POSTGRESQL else 10)]
+    # PostgreSQL reserves three connections. At MariaDB, the replica takes one.
+    if not IS_POSTGRESQL:
+        until("the replica is back", lambda: "Binlog Dump" in west.do("admin", "SHOW PROCESSLIST"))
+    crowd = take_connections(west, 7 if IS_POSTGRESQL else 9)
     west.obeys("write 1", "no connection free")
     assert not takes_writes(west)
     assert check("alive", west, west, "PGUSER=app", "PGPASSWORD=app")["exit"] != 1
@@ -162,7 +183,9 @@ def a_backup_takes_writes_elsewhere(west: Server, east: Server) -> None:
             (copy.home / "data/standby.signal").unlink()
         else:
             backup = original.begin("FLUSH TABLES WITH READ LOCK", "admin")
-            shutil.copytree(original.home, copy.home, dirs_exist_ok=True, ignore=shutil.ignore_patterns("socket", "master.info"))
+            # InnoDB writes in spite of the lock, so the copy must be of one moment, like a snapshot.
+            with original.frozen():
+                shutil.copytree(original.home, copy.home, dirs_exist_ok=True, ignore=shutil.ignore_patterns("socket", "master.info"))
             backup.communicate()
             settings = copy.home / "my.cnf"
             settings.write_text(settings.read_text().replace(str(original.home), str(copy.home)).replace(f"= {original.port}", f"= {copy.port}"))
@@ -177,10 +200,8 @@ def only_a_dead_or_silent_server_is_dead(west: Server, east: Server) -> None:
     assert check("alive", west, west)["exit"] == check("alive", east, east)["exit"] == 0
     for mistake in ["PGPASSWORD=wrong", "MYSQL_PWD=wrong"], ["PATH=/nowhere"], ["QUORATE_TO=north"]:
         assert check("alive", west, west, *mistake)["exit"] == os.EX_TEMPFAIL
-    CLEANUP.callback(east.process.send_signal, signal.SIGCONT)
-    east.process.send_signal(signal.SIGSTOP)
-    assert fails(check("alive", east, east, "QUORATE_TIMEOUT_MS=500"), "did not answer")
-    east.process.send_signal(signal.SIGCONT)
+    with east.frozen():
+        assert fails(check("alive", east, east, "QUORATE_TIMEOUT_MS=500"), "did not answer")
     east.crash()
     assert check("alive", east, east)["exit"] == 1
     east.start()

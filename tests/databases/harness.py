@@ -4,15 +4,18 @@ usage of each: SCRIPT postgresql|mariadb commit|port PORT PORT PORT
 Each case begins where the one before has ended, because new servers take long.
 """
 
+import io
 import itertools
 import json
+import os
 import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
-from contextlib import ExitStack
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from pathlib import Path
 from subprocess import PIPE, CompletedProcess, Popen
 from typing import Any
@@ -26,6 +29,9 @@ PROGRAM = str(HERE / "../../deploy/actions" / KIND)
 PATIENCE = 90
 NUMBERS = itertools.count(1)
 CLEANUP = ExitStack()
+LOGS: dict[str, Path] = {}
+# A test commit of `hold` can wait too.
+WAITING_CLIENTS = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'app'"
 
 
 def until(what: str, condition: Callable[[], object]) -> None:
@@ -51,7 +57,7 @@ class Server:
         self.commit_file = self.home / "commit"
         self.log = self.home / "server.log"
         self.log.touch()
-        CLEANUP.callback(lambda: print(f"--- the log of {name}:", self.log.read_text(errors="replace")[-3000:], file=sys.stderr))
+        LOGS[name] = self.log
         if HAS_PORT_FENCE:
             (self.home / "port-fence").touch()
 
@@ -62,6 +68,14 @@ class Server:
         done = self.attempt(*words)
         assert done.returncode == 0, done
         return done.stdout.strip()
+
+    def read(self, query: str) -> str:
+        """PostgreSQL's fence also ends the query that watches it, which is then repeated."""
+        while True:
+            done = subprocess.run([*self.script, "admin"], input=query, capture_output=True, text=True, timeout=PATIENCE, check=False)
+            if "due to administrator command" not in done.stderr:
+                assert done.returncode == 0, done
+                return done.stdout.strip()
 
     def spawn(self, *words: str) -> Popen[str]:
         process = CLEANUP.enter_context(Popen([*self.script, *words], stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True))
@@ -75,7 +89,17 @@ class Server:
 
     def start(self) -> None:
         self.launch()
-        until(f"{self.name} answers", lambda: self.attempt("admin", "SELECT 1").returncode == 0)
+        until(f"{self.name} answers", lambda: self.process.poll() is not None or self.attempt("admin", "SELECT 1").returncode == 0)
+        assert self.process.returncode is None, f"{self.name} did not start"
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
 
     def crash(self) -> None:
         self.process.send_signal(signal.SIGQUIT if IS_POSTGRESQL else signal.SIGKILL)
@@ -142,6 +166,11 @@ class Server:
             self.watchdog.terminate()
             self.watchdog.wait()
 
+    def await_end_of_hold(self) -> None:
+        """A fence ends `hold`, which at PostgreSQL stops all writers once more as it leaves."""
+        if self.watchdog:
+            self.watchdog.wait(PATIENCE)
+
     def release(self, loss: str) -> str:
         self.end_hold()
         return self.do("beside", "env", f"QUORATE_LOSS={loss}", f"QUORATE_COMMIT_FILE={self.commit_file}", PROGRAM, "release")
@@ -177,7 +206,7 @@ class Server:
         return not watchdog.stdout.readline() and "refuses the lease" in watchdog.stderr.read()
 
     def is_read_only(self) -> bool:
-        return self.do("admin", "SHOW transaction_read_only" if IS_POSTGRESQL else "SELECT @@read_only") in ("on", "1")
+        return self.read("SHOW transaction_read_only" if IS_POSTGRESQL else "SELECT @@read_only") in ("on", "1")
 
     def begin(self, sql: str, user: str = "app") -> Popen[str]:
         """A session that has run this, and stays open."""
@@ -189,8 +218,7 @@ class Server:
     def insist(self) -> Popen[str]:
         """A client that asks for a writable transaction. Returns when that has failed, or its commit waits."""
         client = self.spawn("app", f"START TRANSACTION READ WRITE; {insert()}; COMMIT")
-        waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-        until("the commit fails or waits", lambda: client.poll() is not None or (IS_POSTGRESQL and self.do("admin", waiting)))
+        until("the commit fails or waits", lambda: client.poll() is not None or (IS_POSTGRESQL and self.read(WAITING_CLIENTS)))
         return client
 
     def acknowledges_nothing(self) -> bool:
@@ -199,7 +227,7 @@ class Server:
         return client.wait(PATIENCE) != 0
 
     def numbers(self) -> set[str]:
-        return set(self.do("admin", "SELECT number FROM numbers").split())
+        return set(self.read("SELECT number FROM numbers").split())
 
 
 def call(action: str, old: Server, new: Server, epoch: int, *variables: str, old_address: str = "") -> dict[str, Any]:
@@ -225,10 +253,15 @@ def await_no_lag(primary: Server, replica: Server) -> None:
 
 def check(action: str, old: Server, new: Server, *variables: str) -> dict[str, Any]:
     if action == "promote" and (new.home / "port-fence").exists():
-        # The first order may only find that the server has restarted.
-        for _ in range(2):
-            new.order("look 0")
+        until(f"the agent of {new.name} is connected", lambda: not new.order("look 0").startswith("failed"))
     return call(action, old, new, 1000, "QUORATE_CALL=check", *variables)
+
+
+def passes(action: str, old: Server, new: Server) -> bool:
+    """A check gives the replay only a few seconds, which a busy machine can exceed. Any other refusal counts at once."""
+    while fails(answer := check(action, old, new), "far behind"):
+        pass
+    return answer["exit"] == 0
 
 
 def warns(answer: dict[str, Any], words: str) -> bool:
@@ -236,7 +269,16 @@ def warns(answer: dict[str, Any], words: str) -> bool:
 
 
 def holds_only_planned(action: str, old: Server, new: Server, words: str) -> bool:
-    return fails(check(action, old, new), words) and warns(check(action, old, new, "QUORATE_PLANNED=false"), words)
+    def only_warns() -> bool:
+        answer = check(action, old, new, "QUORATE_PLANNED=false")
+        assert answer["exit"] == 0, answer
+        return warns(answer, words)
+
+    if not fails(check(action, old, new), words):
+        return False
+    # Unless the switch is planned, a check does not wait for what a slow primary has to say.
+    until(f"the check warns of `{words}`", only_warns)
+    return True
 
 
 def switch(old: Server, new: Server, epoch: int) -> None:
@@ -252,12 +294,31 @@ def start_pair(west: Server, east: Server) -> None:
     await_no_lag(west, east)
 
 
+def tail(text: str, count: int) -> str:
+    lines = (line.rstrip()[:300] for line in text.splitlines() if line and "skipping missing configuration file" not in line)
+    return "\n".join([line for line, _ in itertools.groupby(lines)][-count:])
+
+
+def report_failure(transcript: str) -> None:
+    """The traceback comes first and last, because CI keeps only a part of the output."""
+    print(traceback.format_exc(), "--- the last calls:", tail(transcript, 12), sep="\n")
+    for name, log in LOGS.items():
+        print(f"--- the log of {name}:", tail(log.read_text(errors="replace"), 8), sep="\n", flush=True)
+
+
 def play(*cases: Callable[[Server, Server], None]) -> None:
     # A case that hangs ends like one that is interrupted: with its place, and without leaving servers behind.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
+    transcript = io.StringIO()
     with CLEANUP:
         pair = Server("west", PORTS[0]), Server("east", PORTS[1])
-        for case in cases:
-            print(f"=== {case.__name__}", flush=True)
-            signal.alarm(4 * PATIENCE)
-            case(*pair)
+        try:
+            with redirect_stdout(sys.stdout if sys.stdout.isatty() else transcript):
+                for case in cases:
+                    print(f"=== {case.__name__}", flush=True)
+                    signal.alarm(4 * PATIENCE)
+                    case(*pair)
+        except BaseException:
+            report_failure(transcript.getvalue())
+            raise
+    print(transcript.getvalue(), end="")

@@ -13,6 +13,7 @@ from harness import (
     check,
     holds_only_planned,
     insert,
+    passes,
     play,
     run,
     start_pair,
@@ -24,6 +25,7 @@ from harness import (
 HAS_CRON = any(Path("/usr/lib/postgresql").glob("*/lib/pg_cron.so"))
 # Each writer writes at least once in this time.
 QUIET_SECONDS = 1.5
+USE_SHOP = "\\connect shop\n" if IS_POSTGRESQL else "USE shop; "
 upstream = Server("upstream", PORTS[2])
 (upstream.home / "port-fence").touch()
 
@@ -31,13 +33,13 @@ upstream = Server("upstream", PORTS[2])
 def in_shop(server: Server, sql: str) -> str:
     """The programs connect to another database than this."""
     session = server.spawn("admin")
-    answer, error = session.communicate(f"\\connect shop\n{sql};" if IS_POSTGRESQL else f"USE shop; {sql};")
+    answer, error = session.communicate(f"{USE_SHOP}{sql};")
     assert session.returncode == 0, error
     return answer.strip()
 
 
 def orders(server: Server) -> int:
-    return int(in_shop(server, "SELECT count(*) FROM orders"))
+    return int(server.read(f"{USE_SHOP}SELECT count(*) FROM orders"))
 
 
 def goes_on(server: Server) -> None:
@@ -98,6 +100,7 @@ def they_stop_without_the_lease(west: Server, _east: Server) -> None:
 def they_go_on_after_an_abort(west: Server, east: Server) -> None:
     run("fence", west, east, 2)
     assert is_quiet(west)
+    west.await_end_of_hold()
     run("promote", east, west, 3)
     west.gain_lease(3)
     goes_on(west)
@@ -108,12 +111,13 @@ def they_go_on_at_the_new_primary(west: Server, east: Server) -> None:
     prepare = "BEGIN; {}; PREPARE TRANSACTION 'x'" if IS_POSTGRESQL else "XA START 'x'; {}; XA END 'x'; XA PREPARE 'x'"
     finish = "COMMIT PREPARED 'x'" if IS_POSTGRESQL else "XA COMMIT 'x'"
     west.do("app", prepare.format("INSERT INTO numbers VALUES (-1)"))
-    assert check("fence", west, east)["exit"] == check("promote", west, east)["exit"] == 0
+    assert passes("fence", west, east) and passes("promote", west, east)
     run("fence", west, east, 4)
     # PostgreSQL's commit fence would let it wait for ever.
     if HAS_PORT_FENCE or not IS_POSTGRESQL:
         assert west.attempt("app", finish).returncode != 0
 
+    west.await_end_of_hold()
     # A person enables the writer behind the fence.
     if IS_POSTGRESQL:
         in_shop(west, """BEGIN READ WRITE; SET synchronous_commit = local; ALTER SUBSCRIPTION "it's; a $$feed" ENABLE; COMMIT""")
@@ -175,7 +179,7 @@ def jobs_of_pg_cron_stop_and_go_on(west: Server, east: Server) -> None:
     until("the job runs", lambda: west.do("admin", is_working))
     assert check("fence", west, east)["exit"] == 0
     switch(west, east, 6)
-    assert not west.do("admin", is_working)
+    assert not west.read(is_working)
     east.gain_lease(6)
     until("the job runs at the new primary", lambda: east.do("admin", is_working))
 
@@ -184,6 +188,7 @@ def what_stays_behind_in_mariadb_is_named(west: Server, east: Server) -> None:
     in_shop(west, "CREATE TABLE carts (id int) ENGINE = MEMORY")
     assert warns(check("fence", west, east), "shop.carts")
     east.do("admin", "STOP SLAVE; SET GLOBAL replicate_ignore_table = 'shop.carts'; START SLAVE")
+    await_no_lag(west, east)
     answer = check("promote", west, east)
     assert warns(answer, "Replicate_Ignore_Table") and warns(answer, "after an outage")
     east.do("admin", "SET sql_log_bin = 0; UPDATE mysql.event SET originator = 0 WHERE db = 'shop' AND name LIKE '%feed%'")

@@ -14,6 +14,7 @@ from harness import (
     call,
     fails,
     insert,
+    passes,
     play,
     run,
     until,
@@ -69,9 +70,9 @@ def checks_change_nothing_and_find_mistakes(west: Server, east: Server) -> None:
     west.hold(1)
     await_no_lag(west, east)
     for action in "fence", "catch-up", "promote":
-        assert call(action, west, east, 2, "QUORATE_CALL=check")["exit"] == 0
+        assert passes(action, west, east)
     if IS_POSTGRESQL:
-        west.do("admin", "SELECT pg_reload_conf()")
+        west.reload()
     west.do("app", insert())
 
     assert fails(call("lag", west, east, 1, old_address=east.address), "which is not west")
@@ -107,13 +108,13 @@ def a_replica_that_is_cut_off_is_unknown(west: Server, east: Server) -> None:
     rules = west.home / "data/pg_hba.conf"
     allowed = rules.read_text()
     rules.write_text(f"host replication all all reject\n{allowed}")
-    west.do("admin", "SELECT pg_reload_conf()")
+    west.reload()
     east.crash()
     east.start()
     answer = call("lag", west, east, 1)
     assert answer["exit"] == os.EX_TEMPFAIL and "receives nothing" in answer["detail"]
     rules.write_text(allowed)
-    west.do("admin", "SELECT pg_reload_conf()")
+    west.reload()
     await_no_lag(west, east)
 
 
@@ -127,6 +128,7 @@ def no_session_gets_past_the_fence(west: Server, east: Server) -> None:
         session.communicate(f"{insert()}; COMMIT;\n", PATIENCE)
         assert session.returncode != 0
     assert west.numbers() == before
+    west.await_end_of_hold()
     assert west.refuses_lease(1) and west.acknowledges_nothing()
 
 

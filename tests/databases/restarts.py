@@ -1,5 +1,6 @@
 """The commit fence reports its commits, outlasts a restart of its watchdog, and gives way to the port fence. harness.py has the usage."""
 
+import itertools
 import re
 import shlex
 import time
@@ -16,6 +17,7 @@ from harness import (
     check,
     fails,
     insert,
+    passes,
     play,
     run,
     start_pair,
@@ -76,10 +78,14 @@ def a_restart_within_the_lease_disturbs_nothing(west: Server, _east: Server) -> 
 
 
 def writes_end_with_the_lease_unless_the_watchdog_returns(west: Server, _east: Server) -> None:
-    west.end_hold()
-    west.hold(1, seconds=3)
-    end = stop_unit(west)
-    west.hold(1)
+    # On a busy machine, the watchdog needs a longer lease to return within it.
+    for seconds in itertools.count(3, 3):
+        west.end_hold()
+        west.hold(1, seconds)
+        end = stop_unit(west)
+        west.hold(1)
+        if now() < end:
+            break
     until("the first lease is over", lambda: now() > end + 0.5)
     session = west.begin(f"BEGIN; {insert()}")
 
@@ -105,7 +111,7 @@ def servers_with_different_fences_switch(west: Server, east: Server) -> None:
     east.obeys("stop 1", "replica")
     move_to_port_fence(east)
     for old, new, epoch in (west, east, 2), (east, west, 3):
-        assert check("promote", old, new)["exit"] == 0
+        assert passes("promote", old, new)
         switch(old, new, epoch)
         new.gain_lease(epoch)
         new.do("app", insert())

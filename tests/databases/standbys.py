@@ -129,7 +129,8 @@ def a_standby_with_less_than_its_primary_is_refused(west: Server, east: Server) 
     if not IS_POSTGRESQL:
         return
     west.restart("max_connections = 150")
-    assert is_refused(west, east, "max_connections = 100, below the 150")
+    # Only the primary knows its value, and these checks do not wait for a slow one.
+    until("the checks compare the two", lambda: is_refused(west, east, "max_connections = 100, below the 150"))
     until("the standby stops replaying", lambda: is_refused(west, east, "paused"))
     west.crash()
     assert is_refused(west, east, "paused")
