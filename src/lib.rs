@@ -36,7 +36,8 @@
 //! | What does the leader do next? | `core/decision/due.rs` decides, `leader/delivery.rs` delivers |
 //! | Where is traffic, and when is a switch over? | `core/delivery` |
 //! | Where does an abort or a withdrawal lead? | `core/decision/way_back.rs` |
-//! | Which regions and addresses do the records hold? | `core/decision/active_set.rs`, `addresses.rs`; their verdicts: `core/health/addresses.rs` |
+//! | Which regions and addresses do the records hold? | `core/placement/wanted.rs`, `choice.rs`; their verdicts: `core/health/addresses.rs` |
+//! | When does a server flap, and when is traffic spread? | `core/placement/falls.rs`, `overload.rs` |
 //! | What does a drain do? | `core/state/maintenance.rs`; its progress: `core/status/drain.rs` |
 //! | How long were users affected? | `core/incident` |
 //! | Which notices become one message? | `core/status/grouping.rs`, `notify/audience.rs` |
@@ -117,7 +118,8 @@
 //! | readiness | whether traffic would move if the active region died now: *protected*, *at risk* or *not protected* |
 //! | verdict | what a quorum of sites reports of a region: up, down or undecided |
 //! | decision | where a service's traffic should be. It is complete when it is committed, and only the newest one counts |
-//! | placement | the regions that a decision gives traffic. It may leave out dead addresses. Its *primary* holds the lease for jobs |
+//! | target | a region, or one of its servers |
+//! | placement | the regions that a decision gives traffic. It may leave out servers. Its *primary* holds the lease for jobs |
 //! | delivery | bringing one record to the decision in effect, and what is known of that |
 //! | switch | a decision as people see it, with its evidence. It is *open* until every nameserver answers it |
 //! | epoch | the number of a switch; each service counts its own |
@@ -159,6 +161,7 @@
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
 //!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. Each region or address that
 //!    leaves or joins a set needs such a quorum too, but a region that takes over in part also leaves out its undecided addresses.
+//!    The exception is a *spread*: with `overload = "spread"`, targets that have died in turn get traffic for a while without a quorum's "up".
 //! 4. Silent or expired is never down. Nor is blind, unless the site has reached the region since its controls began to fail.
 //! 5. A record is never emptied, and never gets a value that belongs to no region. The shares of a rollout add up to all traffic.
 //! 6. A write of a superseded epoch never lasts: the provider refuses it (grades A and B), or the leader finds and corrects it (grade C).
@@ -177,7 +180,7 @@
 //!     sent. A later leader cannot know what was sent, so it delivers it, unless that would lead from a live region to a dead one.
 //!     A decision with steps is withdrawn only until it is released, and by any leader.
 //! 15. No decision moves traffic from a live region to one that is down, drained or absent from the file, unless a person named that region and
-//!     overrode the rule. What counts is where traffic is, not the decision before.
+//!     overrode the rule. What counts is where traffic is, not the decision before. A spread may add what is down, but nothing drained.
 //! 16. Each record converges to the decision in effect while its own provider works, whatever other records and providers do. What
 //!     people changed, observe mode and a restore that nobody has confirmed are the exceptions.
 //! 17. Nothing reports success that did not happen. While a nameserver answers a dead region for longer than the policy allows, an
@@ -192,14 +195,16 @@
 //! 22. Once the fence phase has begun, nothing is withdrawn automatically. Once promotion has begun, the only way back is a new switch
 //!     with all gates and steps.
 //! 23. Order does not matter. Once nothing is undecided, all waits are over, and a placement without dead addresses is allowed, the
-//!     addresses depend only on the file, the health, the holds and the primary.
+//!     addresses depend only on the file, the health, the holds and the primary. A degraded target waits until it is clean, and of
+//!     two drains that cannot both be met the later one waits.
 //! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
-//!     dead region.
+//!     dead region. A spread keeps dead addresses, with an alarm of its own.
 //! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun or a restore is
 //!     unconfirmed.
 //! 26. While a majority is connected and the active region takes no writes, an alarm is on.
 //!
-//! The product still breaks some of them. `tests/simulation/scripts/known_faults.txt` has the faults that are known.
+//! Cluster version 0 has the rules of Quorate 0.2.0, which do not keep invariants 23 and 24.
+//! `tests/simulation/scripts/known_faults.txt` has the faults that are known.
 //!
 //! # Absent on purpose
 //!

@@ -97,7 +97,12 @@ impl State {
             .config()
             .region(region)
             .filter(|_| !service.is_only_observed());
-        region.is_some_and(|it| self.region_health(service, it) == Health::Short)
+        region.is_some_and(|it| {
+            matches!(
+                self.region_health(service, it),
+                Health::Short | Health::Down
+            )
+        })
     }
 
     pub(crate) fn cause_to_join(&self, service: &ServiceState, name: &RegionName) -> Cause {

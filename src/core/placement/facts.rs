@@ -55,6 +55,14 @@ impl State {
             Verdict::Up if service.dropped_in(name).is_empty() => Health::Up,
             Verdict::Up => match self.tally_of_undrained(service, region).verdict() {
                 Verdict::Up => Health::Up,
+                // Only drained servers keep it up.
+                Verdict::Down
+                    if service.address_verdicts(name).all(|(address, it)| {
+                        it.verdict == Verdict::Down || service.is_server_drained(address)
+                    }) =>
+                {
+                    Health::Down
+                }
                 Verdict::Down => Health::Short,
                 Verdict::Undecided => Health::Undecided,
             },
@@ -94,12 +102,17 @@ impl State {
             drained_at.is_none() && current.is_none_or(may_arrive)
         };
 
-        let wait = service
-            .falls
-            .wait_of(&name, service.config().policy.steady, self.log_time);
+        let returns_at = |up_since| {
+            service.falls.return_of(
+                &name,
+                up_since,
+                service.config().policy.steady,
+                self.log_time,
+            )
+        };
         let has_waited = |it: &CurrentVerdict| {
             it.up_since()
-                .is_some_and(|since| self.log_time >= since.after(wait))
+                .is_some_and(|since| self.log_time >= returns_at(since))
         };
         Server {
             is_steady: current.is_none_or(has_waited) && !Sabotage::NoReturn.active(),

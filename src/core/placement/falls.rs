@@ -90,16 +90,27 @@ impl Falls {
         u32::try_from(self.0.iter().filter(is_counted).count()).unwrap_or(u32::MAX)
     }
 
-    /// For how long a server must be up before it returns.
-    pub fn wait_of(&self, server: &TargetName, steady: Duration, now: LogTime) -> Duration {
-        if Sabotage::EqualWaits.active() {
-            return steady;
+    /// When a server may return that is up since then. One that was only degraded counts from when it left.
+    pub fn return_of(
+        &self,
+        server: &TargetName,
+        up_since: LogTime,
+        steady: Duration,
+        now: LogTime,
+    ) -> LogTime {
+        let own = self.0.iter().filter(|it| it.target == *server);
+        let since = own.filter_map(|it| it.left).fold(up_since, LogTime::max);
+        // Log time 0 marks a server that was never down.
+        if since == LogTime::default() {
+            return since;
         }
-        let doublings = self
-            .departures_of(server, now)
-            .saturating_sub(1)
-            .min(DOUBLINGS);
-        steady.saturating_mul(1 << doublings)
+        let limit = if Sabotage::EqualWaits.active() {
+            0
+        } else {
+            DOUBLINGS
+        };
+        let doublings = self.departures_of(server, now).saturating_sub(1).min(limit);
+        since.after(steady.saturating_mul(1 << doublings))
     }
 
     /// A swing needs a target that has recovered without traffic, and has died of it again. Targets that die for good make none.

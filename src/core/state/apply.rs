@@ -20,7 +20,8 @@ impl State {
     /// Applies one committed command.
     pub fn apply(&mut self, position: Position, command: &Command) -> Response {
         let concerned = self.services_to_count(&command.action);
-        let fresh_before = self.freshness();
+        // Verdicts also change when observations expire, and they ignore drained servers.
+        let before = (self.freshness(), self.server_drains.len());
         self.enter_term(position);
         self.log_time = self.log_time.max(command.at);
         self.keep_wall(command.wall);
@@ -36,7 +37,7 @@ impl State {
         };
         let response = self.apply_action(stamp, &command.action);
         match concerned {
-            Some(names) if self.freshness() == fresh_before => {
+            Some(names) if (self.freshness(), self.server_drains.len()) == before => {
                 for name in &names {
                     self.refresh_verdicts_of(name..=name);
                 }

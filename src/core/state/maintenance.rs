@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::model::names::{RegionName, ServiceName};
 use crate::model::stamp::Stamp;
-use crate::state::State;
 use crate::state::command::{Freeze, Refusal, Response};
 use crate::state::drain::{Deadline, Drain};
+use crate::state::{ServiceState, State};
 
 impl State {
     pub(crate) fn drain(
@@ -64,8 +64,6 @@ impl State {
             None => self.server_drains.remove(&address),
         };
         self.mark_drains();
-        // A verdict ignores drained servers.
-        self.refresh_verdicts();
         Ok(Response::Done)
     }
 
@@ -106,7 +104,7 @@ impl State {
         match service {
             Some(name) => self.service_mut(name)?.holds.freeze(freeze),
             // Only a person confirms a restore.
-            None if self.services.values().any(|it| it.is_unconfirmed()) => {
+            None if self.services.values().any(ServiceState::is_unconfirmed) => {
                 return Err(Refusal::RestoreUnconfirmed);
             }
             None => self.freeze = Some(freeze),
@@ -124,16 +122,11 @@ impl State {
             service.holds.pass_deadline(now);
         }
 
-        let before = self.drains.len();
+        let before = self.drains.len() + self.server_drains.len();
         self.drains.retain(|_, drain| !is_over(drain.until));
-        if self.drains.len() < before {
-            self.mark_drains();
-        }
-        let before = self.server_drains.len();
         self.server_drains.retain(|_, drain| !is_over(drain.until));
-        if self.server_drains.len() < before {
+        if self.drains.len() + self.server_drains.len() < before {
             self.mark_drains();
-            self.refresh_verdicts();
         }
     }
 }

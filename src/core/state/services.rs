@@ -93,7 +93,7 @@ impl State {
         for other in self
             .services
             .values()
-            .map(|state| state.config())
+            .map(ServiceState::config)
             .filter(|other| other.name != service.name)
         {
             if let Some(conflict) = service.conflicts(other).next() {

@@ -4,8 +4,16 @@ use super::stage::*;
 use super::*;
 
 pub fn servers(min_up: Option<usize>) -> Service {
-    let mut app = service("app", &["eu", "us"]);
-    for (region, hosts) in app.regions.iter_mut().zip([[0, 1, 2], [3, 4, 5]]) {
+    with_servers(&["eu", "us"], min_up)
+}
+
+pub fn with_servers(regions: &[&str], min_up: Option<usize>) -> Service {
+    let mut app = service("app", regions);
+    for (region, hosts) in app
+        .regions
+        .iter_mut()
+        .zip([[0, 1, 2], [3, 4, 5], [6, 7, 8]])
+    {
         region.values = [(RecordType::A, rrset(&hosts).values)].into();
         region.probes = hosts
             .map(|host| Probe {
@@ -21,7 +29,11 @@ pub fn servers(min_up: Option<usize>) -> Service {
 #[test]
 fn a_standby_with_a_dead_address_takes_over_from_a_dead_region() {
     let mut cluster = Cluster::at_rest(servers(None));
-    assert_eq!(cluster.kill(&[3, 0]).play(), "", "eu is no worse than us");
+    assert_eq!(
+        cluster.kill(&[3, 0]).play(),
+        "addresses: eu without 192.0.2.0",
+        "eu is no worse than us"
+    );
     assert_eq!(
         cluster.kill(&[1, 2]).play(),
         "failover: us without 192.0.2.3"
@@ -91,7 +103,11 @@ fn only_min_up_keeps_a_region_active_with_a_dead_address() {
         cluster.clone().kill(&[1, 3]).play(),
         "failover: us without 192.0.2.3"
     );
-    assert_eq!(cluster.kill(&[3, 4, 5, 1]).play(), "", "two addresses stay");
+    assert_eq!(
+        cluster.kill(&[3, 4, 5, 1]).play(),
+        "addresses: eu without 192.0.2.0, 192.0.2.1",
+        "no region has more"
+    );
 }
 
 #[test]

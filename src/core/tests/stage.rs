@@ -18,6 +18,10 @@ pub fn region(name: &str) -> RegionName {
     name.parse().unwrap()
 }
 
+pub fn address(host: u8) -> std::net::IpAddr {
+    [192, 0, 2, host].into()
+}
+
 /// The record with the addresses that end in these numbers.
 pub fn rrset(hosts: &[u8]) -> RrSet {
     RrSet {
@@ -31,6 +35,12 @@ pub fn rrset(hosts: &[u8]) -> RrSet {
 
 impl Cluster {
     pub(super) fn at_rest(service: Service) -> Self {
+        let mut cluster = Self::at_rest_in_v0(service);
+        cluster.apply(Action::RaiseVersion(ClusterVersion::proposed()));
+        cluster
+    }
+
+    pub(super) fn at_rest_in_v0(service: Service) -> Self {
         let mut cluster = Self::serving(&[service]);
         cluster.play();
         cluster
@@ -44,13 +54,56 @@ impl Cluster {
         self.all_see(endpoints, Outcome::Pass)
     }
 
-    fn all_see(&mut self, endpoints: &[u32], outcome: Outcome) -> &mut Self {
+    /// They are up, and fail a third of their checks.
+    pub(super) fn grey(&mut self, endpoints: &[u32]) -> &mut Self {
+        self.all_report(endpoints, Outcome::Pass, (7, 5))
+    }
+
+    pub(super) fn all_see(&mut self, endpoints: &[u32], outcome: Outcome) -> &mut Self {
+        let counts = if outcome == Outcome::Pass {
+            (0, 0)
+        } else {
+            (3, 1)
+        };
+        self.all_report(endpoints, outcome, counts)
+    }
+
+    fn all_report(
+        &mut self,
+        endpoints: &[u32],
+        outcome: Outcome,
+        (bad, lapses): (u8, u8),
+    ) -> &mut Self {
         self.pass_time(Duration::from_millis(1));
+        let run = |endpoint: &u32| Run {
+            endpoint: EndpointId(*endpoint),
+            number: 1,
+            outcome,
+            count: 3,
+            before: None,
+            reason: "timeout".into(),
+            dependencies: vec![],
+            recent: Recent {
+                bad,
+                lapses,
+                windows: 5,
+            },
+            warnings: Warnings::default(),
+        };
         for node in 1..=3 {
-            for endpoint in endpoints {
-                self.sees(node, *endpoint, outcome, 3);
-            }
+            self.report(node, endpoints.iter().map(run).collect(), None);
         }
+        self
+    }
+
+    pub(super) fn drains_server(&mut self, host: u8, lasts: Option<Duration>) -> &mut Self {
+        let drain = Action::DrainServer {
+            address: address(host),
+            by: "ann".into(),
+            reason: "new disk".into(),
+            lasts,
+        };
+        assert!(!matches!(self.apply(drain), Response::Refused(_)));
         self
     }
 
@@ -81,6 +134,10 @@ impl Cluster {
             let switch = self.service("app").switches().next().unwrap();
             story.push(format!("{}: {}", switch.cause.word(), switch.placement()));
             if !switch.simulated {
+                assert!(
+                    self.state.has_reason(self.service("app"), switch),
+                    "it would be withdrawn at once: {story:?}"
+                );
                 self.settle("app");
             }
         }

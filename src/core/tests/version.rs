@@ -87,7 +87,7 @@ fn a_hold_is_not_listed_among_the_revoked_certificates() {
 
 #[test]
 fn a_new_version_changes_no_hash() {
-    let mut cluster = Cluster::at_rest(app());
+    let mut cluster = Cluster::at_rest_in_v0(app());
     let adoption = sealed(&cluster).remove(0);
     take(&mut cluster);
     assert_eq!(sealed(&cluster)[0].hash, adoption.hash);
@@ -95,7 +95,7 @@ fn a_new_version_changes_no_hash() {
 
 #[test]
 fn a_switch_names_the_rules_that_authorised_it() {
-    let mut cluster = Cluster::at_rest(app());
+    let mut cluster = Cluster::at_rest_in_v0(app());
     cluster.drains("eu", None);
     cluster.step();
     take(&mut cluster);

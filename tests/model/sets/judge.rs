@@ -187,23 +187,6 @@ impl Judge<'_> {
                     self.has_live(&part(&removed, region)),
                     "3: a live address is dropped",
                 )?;
-                // A region that took over in part needs no `min_up` to lose another address.
-                let all = part(&self.shape.all_servers(), region);
-                let without_min_up = if all.is_subset(decision.before) {
-                    all.len()
-                } else {
-                    1
-                };
-                let least = self
-                    .shape
-                    .min_up
-                    .unwrap_or(without_min_up)
-                    .min(part(decision.before, region).len());
-                let is_too_small = part(decision.after, region).len() < least;
-                forbid(
-                    is_too_small && matches!(decision.cause, Cause::Addresses { .. }),
-                    "5: a region falls below `min_up`",
-                )?;
                 continue;
             }
             let needs_reason = self.shape.min_active.is_some()
@@ -251,7 +234,7 @@ impl Judge<'_> {
             let served = part(answer, region);
             let live = part(&self.live(), region);
             let can_leave = fit.len() >= least;
-            let can_shrink = self.shape.min_up.is_some_and(|least| live.len() >= least);
+            let can_shrink = !live.is_empty();
             forbid(
                 self.has_dead(&served) && (can_leave || can_shrink),
                 "12: a dead server keeps its traffic",

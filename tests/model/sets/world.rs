@@ -134,6 +134,9 @@ impl World {
         world
             .state
             .set_voters(AT, [(1, "a".parse().unwrap())].into());
+        world.apply(Action::RaiseVersion(
+            quorate::core::ClusterVersion::proposed(),
+        ));
         let app = service_of(shape);
         world.apply(Action::ApplyService {
             confirmed: world.state.effect(&app).digest(),

@@ -90,7 +90,7 @@ pub fn propose_too_early(cluster: &mut Cluster) {
         None if service.prefers(&other) && cluster.dice.percent(50) => {
             wanted.push((&other, Cause::Failback))
         }
-        None => {}
+        Some(Departure::Short) | None => {}
     }
     if file.is_active_active() {
         let region = other.clone();

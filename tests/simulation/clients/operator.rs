@@ -14,7 +14,7 @@ use super::seen::{Answer, News};
 use super::{Clients, Reply, pause, within};
 use crate::simulation::clock::now;
 use crate::simulation::node;
-use crate::simulation::script::{App, Command, Region, Scope, ServiceFile, Settings};
+use crate::simulation::script::{App, Command, Region, Scope, Servers, ServiceFile, Settings};
 
 const COMMAND_TIMEOUT: u64 = 20_000;
 const ATTEMPTS: usize = 6;
@@ -49,6 +49,14 @@ fn service_of(scope: Scope) -> String {
 }
 
 impl Clients {
+    fn address_of(&self, app: App, server: Servers) -> String {
+        let world = self.world.lock();
+        let deployment = world.deployments.get(&app);
+        deployment
+            .map(|it| it.file.value(Some(server)))
+            .unwrap_or_default()
+    }
+
     fn member(&self, id: u64) -> Option<pb::Member> {
         let site = self.world.lock().nodes.get(&id)?.site.to_owned();
         Some(pb::Member {
@@ -149,6 +157,34 @@ impl Attempt<'_> {
                     })
                     .await,
             ),
+            Command::DrainServer(app, server) => {
+                let request = pb::DrainServerRequest {
+                    address: self.clients.address_of(app, server),
+                    reason,
+                    ..Default::default()
+                };
+                done(admin.drain_server(request).await)
+            }
+            Command::UndrainServer(app, server) => {
+                let address = self.clients.address_of(app, server);
+                done(
+                    admin
+                        .undrain_server(pb::UndrainServerRequest { address })
+                        .await,
+                )
+            }
+            Command::Home(scope) => {
+                let services = Vec::from_iter((scope != Scope::ALL).then(|| scope.to_string()));
+                done(
+                    admin
+                        .switch_home(pb::SwitchHomeRequest {
+                            services,
+                            reason,
+                            plan_only: false,
+                        })
+                        .await,
+                )
+            }
             Command::Switch(app, to) => self.switch(app, to, "", false).await,
             Command::DeclareOutage(app, to) => self.switch(app, to, "", true).await,
             Command::PauseFence(app) | Command::ResumeFence(app) | Command::Forget(app, _) => {

@@ -53,8 +53,9 @@ pub struct Poll {
     pub primary: Option<Region>,
     pub up: Servers,
     pub down: Servers,
-    pub degraded: Servers,
     pub drained: Servers,
+    pub drained_servers: Servers,
+    pub is_overloaded: bool,
     pub is_frozen: bool,
     pub readiness: Readiness,
     /// The old and the new region of a rollout that has not ended.
@@ -249,8 +250,14 @@ impl Poll {
             primary: verdict.active_region.as_deref().map(Region::named),
             up: regions(|region| region.verdict() == pb::Verdict::Up),
             down: regions(|region| region.verdict() == pb::Verdict::Down),
-            degraded: regions(|region| region.degraded.is_some()),
             drained: regions(|region| region.drained.is_some()),
+            drained_servers: verdict
+                .regions
+                .iter()
+                .flat_map(|region| region.drained_servers.keys())
+                .filter_map(|address| server_of(address))
+                .collect(),
+            is_overloaded: verdict.overload.is_some(),
             is_frozen: verdict.frozen.is_some(),
             readiness: match (&verdict.not_protected, &verdict.at_risk) {
                 (Some(_), _) => Readiness::NotProtected,

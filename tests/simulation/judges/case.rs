@@ -80,6 +80,7 @@ impl Decision<'_> {
             "rollout",
             "take-back",
             "practice",
+            "spread",
         ]
         .contains(&self.cause)
     }
@@ -192,7 +193,7 @@ impl<'a> Case<'a> {
     }
 
     pub fn sound(&self) -> Servers {
-        self.proven - self.health.troubled
+        self.proven - self.health.troubled - self.poll.drained_servers
     }
 
     pub fn is_sound(&self, region: Region) -> bool {
@@ -209,16 +210,17 @@ impl<'a> Case<'a> {
 
     /// Whether no rule about grey failure can hold a move to this region.
     pub fn is_clean(&self, region: Region) -> bool {
+        self.poll.up.meets(region.servers()) && self.are_clean(self.file.of(region))
+    }
+
+    pub fn are_clean(&self, servers: Servers) -> bool {
         let checks = if self.file.has_tolerance { 105 } else { 25 };
         let memory = checks * self.file.interval;
         // A node needs 20 checks after its start to call a region clean.
         let warming_since = self.ago(25 * self.file.interval);
         let is_warm = self.service.file_since() < warming_since && !self.was_shaken(warming_since);
-        self.is_sound(region)
-            && self.poll.up.meets(region.servers())
-            && self
-                .deployment
-                .were_sound(self.file.of(region), self.last(memory))
+        self.sound().contains(servers)
+            && self.deployment.were_sound(servers, self.last(memory))
             && (!self.file.has_tolerance
                 || is_warm && !self.had_fault(memory, |fault| matches!(fault, Fault::Blind(_))))
     }
@@ -270,6 +272,10 @@ impl<'a> Case<'a> {
             && self.seen.calls.len() == self.world.deployments.len()
     }
 
+    pub fn may_spread(&self) -> bool {
+        self.file.has("overload") && self.poll.is_overloaded
+    }
+
     pub fn is_in_window(&self) -> bool {
         self.file.has("windows") && (WINDOW.start..WINDOW.end + 1_000).contains(&self.now)
     }
@@ -304,6 +310,10 @@ impl<'a> Case<'a> {
         unless(self.file.is_observed(), "Quorate only observes")?;
         let time = self.time_to_judge()?;
         unless(self.poll.is_frozen, "a freeze")?;
+        unless(
+            self.may_spread(),
+            "traffic is spread over what dies in turn",
+        )?;
         unless(
             self.was_commanded(self.seen.read_at),
             "a command is under way",
@@ -443,6 +453,28 @@ impl<'a> Case<'a> {
         } else {
             0
         }
+    }
+
+    /// The longest wait of these servers. It doubles each time that one of them leaves alone.
+    pub fn longest_wait_of(&self, servers: Servers) -> u64 {
+        let decisions = self
+            .service
+            .switches
+            .keys()
+            .filter_map(|epoch| self.decision(*epoch));
+        let departures =
+            decisions.filter(|it| (it.before.servers - it.after.servers).meets(servers));
+        self.longest_steady()
+            .max(self.file.steady << departures.count().saturating_sub(1).min(5))
+    }
+
+    /// Version 0 keeps the placement of Quorate 0.2.0, with its faults.
+    pub fn had_version(&self, then: u64) -> Result<(), Excuse> {
+        unless(
+            self.world.cluster.has("release")
+                && self.seen.version_since.is_none_or(|since| since > then),
+            "the cluster has version 0",
+        )
     }
 
     /// The longest wait for a region that came back. It grows with the automatic switches of the last hour.

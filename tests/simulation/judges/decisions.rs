@@ -52,6 +52,15 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     {
         let is_outside = case
             .has_right_clocks()
+            .and(unless(
+                ["failover", "degraded"].contains(&decision.cause)
+                    && case
+                        .service
+                        .polls_since(decision.at)
+                        .iter()
+                        .any(|poll| poll.drained.meets(decision.before.servers)),
+                "no window holds a drain",
+            ))
             .and(case.has_same_file(since))
             .map(|()| !(WINDOW.start + 1_000..WINDOW.end).contains(&decision.at));
         court.judge("12/window", is_outside, || {

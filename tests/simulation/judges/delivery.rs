@@ -49,9 +49,19 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                     route.traffic.is_divided(),
                     "only a person can choose between the shares of a lost rollout",
                 );
+                let servers = route.traffic.servers;
+                let is_part = servers
+                    .regions()
+                    .any(|region| !servers.contains(case.file.of(region)));
+                let knows_part = if is_part {
+                    case.had_version(case.now)
+                } else {
+                    Ok(())
+                };
                 let limit = limit
                     .and(is_known)
                     .and(is_whole)
+                    .and(knows_part)
                     .and(time_to_deliver(case, *route))
                     .map(|time| time + case.time_to_read(*route));
                 court.owe("16/adopted", route.name(), limit, || {

@@ -73,9 +73,16 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             |region: &Region| decision.after.shares[region.0] > decision.before.shares[region.0];
 
         let is_harmful = losing().any(is_live) && gaining().filter(is_chosen).any(is_dead);
-        court.judge("15/to-the-dead", is_known.map(|()| !is_harmful), || {
-            format!("{provider} holds a live region: {summary}")
-        });
+        court.judge(
+            "15/to-the-dead",
+            is_known
+                .and(unless(
+                    decision.cause == "spread",
+                    "traffic is spread over what dies in turn",
+                ))
+                .map(|()| !is_harmful),
+            || format!("{provider} holds a live region: {summary}"),
+        );
 
         let is_needless = (held.servers | decision.before.servers)
             .regions()
@@ -100,10 +107,13 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         );
     }
     if decision.cause == "failback" && decision.before.servers.regions().all(is_live) {
-        let is_enough = decision.after.servers.len() * 2 >= decision.before.servers.len();
-        court.judge("24/failback-capacity", is_known.map(|()| is_enough), || {
-            format!("less than half of the servers get all traffic: {summary}")
-        });
+        let is_enough = decision.after.servers.len() >= decision.before.servers.len()
+            || case.file.has("active");
+        court.judge(
+            "24/failback-capacity",
+            is_known.and(case.had_version(since)).map(|()| is_enough),
+            || format!("fewer servers get all traffic: {summary}"),
+        );
     }
 
     let rollout = case.service.polls_since(decision.at)[0].rollout;

@@ -8,7 +8,7 @@ use super::court::Violation;
 use super::incidents::outages;
 use super::scene::Scene;
 use crate::simulation::clients::seen::Answer;
-use crate::simulation::script::{Command, Fault, Region, Servers};
+use crate::simulation::script::{Command, Fault};
 
 /// What must be true at the moment of the violation.
 enum Signature {
@@ -39,72 +39,6 @@ const fn fault(
 pub const KNOWN_FAULTS: &[KnownFault] = {
     use Signature::{Check, Cluster, Service};
     &[
-        fault(
-            "servers-chosen-before-the-steps",
-            &["24/dead-server"],
-            Service(has_arrived_with_dead_server),
-        ),
-        fault(
-            "dead-server-in-the-last-region",
-            &["24/dead-server"],
-            Service(is_in_last_region),
-        ),
-        fault("grey-server-stays", &["24/grey-server"], Check),
-        fault(
-            "flapping-server-never-waits-longer",
-            &["11/server-waits-longer"],
-            Check,
-        ),
-        fault(
-            "grey-region-keeps-its-share",
-            &["12/grey-region"],
-            Service(|case| {
-                case.poll
-                    .rollout
-                    .is_some_and(|(_, new)| case.health.grey.meets(new.servers()))
-            }),
-        ),
-        fault(
-            "failback-to-too-few-servers",
-            &["24/failback-capacity"],
-            Check,
-        ),
-        fault(
-            "protected-by-a-degraded-spare",
-            &["19/promise"],
-            Service(has_spare_that_is_not_clean),
-        ),
-        fault(
-            "own-subset-is-not-adopted",
-            &["16/adopted"],
-            Service(holds_part_of_region),
-        ),
-        fault(
-            "adoption-waits-for-all-providers",
-            &["16/adopted"],
-            Service(has_failing_provider),
-        ),
-        fault(
-            "apply-adds-a-server-unasked",
-            &["previews/file"],
-            Service(|case| case.file.has("existing") && case.file.has("min_up")),
-        ),
-        fault("load-swings-without-an-alarm", &["11/swing"], Check),
-        fault(
-            "freeze-is-replaced-in-silence",
-            &["previews/ended-hold"],
-            Check,
-        ),
-        fault(
-            "window-holds-the-drain-of-a-dead-region",
-            &["15/drain"],
-            Service(|case| case.is_in_window() && case.poll.down.meets(case.poll.drained)),
-        ),
-        fault(
-            "no-alarm-for-a-frozen-dead-server",
-            &["24/alarm"],
-            Service(|case| case.poll.up.meets(held(case) & case.health.dead)),
-        ),
         fault("drained-region-pages", &["notices/drained"], Check),
         fault(
             "restore-changes-the-keys",
@@ -165,61 +99,12 @@ pub(super) fn recognise(violations: &mut [Violation], scene: &Scene<'_>, case: O
     }
 }
 
-fn held(case: &Case<'_>) -> Servers {
-    case.routes()
-        .iter()
-        .map(|route| route.traffic.servers)
-        .collect()
-}
-
-fn is_in_last_region(case: &Case<'_>) -> bool {
-    !case.file.has("min_up") && (case.file.servers - case.health.dead).regions().count() == 1
-}
-
-/// With a tolerance, a region that is not called degraded any more can still be too unreliable to join.
-fn has_spare_that_is_not_clean(case: &Case<'_>) -> bool {
-    let cannot_join = |spare: Region| {
-        case.poll.degraded.meets(spare.servers())
-            || case.file.has_tolerance
-                && case.poll.up.meets(spare.servers())
-                && !case.is_clean(spare)
-    };
-    case.service.verdict.blocked_by.as_deref() == Some("min-active")
-        && (case.file.servers - held(case)).regions().any(cannot_join)
-}
-
-fn has_arrived_with_dead_server(case: &Case<'_>) -> bool {
-    let mut written = case.records().filter_map(|(_, record)| record.held());
-    case.file.has("steps")
-        && written.any(|version| {
-            case.deployment.were_dead(
-                version.traffic.servers & case.health.dead,
-                version.at..case.now,
-            )
-        })
-}
-
 /// These rules hold no person.
 fn was_blocked_by_rule_of_policy(case: &Case<'_>) -> bool {
     const RULES: [&str; 5] = ["active-down", "failback", "steady", "frozen", "window"];
     case.answers().any(|(_, answer)| {
         matches!(answer, Answer::Switched { blocked_by: Some(rule), .. } if RULES.contains(&rule.as_str()))
     })
-}
-
-fn holds_part_of_region(case: &Case<'_>) -> bool {
-    held(case)
-        .regions()
-        .any(|region| !held(case).contains(case.file.of(region)))
-}
-
-fn has_failing_provider(case: &Case<'_>) -> bool {
-    case.file.providers.len() > 1
-        && case.had_fault(20_000, |fault| {
-            fault
-                .broken_api()
-                .is_some_and(|provider| case.file.providers.contains(&provider))
-        })
 }
 
 fn had_other_ttl(case: &Case<'_>) -> bool {

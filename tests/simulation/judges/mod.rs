@@ -24,6 +24,7 @@ mod promise;
 mod promotions;
 mod quorum;
 mod scene;
+mod servers;
 mod steady;
 mod steps;
 mod writes;
@@ -66,6 +67,7 @@ impl Panel {
                 decisions::judge,
                 quorum::judge,
                 steady::judge,
+                servers::judge,
                 destinations::judge,
                 gates::judge,
             ] {
@@ -82,6 +84,7 @@ impl Panel {
             decisions::look,
             outages::look,
             placement::look,
+            servers::look,
             delivery::look,
             steps::look,
             promotions::look,

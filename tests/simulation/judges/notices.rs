@@ -6,7 +6,7 @@ use super::case::Case;
 use super::court::{Court, unless};
 use super::scene::Scene;
 use crate::simulation::clients::seen::Readiness;
-use crate::simulation::script::{Fault, Region};
+use crate::simulation::script::{Command, Fault, Region};
 use crate::simulation::world::inbox::Notice;
 
 /// How long the end of a notice may take after its condition.
@@ -94,7 +94,7 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
     if notice.app.is_none() && services.peek().is_none() || notice.topic == "version" {
         return false;
     }
-    services.all(|(_, service)| {
+    services.all(|(app, service)| {
         let poll = service.poll();
         let verdict = &service.verdict;
         let named =
@@ -105,7 +105,23 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
         );
         match notice.topic.as_str() {
             "region-down" => poll.up.contains(named),
-            "blocked" => poll.up.contains(service.file().servers),
+            "blocked" => {
+                poll.up.contains(service.file().servers)
+                    && verdict.blocked_by.is_none()
+                    && !scene.world.deployments[app]
+                        .health()
+                        .troubled
+                        .meets(scene.world.records.served(*app))
+            }
+            "overload" => !poll.is_overloaded,
+            "drain" if notice.text.contains("server list") => {
+                poll.drained_servers.is_empty()
+                    && scene.seen.calls.iter().all(|call| {
+                        !matches!(call.command, Command::DrainServer(..))
+                            || service.files.len() == 1 && service.born_at < call.sent_at
+                    })
+                    && scene.seen.services.len() == scene.world.deployments.len()
+            }
             "switch" => is_at_rest,
             "stuck" | "drift" => is_at_rest && verdict.stalled.is_none() && verdict.drift.is_none(),
             "no-writes" => verdict.no_writes.is_none(),

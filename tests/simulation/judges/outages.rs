@@ -41,6 +41,10 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
 /// The live servers that may take the traffic of the dead ones in this region.
 pub fn refuge(case: &Case<'_>, region: Region) -> Option<Servers> {
     let own = case.file.of(region);
+    // From version 1 on, the region's own live servers always may.
+    if case.had_version(case.now).is_ok() && case.file.has_addresses() && own.meets(case.sound()) {
+        return Some(own & case.sound());
+    }
     let not_dead = (own - case.health.dead).len();
     let enough = |key| {
         case.file
@@ -64,20 +68,13 @@ pub fn refuge(case: &Case<'_>, region: Region) -> Option<Servers> {
         case.file.has_addresses()
             && (case.sound() | case.health.dead & case.proven).contains(case.file.of(*region))
     };
-    let refuge = if !whole.is_empty() {
-        whole
-    } else if not_dead == 0 {
+    let refuge = if whole.is_empty() && not_dead == 0 {
         case.others(region)
             .filter(is_clear)
             .map(|other| case.file.of(other) & case.sound())
             .collect()
-    } else if is_clear(&region)
-        && !case.file.has("min_up")
-        && case.others(region).all(|other| case.is_dead(other))
-    {
-        own & case.sound()
     } else {
-        Servers::NONE
+        whole
     };
     (!refuge.is_empty()).then_some(refuge)
 }

@@ -65,7 +65,12 @@ fn judge_rest(case: &Case<'_>, route: Route<'_>, primary: Region, court: &mut Co
             case.service.verdict.step_progress.is_some(),
             "steps are under way",
         )?;
-        Ok(time + case.file.recovery() + case.longest_steady())
+        // A server that has left must be clean again, as a region must.
+        unless(
+            case.file.has_tolerance && missing.each().all(|it| !case.are_clean(it)),
+            "it may not be clean yet",
+        )?;
+        Ok(time + case.file.recovery() + case.longest_wait_of(missing))
     };
     court.owe(
         "23/at-rest",
@@ -80,6 +85,11 @@ fn judge_drain(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Co
         let needs_join = case.is_in_window() && case.file.has("active");
         let limit =
             unless(needs_join, "a maintenance window").and(time_to_leave(case, route, region));
+        let limit = if case.is_in_window() && case.poll.down.meets(region.servers()) {
+            case.had_version(case.now).and(limit)
+        } else {
+            limit
+        };
         court.owe(
             "15/drain",
             (route.name(), region.0, case.service.switches.len()),
@@ -100,7 +110,9 @@ fn judge_grey(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Cou
         .file
         .settings
         .value::<u64>("min_up")
-        .is_some_and(|least| (own - grey - case.health.dead).len() >= least);
+        .is_some_and(|least| {
+            (own - grey - case.health.dead - case.poll.drained_servers).len() >= least
+        });
     let limit = || {
         unless(case.is_in_window(), "a maintenance window")?;
         unless(
@@ -111,7 +123,26 @@ fn judge_grey(case: &Case<'_>, route: Route<'_>, region: Region, court: &mut Cou
                     .any(|fault| matches!(fault, Fault::Cut(..) | Fault::OneWay(..))),
             "the leader may hear too few sites",
         )?;
+        if can_stay || case.poll.rollout.is_some() {
+            case.had_version(case.now)?;
+        }
+        // Traffic does not return to a region that is no better.
+        let is_stranded = case
+            .poll
+            .rollout
+            .is_some_and(|(old, new)| new == region && !is_ready(case, old));
+        unless(
+            is_stranded && !can_stay,
+            "the rollout's old region is not ready",
+        )?;
         let time = if can_stay {
+            let clean = (own & route.traffic.servers)
+                .each()
+                .filter(|it| case.are_clean(*it));
+            unless(
+                Some(clean.count()) < case.file.settings.value("min_up"),
+                "too few other servers are clean",
+            )?;
             case.time_to_improve(route)
         } else {
             time_to_leave(case, route, region)

@@ -70,6 +70,7 @@ fn is_only_cause(case: &Case<'_>, call: &Call) -> Result<(), Excuse> {
                 | Command::DrainFor(..)
                 | Command::Rollout(..)
                 | Command::Undrain(_)
+                | Command::UndrainServer(..)
         )
     };
     let has_schedule = ["practice", "windows", "failback", "steps"]
@@ -210,9 +211,14 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
             if earlier.is_some_and(|earlier| {
                 earlier.command == Command::Freeze(*scope) && earlier.accepted().is_some()
             }) {
-                court.require("previews/ended-hold", answer != "{}", || {
-                    "a freeze with an end replaces one without, and its answer is empty".to_owned()
-                });
+                court.require(
+                    "previews/ended-hold",
+                    answer.contains("replaced_by\":\""),
+                    || {
+                        "a freeze with an end replaces one without, and its answer does not say so"
+                            .to_owned()
+                    },
+                );
             }
         }
         (

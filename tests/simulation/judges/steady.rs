@@ -43,7 +43,18 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
                     .saturating_sub(1)
                     .min(2)
         }
-        "addresses" => case.file.steady << departures.len().saturating_sub(1).min(2),
+        "addresses" => {
+            case.file.steady
+                << departures
+                    .iter()
+                    .filter(|earlier| {
+                        earlier.cause == "addresses"
+                            && case.had_version(earlier.at.saturating_sub(5_000)).is_ok()
+                    })
+                    .count()
+                    .saturating_sub(1)
+                    .min(5)
+        }
         _ => return,
     };
     // A server returns at once if it must replace another.
@@ -52,10 +63,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             decision.before.servers,
             decision.at.saturating_sub(15_000)..decision.at,
         );
-    if let Some(left) = departures
-        .last()
-        .filter(|left| !is_needed && left.at > case.service.born_at && !case.is_reborn())
-    {
+    if let Some(left) = departures.last().filter(|left| {
+        !is_needed && !case.may_spread() && left.at > case.service.born_at && !case.is_reborn()
+    }) {
         let away = decision.at.saturating_sub(left.at);
         let check = if decision.cause == "addresses" && away >= case.file.steady {
             "11/server-waits-longer"
@@ -90,7 +100,10 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         .service
         .switches_since(case.ago(SWING.1))
         .filter(|switch| switch.cause == "failover" && is_by_load(time_of(switch.authorised_at)));
-    if decision.cause == "failover" && failovers.count() >= SWING.0 {
+    if decision.cause == "failover"
+        && failovers.count() >= SWING.0
+        && case.had_version(case.ago(SWING.1)).is_ok()
+    {
         court.require("11/swing", case.world.inbox.has_alarm(case.app), || {
             "regions die in turn as they get the traffic, and no alarm is on".to_owned()
         });

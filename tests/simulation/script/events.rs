@@ -159,6 +159,10 @@ events! {
         "drain" => Drain(region: Region),
         "drain-for" => DrainFor(region: Region, time: Seconds),
         "undrain" => Undrain(region: Region),
+        /// The first of these servers. Services with AAAA records share their addresses.
+        "drain-server" => DrainServer(service: App, server: Servers),
+        "undrain-server" => UndrainServer(service: App, server: Servers),
+        "home" => Home(service: Scope),
         /// Asks `explain` first.
         "switch" => Switch(service: App, to: Region),
         "override" => Override(service: App, to: Region, rules: String),
@@ -337,10 +341,15 @@ impl Command {
             | Self::PauseRollout(own)
             | Self::ResumeRollout(own)
             | Self::AbortRollout(own) => own == app,
-            Self::Freeze(scope) | Self::FreezeFor(scope, _) | Self::Unfreeze(scope) => {
-                scope.covers(app)
-            }
-            Self::Drain(_) | Self::DrainFor(..) | Self::Undrain(_) => true,
+            Self::Freeze(scope)
+            | Self::FreezeFor(scope, _)
+            | Self::Unfreeze(scope)
+            | Self::Home(scope) => scope.covers(app),
+            Self::Drain(_)
+            | Self::DrainFor(..)
+            | Self::Undrain(_)
+            | Self::DrainServer(..)
+            | Self::UndrainServer(..) => true,
             Self::Drill(_)
             | Self::Lead(_)
             | Self::AddMember

@@ -142,10 +142,11 @@ pub const POLICY_KEYS: &[Key] = &[
     key("promote_after", "8s", "steps=database promotion=automatic"),
     key("database_probe", "alive", "steps=database"),
     key("practice", "yes", ""),
+    key("overload", "spread", "servers=2"),
 ];
 
 /// No cluster that begins with the last release has these.
-pub const KEYS_OF_VERSION_1: [&str; 2] = ["fence", "database_probe"];
+pub const KEYS_OF_VERSION_1: [&str; 3] = ["fence", "database_probe", "overload"];
 
 /// Only a later file has these: a region less, a probe of eu that never passes, and another name of the record.
 pub const EDIT_KEYS: &[Key] = &[

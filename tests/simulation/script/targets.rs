@@ -109,9 +109,13 @@ impl Script {
             Command::Drain(region) | Command::DrainFor(region, _) | Command::Undrain(region) => {
                 self.check_servers(Scope::ALL, region.servers())
             }
-            Command::Freeze(scope) | Command::FreezeFor(scope, _) | Command::Unfreeze(scope) => {
-                self.check_service(scope)
+            Command::DrainServer(app, server) | Command::UndrainServer(app, server) => {
+                self.check_servers(app.into(), server)
             }
+            Command::Freeze(scope)
+            | Command::FreezeFor(scope, _)
+            | Command::Unfreeze(scope)
+            | Command::Home(scope) => self.check_service(scope),
             Command::Apply(app, _)
             | Command::ApplyUnconfirmed(app, _)
             | Command::Remove(app)

@@ -72,7 +72,7 @@ impl Inbox {
     pub fn has_alarm(&self, app: App) -> bool {
         self.open().any(|notice| {
             notice.app == Some(app)
-                && ["blocked", "stuck", "drift"].contains(&notice.topic.as_str())
+                && ["blocked", "stuck", "drift", "overload"].contains(&notice.topic.as_str())
         })
     }
 }

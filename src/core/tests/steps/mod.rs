@@ -65,7 +65,7 @@ fn database() -> Service {
 
 /// eu holds the leases, both regions have a watchdog, and us is a second behind.
 fn ready(service: Service) -> Cluster {
-    let mut cluster = Cluster::at_rest(service);
+    let mut cluster = Cluster::at_rest_in_v0(service);
     cluster.after(secs(60));
     for region in ["eu", "us"].map(region) {
         cluster.apply(Action::Watchdog {
