@@ -5,6 +5,7 @@
 
 pub mod difference;
 mod outdated;
+mod policy;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/samples.rs"]
 pub mod samples;
@@ -18,9 +19,8 @@ use toml::de::DeValue;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, Table, Value};
 use quorate_core::validate::{
-    Draft, FallDraft, GateDraft, GuardDraft, ItemDraft, Path, PolicyDraft, PracticeDraft,
-    ProbeDraft, Problem, QueryDraft, QuorumDraft, RecordDraft, RegionDraft, StatusDraft, StepDraft,
-    TableDraft, Warning, is_secret_header,
+    Draft, GateDraft, GuardDraft, ItemDraft, Path, ProbeDraft, Problem, QueryDraft, RecordDraft,
+    RegionDraft, StatusDraft, StepDraft, TableDraft, Warning, is_secret_header,
 };
 use quorate_core::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
 
@@ -123,7 +123,7 @@ pub fn is_policy_alone(text: &str) -> bool {
 /// Reads a file with only `[policy]`, for a service with these regions. Missing keys have their defaults.
 pub fn parse_policy(text: &str, regions: &[Region]) -> Result<Policy, Problems> {
     let document = Document::parse(text, None)?;
-    let draft = document.read(|file| file.table("policy", policy).unwrap_or_default());
+    let draft = document.read(|file| file.table("policy", policy::read).unwrap_or_default());
     let validated = document.validated(draft.validate(regions));
     document.finish(validated.map(|(policy, _)| policy))
 }
@@ -134,7 +134,7 @@ fn draft(file: &Table<'_, '_>) -> Draft {
         mode: file.word("mode"),
         records: file.tables("record", record),
         regions: file.tables("region", region),
-        policy: file.table("policy", policy).unwrap_or_default(),
+        policy: file.table("policy", policy::read).unwrap_or_default(),
         gates: file.tables("gate", gate),
         steps: file.tables("step", step),
         guards: file.tables("guard", |table| GuardDraft {
@@ -347,51 +347,4 @@ fn headers(table: &Table<'_, '_>) -> BTreeMap<String, String> {
     entries
         .filter_map(|(name, value)| Some((name, value.text()?)))
         .collect()
-}
-
-fn policy(table: &Table<'_, '_>) -> PolicyDraft {
-    let quorum = |value: Value<'_, '_>| match value.raw() {
-        DeValue::Integer(_) => value.integer().map(QuorumDraft::Sites),
-        DeValue::String(_) => value.word().map(QuorumDraft::Word),
-        _ => {
-            value.refuse(
-                "this is not a quorum",
-                Some("use \"majority\", \"all\" or a number of sites"),
-            );
-            None
-        }
-    };
-    outdated::accept_policy(table);
-    PolicyDraft {
-        fall: table
-            .get("fall")
-            .and_then(|value| match value.raw().as_str() {
-                Some(words) => Some(FallDraft::Words(words.to_owned())),
-                None => value.integer().map(FallDraft::InARow),
-            }),
-        confirm: table.duration("confirm"),
-        rise: table.integer("rise"),
-        quorum: table.get("quorum").and_then(quorum),
-        steady: table.duration("steady"),
-        failback: table.word("failback"),
-        active: table.word("active"),
-        min_active: table.integer("min_active"),
-        lease: table.duration("lease"),
-        promotion: table.word("promotion"),
-        promote_after: table.duration("promote_after"),
-        database_probe: table.text("database_probe"),
-        opinion_ttl: table.duration("opinion_ttl"),
-        max_replication_lag: table.duration("max_replication_lag"),
-        gate_unknown: table.word("gate_unknown"),
-        max_gate_hold: table.duration("max_gate_hold"),
-        max_publication: table.duration("max_publication"),
-        ask_nameservers: table.boolean("ask_nameservers"),
-        drift: table.word("drift"),
-        reconcile: table.duration("reconcile"),
-        windows: table.texts("windows"),
-        practice: table.table("practice", |table| PracticeDraft {
-            window: table.text("window"),
-            by: table.text("by"),
-        }),
-    }
 }

@@ -1,6 +1,8 @@
-//! `active = "all"`, `min_active`, `min_up` and `address` in the service file.
+//! `active = "all"`, `min_active`, `overload`, `min_up` and `address` in the service file.
 
 use quorate::service_file::parse;
+
+use super::with;
 
 const FILE: &str = "name = 'app'
 [[record]]
@@ -75,4 +77,32 @@ fn what_cannot_work_is_refused_with_its_reason() {
             .replace("192.0.2.3", "us.example.net"),
         "be active: a CNAME has exactly one value",
     );
+}
+
+#[test]
+fn traffic_is_only_spread_over_what_may_share_a_record() {
+    let servers = with(
+        FILE,
+        "active = 'all'\nmin_active = 1",
+        "overload = 'spread'",
+    );
+    let servers = with(&servers, "min_up = 1", "");
+    let one_tested = with(&servers, ", address = '192.0.2.2'", "");
+    let regions = format!("{one_tested}active = 'all'");
+    for file in [&servers, &regions] {
+        assert!(parse(file).unwrap().0.policy.spreads_overload);
+    }
+
+    let record = "[[record]]\nprovider = 'main'\nzone = 'example.com'\nname = 'app'\ntype = 'AAAA'\nttl = 60";
+    let dual_stack = format!("{servers}{record}")
+        .replace(", '192.0.2.2']", "], AAAA = ['192.0.2.2']")
+        .replace("192.0.2.2", "2001:db8::1")
+        .replace("'192.0.2.3']", "'192.0.2.3'], AAAA = ['2001:db8::3']");
+    for file in [&one_tested, &dual_stack] {
+        let problems = parse(file).unwrap_err().to_string();
+        assert!(
+            problems.contains("cannot be spread: only one region is active"),
+            "{problems}"
+        );
+    }
 }

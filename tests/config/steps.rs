@@ -36,6 +36,11 @@ fn what_could_give_two_writers_or_would_be_ignored_is_refused() {
             "[policy]\nactive = 'all'",
             "not all regions can be active",
         ),
+        (
+            "[policy]",
+            "[policy]\noverload = 'spread'",
+            "cannot be spread: with steps",
+        ),
         ("[policy]", "mode = 'answer'", "runs no steps"),
         ("[policy]", "mode = 'observe'", "without a promotion"),
         (

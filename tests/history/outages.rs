@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::core::{Action, Response};
+use quorate::core::{Action, ClusterVersion, Response};
 use quorate::history::replay::{self, CandidatePolicies, Options, PolicyOutcome};
 
 use super::policies::{POLICY, events, fault, replay};
@@ -258,4 +258,31 @@ fn a_drain_and_its_end_are_repeated() {
         assert!(moves[2].starts_with("join"), "{moves:?}");
         assert_eq!(report.recorded.false_switches, 0);
     }
+}
+
+#[test]
+fn a_drained_server_leaves_under_the_policy_that_has_its_region_active() {
+    let two_servers = recording::service("app", 2, "1s", POLICY)
+        .replace(
+            "['192.0.2.1'] }",
+            "['192.0.2.1', '192.0.2.9'] }\nmin_up = 1",
+        )
+        .replace("192.0.2.1/1", "192.0.2.9/1");
+    let mut world = world_of(two_servers, &[("west", 10, 14)]);
+    world.apply(Action::RaiseVersion(ClusterVersion::proposed()));
+    world.run(30_000);
+    let address = "192.0.2.9".parse().unwrap();
+    world.apply(Action::DrainServer {
+        address,
+        by: "ada".into(),
+        reason: "repairs".into(),
+        lasts: None,
+    });
+    world.run(40_000);
+    world.apply(Action::UndrainServer { address });
+    world.run(60_000);
+
+    let report = replay(&world, &candidate("fall = 9\nsteady = '100ms'"));
+    assert_eq!(moves(&report.recorded), ["failover east"]);
+    assert_eq!(moves(&report.candidate), ["drain west", "addresses west"]);
 }

@@ -468,6 +468,26 @@ fn equal_input_gives_an_equal_report() {
 }
 
 #[test]
+fn the_report_names_each_key_that_the_replay_changes() {
+    // The lease stays as recorded.
+    let policy = format!("{POLICY}active = 'all'\noverload = 'spread'\nlease = '1m'");
+    let report = replay(&world(POLICY), &candidate(&policy));
+    let lines: Vec<_> = report
+        .policy
+        .iter()
+        .map(|line| format!("{}: {} -> {}", line.key, line.recorded, line.candidate))
+        .collect();
+    assert_eq!(
+        lines,
+        [
+            "active: one -> all",
+            "min_active: none -> 1",
+            "overload: alarm -> spread"
+        ]
+    );
+}
+
+#[test]
 fn unusable_policies_and_recordings_are_refused() {
     let world = world(POLICY);
     let source = Source::Bytes(world.bytes);

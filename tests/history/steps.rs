@@ -1,7 +1,7 @@
 //! Replays of a service with gates and steps.
 
 use quorate::core::{Action, Intervention};
-use quorate::history::replay::{CandidatePolicies, Options, SwitchLine};
+use quorate::history::replay::{CandidatePolicies, Options, Source, SwitchLine, run};
 
 use super::policies::{fault, replay};
 use crate::common::recording::World;
@@ -86,4 +86,15 @@ fn recorded_steps_are_repeated_and_other_switches_take_as_long() {
     let gain = recorded - report.candidate.on_failed_ms;
     assert!((1_000..3_000).contains(&gain), "{gain}");
     assert!(report.candidate.notes[0].contains("runs no steps"));
+}
+
+#[test]
+fn a_policy_alone_cannot_spread_the_traffic_of_a_service_with_steps() {
+    let policy = "[policy]\nactive = 'all'\noverload = 'spread'";
+    let options = Options {
+        candidates: CandidatePolicies::new(vec![("spread.toml".into(), policy.into())], vec![]),
+        ..Options::default()
+    };
+    let error = run(&Source::Bytes(record().bytes), &options).unwrap_err();
+    assert!(error.to_string().contains("app has steps"), "{error}");
 }

@@ -229,7 +229,7 @@ fn the_schema_has_every_key_and_the_reader_s_defaults() {
             let table = match whole[..] {
                 [_] => &mut file,
                 // The state keeps it as it is written, and its default is applied later.
-                ["policy", "max_publication"] => continue,
+                ["policy", "max_publication" | "lease"] => continue,
                 ["policy", _] => file
                     .entry("policy")
                     .or_insert(toml::Table::new().into())

@@ -25,6 +25,9 @@ pub const LONGEST_TIME: Duration = Duration::from_hours(366 * 24);
 /// How long a lease lasts, unless the policy says otherwise.
 pub const LEASE: Duration = Duration::from_secs(30);
 
+/// How long the nameservers may take to answer a switch, unless the policy says otherwise.
+pub(crate) const PUBLICATION_LIMIT: Duration = Duration::from_mins(1);
+
 /// Records, regions in order of preference, and a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
@@ -198,6 +201,13 @@ impl Region {
         } else {
             tested
         }
+    }
+
+    /// How many of its tested addresses share a record, at most. The IPv4 and the IPv6 address of one server share none.
+    pub(crate) fn most_tested_in_a_record(&self) -> usize {
+        let tested = self.tested_addresses();
+        let ipv4 = tested.iter().filter(|address| address.is_ipv4()).count();
+        ipv4.max(tested.len() - ipv4)
     }
 
     /// How many of its listed probes may fail while it is up.
@@ -536,7 +546,7 @@ pub struct DatabaseCheck {
     pub region: RegionName,
 }
 
-/// When the cluster switches a service.
+/// When the cluster switches a service. Each field comes from a row of [`POLICY_KEYS`](crate::validate::POLICY_KEYS).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// Consecutive failures that make a site's opinion down.
@@ -589,6 +599,9 @@ pub struct Policy {
     pub lease: Option<Duration>,
     #[serde(default, skip_serializing_if = "Promotion::is_default")]
     pub promotion: Promotion,
+    /// Whether regions or servers that die in turn under the traffic all get it for a while: `overload = "spread"`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spreads_overload: bool,
 }
 
 /// A weekly practice.
@@ -622,7 +635,7 @@ impl Policy {
 
     /// How long after a decision its nameservers may answer something else before that is an alarm.
     pub fn publication_limit(&self) -> Duration {
-        self.max_publication.unwrap_or(Duration::from_mins(1))
+        self.max_publication.unwrap_or(PUBLICATION_LIMIT)
     }
 
     /// The time between two probes while no site knows yet whether a failure lasts.

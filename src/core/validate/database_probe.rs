@@ -15,7 +15,7 @@ pub(super) fn add(
     regions: &mut [Option<Region>],
     findings: &mut Findings,
 ) {
-    let written = draft.database_probe.as_deref();
+    let written = draft.text("database_probe");
     let action = written.and_then(|text| findings.parsed::<ActionName>(&path(), text));
     if let Some((action, service)) = action.zip(service) {
         for region in regions.iter_mut().flatten() {
@@ -29,7 +29,7 @@ pub(super) fn add(
 /// A policy without its service cannot add a probe.
 pub(super) fn check_unchanged(draft: &PolicyDraft, regions: &[Region], findings: &mut Findings) {
     let present = regions.iter().find_map(Region::database_probe);
-    let written = draft.database_probe.as_deref();
+    let written = draft.text("database_probe");
     if written.is_some() && written != present.map(ActionName::as_str) {
         findings.problem(
             &path(),

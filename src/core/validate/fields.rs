@@ -229,67 +229,36 @@ pub struct QueryDraft {
     pub values: Vec<String>,
 }
 
-/// `quorum = "majority"`, `"all"` or a number.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum QuorumDraft {
-    /// A number of sites.
-    Sites(i64),
-    /// `majority` or `all`.
-    Word(String),
-}
-
-/// `fall = 3` or `fall = "5 of 20"`
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FallDraft {
-    InARow(i64),
-    Words(String),
-}
-
-/// `[policy]`; every key has a default.
+/// `[policy]`: the keys that are written, by their names in [`POLICY_KEYS`](super::POLICY_KEYS).
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct PolicyDraft {
-    /// Default: 3.
-    pub fall: Option<FallDraft>,
-    /// Default: the probes keep their interval.
-    pub confirm: Option<Duration>,
-    /// Default: 3.
-    pub rise: Option<i64>,
-    /// Default: a majority.
-    pub quorum: Option<QuorumDraft>,
-    /// Default: 15 s.
-    pub steady: Option<Duration>,
-    /// Default: `manual`.
-    pub failback: Option<String>,
-    /// Default: three intervals and a timeout.
-    pub opinion_ttl: Option<Duration>,
-    /// Default: no limit.
-    pub max_replication_lag: Option<Duration>,
-    /// Default: `hold`.
-    pub gate_unknown: Option<String>,
-    /// Default: no limit.
-    pub max_gate_hold: Option<Duration>,
-    pub max_publication: Option<Duration>,
-    pub ask_nameservers: Option<bool>,
-    /// Default: `alarm`.
-    pub drift: Option<String>,
-    /// Default: 30 s.
-    pub reconcile: Option<Duration>,
-    /// Default: none.
-    pub windows: Vec<String>,
-    /// `practice = { window = …, by = … }`. Default: none.
-    pub practice: Option<PracticeDraft>,
-    /// `one` or `all`. Default: `one`.
-    pub active: Option<String>,
-    /// Default: 1.
-    pub min_active: Option<i64>,
-    /// Default: 30 s.
-    pub lease: Option<Duration>,
-    /// Default: `ask`.
-    pub promotion: Option<String>,
-    /// Default: at once.
-    pub promote_after: Option<Duration>,
-    /// The name of an action.
-    pub database_probe: Option<String>,
+pub struct PolicyDraft(pub BTreeMap<&'static str, Written>);
+
+impl PolicyDraft {
+    pub(super) fn get(&self, key: &str) -> Option<&Written> {
+        self.0.get(key)
+    }
+
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.0.contains_key(key)
+    }
+
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
+        match self.get(key)? {
+            Written::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+}
+
+/// The value of a key of `[policy]`. It has a type that the key allows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Written {
+    Boolean(bool),
+    Integer(i64),
+    Duration(Duration),
+    Text(String),
+    Texts(Vec<String>),
+    Practice(PracticeDraft),
 }
 
 /// `practice = { window = …, by = … }`

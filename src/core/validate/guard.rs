@@ -3,8 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::fields::GuardDraft;
-use super::policy::word;
-use super::problem::{Findings, Path};
+use super::problem::{Findings, Path, word};
 use crate::model::bounds::Number;
 use crate::model::guard::{Guard, GuardSource, Limit};
 

@@ -24,10 +24,12 @@ pub mod url;
 
 pub use self::access::{is_reserved_header, is_secret_header};
 pub use self::fields::{
-    Draft, FallDraft, GateDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS,
-    MAX_VALUES, MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, QuorumDraft,
-    RecordDraft, RegionDraft, StatusDraft, StepDraft, TableDraft,
+    Draft, GateDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES,
+    MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, RecordDraft, RegionDraft,
+    StatusDraft, StepDraft, TableDraft, Written,
 };
+pub use self::policy::key::{Fallback, Need, PolicyKey, Values};
+pub use self::policy::keys::POLICY_KEYS;
 pub use self::problem::{Path, Problem, Segment, Warning};
 
 use self::mode::Mode;
@@ -59,7 +61,7 @@ impl Draft {
                 sets::check_addresses(&root.key("region").index(i), region, &mut findings);
             }
         }
-        if self.policy.active.as_deref() == Some("all") {
+        if self.policy.text("active") == Some("all") {
             sets::check_active_active(&self, mode, &regions, &mut findings);
         }
         let guards = guard::validate(&self.guards, &mut findings);

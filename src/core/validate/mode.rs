@@ -1,6 +1,8 @@
 //! The rules for `mode`: whether Quorate writes a service's records, only reads them, or has none.
 
 use super::fields::Draft;
+use super::policy::key::Need;
+use super::policy::keys::POLICY_KEYS;
 use super::problem::{Findings, Path};
 use crate::model::text::clip;
 
@@ -57,16 +59,11 @@ fn refuse_keys_of_records(draft: &Draft, findings: &mut Findings) {
         }
     }
 
-    let policy = &draft.policy;
-    for (key, is_written) in [
-        ("drift", policy.drift.is_some()),
-        ("reconcile", policy.reconcile.is_some()),
-        ("max_publication", policy.max_publication.is_some()),
-        ("ask_nameservers", policy.ask_nameservers.is_some()),
-    ] {
-        if is_written {
+    for key in POLICY_KEYS {
+        let needs_records = key.needs.iter().any(|need| matches!(need, Need::Records));
+        if needs_records && draft.policy.has(key.name) {
             refuse(
-                root.key("policy").key(key),
+                root.key("policy").key(key.name),
                 "Quorate reads no record and asks no nameserver",
                 "remove this key",
             );

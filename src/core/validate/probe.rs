@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use super::access::{self, tls, url_without_secret};
 use super::fields::{MAX_PROBES, MAX_VALUES, ProbeDraft, QueryDraft};
-use super::policy::word;
-use super::problem::{Findings, Path};
+use super::problem::{Findings, Path, word};
 use super::record::Records;
 use super::texts::{parsed, text};
 use super::{http, table, url};

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr, time::Duration};
 
-use crate::model::text::file_duration;
+use crate::model::text::{clip, file_duration, join};
 
 /// A field of a draft: `record[0].ttl`. The empty path is the draft as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,6 +120,10 @@ impl Findings {
         self.problems.len()
     }
 
+    pub(super) fn has_problem(&self, path: &Path) -> bool {
+        self.problems.iter().any(|problem| problem.path == *path)
+    }
+
     /// The text that must be there.
     pub(super) fn written<'a>(&mut self, path: &Path, text: Option<&'a str>) -> Option<&'a str> {
         if text.is_none() {
@@ -217,6 +221,26 @@ impl Findings {
             }
         }
     }
+}
+
+/// The word's meaning; the first of `words` when nothing is written.
+pub(super) fn word<T: Copy, const N: usize>(
+    at: &Path,
+    written: Option<&str>,
+    words: &[(&str, T); N],
+    findings: &mut Findings,
+) -> T {
+    let (_, default) = &words[0];
+    let Some(written) = written else {
+        return *default;
+    };
+    if let Some((_, meaning)) = words.iter().find(|(word, _)| *word == written) {
+        return *meaning;
+    }
+    let written = clip(written, 40);
+    let known = join(words.iter().map(|(word, _)| format!("\"{word}\"")), " nor ");
+    findings.problem(at, format!("`{written}` is neither {known}"));
+    *default
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(super) fn check_active_active(
             "give the service a [[record]], and remove `mode`",
         );
     }
-    if draft.policy.practice.is_some() {
+    if draft.policy.has("practice") {
         refuse(
             "a practice needs a standby",
             "remove `practice`; `quoratectl region drain --for` rehearses the loss of a region",
@@ -94,7 +94,7 @@ pub(super) fn check_addresses(path: &Path, region: &Region, findings: &mut Findi
             .filter(|it| Family::of(**it) == family)
             .count()
     };
-    let most = tested_in(Family::V4).max(tested_in(Family::V6));
+    let most = region.most_tested_in_a_record();
     let mut addresses = region
         .values
         .values()

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::fields::{Draft, StepDraft};
 use super::mode::Mode;
-use super::policy::word;
-use super::problem::{Findings, Path};
+use super::problem::{Findings, Path, word};
 use crate::model::names::StepName;
 use crate::model::step::{InOutage, Step, StepPhase, Work};
 
@@ -205,7 +204,7 @@ fn check_service(service: &Draft, mode: Mode, steps: &[Step], findings: &mut Fin
         findings.problem(&path, why).hint = Some(hint.to_owned())
     };
     let promotes = steps.iter().any(|step| step.phase.moves_writer());
-    if service.policy.promotion.is_some() && !promotes {
+    if service.policy.has("promotion") && !promotes {
         refuse(
             policy.key("promotion"),
             "no step is in the phase fence or promote, so nothing would wait",
@@ -216,10 +215,17 @@ fn check_service(service: &Draft, mode: Mode, steps: &[Step], findings: &mut Fin
         return;
     }
 
-    if service.policy.active.as_deref() == Some("all") {
+    if service.policy.text("active") == Some("all") {
         refuse(
             policy.key("active"),
             "not all regions can be active: steps move a service from one region to another",
+            "remove this key, or every [[step]]",
+        );
+    }
+    if service.policy.text("overload") == Some("spread") {
+        refuse(
+            policy.key("overload"),
+            "traffic cannot be spread: with steps, it must only go where they have prepared for it",
             "remove this key, or every [[step]]",
         );
     }

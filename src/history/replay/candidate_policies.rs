@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_base::settings::diagnostic::Problems;
-use quorate_core::{Policy, Quorum, Region, Service, ServiceName, human_duration};
+use quorate_core::{Policy, Region, Service, ServiceName, human_duration};
 use quorate_service_file as service_file;
 
 /// Policy files; a later one wins.
@@ -44,6 +44,10 @@ pub enum CandidateError {
         "service {0}: the nodes count a `fall` such as \"5 of 20\" themselves, so a replay can only use the recorded one; try it with mode = \"observe\""
     )]
     OtherTolerance(ServiceName),
+    #[error(
+        "service {0} has steps, so its traffic cannot be spread: remove `overload`, or choose other services with --service"
+    )]
+    SpreadWithSteps(ServiceName),
 }
 
 fn list(services: &[ServiceName]) -> String {
@@ -113,6 +117,9 @@ impl CandidatePolicies {
             policies.insert(service.name, service.policy);
         }
         for (name, policy) in &policies {
+            if policy.spreads_overload && find(name)?.has_steps() {
+                return Err(CandidateError::SpreadWithSteps(name.clone()));
+            }
             let wanted = policy.tolerance();
             if wanted.is_some() && wanted != find(name)?.policy.tolerance() {
                 return Err(CandidateError::OtherTolerance(name.clone()));
@@ -178,86 +185,11 @@ fn probe_difference(recorded: &[Region], candidate: &[Region]) -> Option<String>
     None
 }
 
-/// A key of `[policy]` and its value in words.
-type Setting = (&'static str, String);
-
-/// The settings in which two policies differ, in pairs.
-pub(super) fn differences(old: &Policy, new: &Policy) -> Vec<(Setting, Setting)> {
-    settings(old)
-        .into_iter()
-        .zip(settings(new))
-        .filter(|(old, new)| old != new)
-        .collect()
-}
-
-fn settings(policy: &Policy) -> [Setting; 16] {
-    // No `..` here, so that a new field causes a compile error.
-    let Policy {
-        fall,
-        fall_among,
-        confirm,
-        rise,
-        quorum,
-        steady,
-        failback,
-        opinion_ttl,
-        max_replication_lag,
-        gate_unknown,
-        max_gate_hold,
-        max_publication: _,
-        // A replay runs no steps and gives no leases.
-        lease: _,
-        promotion: _,
-        skips_nameservers,
-        drift,
-        reconcile,
-        windows,
-        practice,
-        ..
-    } = policy;
-    let quorum = match quorum {
-        Quorum::Majority => "majority".to_owned(),
-        Quorum::AtLeast(sites) => sites.to_string(),
-        Quorum::All => "all".to_owned(),
-    };
-    let windows: Vec<_> = windows.iter().map(ToString::to_string).collect();
-    let or = |span: &Option<Duration>, otherwise: &str| {
-        span.map_or_else(|| otherwise.to_owned(), human_duration)
-    };
-    [
-        (
-            "fall",
-            fall_among.map_or_else(|| fall.to_string(), |among| format!("{fall} of {among}")),
-        ),
-        ("confirm", or(confirm, "from the probes")),
-        ("rise", rise.to_string()),
-        ("quorum", quorum),
-        ("steady", human_duration(*steady)),
-        ("failback", format!("{failback:?}").to_lowercase()),
-        ("opinion_ttl", or(opinion_ttl, "from the probes")),
-        ("max_replication_lag", or(max_replication_lag, "none")),
-        ("gate_unknown", format!("{gate_unknown:?}").to_lowercase()),
-        ("max_gate_hold", or(max_gate_hold, "none")),
-        (
-            "max_publication",
-            human_duration(policy.publication_limit()),
-        ),
-        ("ask_nameservers", (!skips_nameservers).to_string()),
-        ("drift", format!("{drift:?}").to_lowercase()),
-        ("reconcile", human_duration(*reconcile)),
-        (
-            "practice",
-            practice
-                .as_ref()
-                .map_or_else(|| "none".to_owned(), |practice| practice.window.to_string()),
-        ),
-        (
-            "windows",
-            if windows.is_empty() {
-                "none".to_owned()
-            } else {
-                windows.join("; ")
-            },
-        ),
-    ]
+/// The policy under which a replay runs. The recorded steps fit only the recorded waits, so those stay.
+pub(super) fn replayed_policy(recorded: &Policy, candidate: &Policy) -> Policy {
+    Policy {
+        lease: recorded.lease,
+        promotion: recorded.promotion,
+        ..candidate.clone()
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use super::candidate_policies::replayed_policy;
 use super::ground_truth::GroundTruth;
 use super::recorded_history::{AuthorisedSwitch, Pace, RecordedHistory, RecordedSwitch, Targets};
 use super::run_interpolator::RunInterpolator;
@@ -17,7 +18,9 @@ const COMMIT: Duration = Duration::from_secs(2);
 
 /// Whether each run decides such a switch itself. A drain is an input, but what it moves depends on where the policy has a service.
 fn follows_from_state(cause: &Cause) -> bool {
-    cause.is_automatic() || cause.departure() == Some(Departure::Drained)
+    cause.is_automatic()
+        || cause.departure() == Some(Departure::Drained)
+        || matches!(cause, Cause::DrainServer { .. })
 }
 
 /// A switch that this policy makes in the replay.
@@ -201,12 +204,7 @@ impl PolicyRun {
             service.policy.fall.max(service.policy.rise),
         );
         if let Some(policy) = self.candidates.get(&service.name) {
-            // The recorded steps fit only the recorded waits.
-            service.policy = Policy {
-                lease: service.policy.lease,
-                promotion: service.policy.promotion,
-                ..policy.clone()
-            };
+            service.policy = replayed_policy(&service.policy, policy);
         }
     }
 

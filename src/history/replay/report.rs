@@ -5,10 +5,12 @@ use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use serde::Serialize;
 
 use super::Options;
+use super::candidate_policies::replayed_policy;
 use super::ground_truth::GroundTruth;
 use super::judge::{Judge, RealOutage};
 use super::policy_run::PolicyRun;
 use super::recorded_history::{AuthorisedSwitch, RecordedHistory, Targets, median};
+use quorate_core::validate::POLICY_KEYS;
 use quorate_core::{Placement, Policy, ServiceName, millis as ms};
 
 /// The result of a replay.
@@ -233,15 +235,17 @@ fn policy_lines(
     let Some(recorded) = history.services().get(name) else {
         return vec![];
     };
-    let differences =
-        super::candidate_policies::differences(&recorded.policy, candidate).into_iter();
-    differences
-        .map(|((key, recorded), (_, candidate))| PolicyLine {
+    let mut replayed = recorded.clone();
+    replayed.policy = replayed_policy(&recorded.policy, candidate);
+    POLICY_KEYS
+        .iter()
+        .map(|key| PolicyLine {
             service: name.to_string(),
-            key,
-            recorded,
-            candidate,
+            key: key.name,
+            recorded: (key.show)(recorded),
+            candidate: (key.show)(&replayed),
         })
+        .filter(|line| line.recorded != line.candidate)
         .collect()
 }
 

@@ -1,0 +1,46 @@
+//! Reads `[policy]`: each key of [`POLICY_KEYS`], as the type that its row names.
+
+use quorate_base::settings::{Table, Value};
+use quorate_core::validate::{POLICY_KEYS, PolicyDraft, PracticeDraft, Values, Written};
+
+use super::outdated;
+
+pub(super) fn read(table: &Table<'_, '_>) -> PolicyDraft {
+    outdated::accept_policy(table);
+    let written = POLICY_KEYS.iter().filter_map(|key| {
+        let value = table.get(key.name)?;
+        Some((key.name, read_as(key.values, &value)?))
+    });
+    PolicyDraft(written.collect())
+}
+
+fn read_as(values: Values, value: &Value<'_, '_>) -> Option<Written> {
+    let raw = value.raw();
+    match values {
+        Values::Boolean => value.boolean().map(Written::Boolean),
+        Values::Words(_) => value.word().map(Written::Text),
+        Values::Count { .. } | Values::RegionCount => value.integer().map(Written::Integer),
+        Values::Duration(..) | Values::DependentDuration(_) => {
+            value.duration().map(Written::Duration)
+        }
+        Values::Fall { .. } if raw.is_str() => value.text().map(Written::Text),
+        Values::Fall { .. } => value.integer().map(Written::Integer),
+        Values::Quorum { .. } if raw.is_str() => value.word().map(Written::Text),
+        Values::Quorum { .. } if raw.is_integer() => value.integer().map(Written::Integer),
+        Values::Quorum { .. } => {
+            value.refuse(
+                "this is not a quorum",
+                Some("use \"majority\", \"all\" or a number of sites"),
+            );
+            None
+        }
+        Values::Windows => Some(Written::Texts(value.texts())),
+        Values::Practice => value.table(|table| {
+            Written::Practice(PracticeDraft {
+                window: table.text("window"),
+                by: table.text("by"),
+            })
+        }),
+        Values::Action => value.text().map(Written::Text),
+    }
+}
