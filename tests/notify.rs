@@ -328,3 +328,16 @@ fn a_channel_for_stuck_switches_also_hears_of_a_database_without_writes() {
         assert_eq!(channel.wants(&alarm), hears, "{topic}");
     }
 }
+
+#[test]
+fn a_channel_for_blocked_failovers_also_hears_of_an_overload() {
+    for (topic, hears) in [("blocked", true), ("overload", true), ("stuck", false)] {
+        let file = format!("[notify.it]\ntype = 'slack'\nurl_env = 'URL'\ntopics = ['{topic}']\n");
+        let channel = &channels(&file, "http://127.0.0.1:1/")[0];
+        assert_eq!(
+            channel.wants(&Topic::Overload("app".parse().unwrap())),
+            hears,
+            "{topic}"
+        );
+    }
+}

@@ -12,8 +12,14 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.service }}: the active region is down, and a rule blocks the failover"
+          summary: "{{ $labels.service }}: a rule keeps traffic on a dead region or server"
           action: "quoratectl explain {{ $labels.service }}"
+      - alert: QuorateOverload
+        expr: max by (service) (quorate_service_overload and on (instance) quorate_state_age_seconds <= 30) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.service }}: regions or servers die in turn as they get traffic"
+          action: "quoratectl verdict get {{ $labels.service }}"
       - alert: QuorateNotProtected
         # One node that calls the service protected is enough. The states after `unless` are intended, or have their own alert.
         expr: |
@@ -27,6 +33,7 @@ groups:
               or quorate_service_stalled > 0
               or quorate_service_no_writes > 0
               or quorate_service_blocked > 0
+              or quorate_service_overload > 0
               or quorate_service_switch_open > 0
             ) and on (instance) quorate_state_age_seconds <= 30
           )
@@ -117,11 +124,18 @@ groups:
         annotations:
           summary: "{{ $labels.region }} is drained, and still gets traffic"
           action: "quoratectl region list"
+      - alert: QuorateServerDrainHeld
+        expr: max by (address) (quorate_server_drain_remaining and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.address }} is drained, and still gets traffic"
+          action: "quoratectl server list"
       - alert: QuorateFlapping
         expr: max by (service) (quorate_service_flapping and on (instance) quorate_state_age_seconds <= 30) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.service }}: three automatic switches within an hour"
+          summary: "{{ $labels.service }}: three automatic switches within an hour, or a server flaps"
           action: "quoratectl switch list {{ $labels.service }}"
       - alert: QuorateRegionDegraded
         expr: max by (service, region) (quorate_region_degraded and on (instance) quorate_state_age_seconds <= 30) > 0

@@ -12,7 +12,9 @@ use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandl
 
 use crate::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
 use crate::http::Answers;
-use quorate_core::{Cause, FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict};
+use quorate_core::{
+    Cause, DrainProgress, FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict,
+};
 use quorate_proto::v1::{MemberHealth, MemberStatus};
 use quorate_stored::upgrade::names::metrics::publish_earlier_name;
 
@@ -178,7 +180,7 @@ fn gauges(state: &State, read: ReadInfo) {
     );
     describe_gauge!(
         "quorate_service_blocked",
-        "1 while the active region is down and a rule blocks the failover"
+        "1 while a rule keeps traffic on a dead region or server"
     );
     describe_gauge!(
         "quorate_service_drift",
@@ -210,7 +212,7 @@ fn gauges(state: &State, read: ReadInfo) {
     );
     describe_gauge!(
         "quorate_service_flapping",
-        "1 after three automatic switches within an hour"
+        "1 after three automatic switches within an hour, and while a server flaps"
     );
     describe_gauge!(
         "quorate_service_stalled",
@@ -300,9 +302,35 @@ fn placement_gauges(state: &State) {
     );
     describe_gauge!(
         "quorate_region_dropped_addresses",
-        "How many dead addresses of the region the records leave out; else absent"
+        "How many addresses of the region the records leave out; else absent"
     );
+    describe_gauge!(
+        "quorate_server_drained",
+        "1 while an operator wants no traffic at the address; else absent"
+    );
+    describe_gauge!(
+        "quorate_server_drain_remaining",
+        "How many services may still send traffic to a drained address; else absent"
+    );
+    describe_gauge!(
+        "quorate_service_overload",
+        "1 while regions or servers die in turn as they get traffic"
+    );
+    for address in state.server_drains().keys() {
+        let labels = [("address", address.to_string())];
+        let drained = state
+            .services()
+            .values()
+            .filter(|service| service.is_server_drained(*address));
+        let remaining = drained.filter(|service| {
+            state.server_drain_progress(service, *address) != DrainProgress::Clear
+        });
+        gauge!("quorate_server_drained", &labels).set(1.0);
+        gauge!("quorate_server_drain_remaining", &labels).set(count(remaining.count() as u64));
+    }
     for (name, service) in state.services() {
+        gauge!("quorate_service_overload", "service" => name.to_string())
+            .set(flag(state.overload(service).is_some()));
         for region in service.config().regions.iter().map(|region| &region.name) {
             let labels = [
                 ("service", name.to_string()),
@@ -391,7 +419,8 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         ),
         (
             "quorate_service_flapping",
-            service.recent().in_last_hour(state.log_time()) >= FLAPPING,
+            service.recent().in_last_hour(state.log_time()) >= FLAPPING
+                || !state.flapping_servers(service).is_empty(),
         ),
     ] {
         gauge!(metric, "service" => name.clone()).set(flag(set));

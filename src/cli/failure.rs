@@ -47,7 +47,7 @@ pub enum Exit {
     TakenBack = 12,
     /// `service apply --dry-run --exit-code`: the files differ from what the cluster has.
     Differs = 13,
-    /// `region drain`: the drain is in force, but some traffic has not left.
+    /// A drain is in force, but some traffic has not left; `switch home`: a service is not at home.
     TrafficStays = 14,
     /// `switch … --wait`: an approval, a rule or a failed step holds the switch.
     Held = 15,
@@ -255,6 +255,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "SWITCH_OPEN" | "UNDER_WAY") => "follow it with `quoratectl switch list SERVICE`",
         (_, "NO_SERVICE") => "`quoratectl service list` names the services",
         (_, "NO_REGION") => "`quoratectl verdict get SERVICE` names its regions",
+        (_, "NO_SERVER") => "`quoratectl server list` names the addresses",
         (_, "NO_SWITCH") => "`quoratectl switch list SERVICE` shows the switches that are kept",
         (_, "UNCONFIRMED") => {
             "the service changed meanwhile: run the command again to see what it would change now"

@@ -50,7 +50,8 @@ pub async fn freeze(
         reason,
         for_ms: lasts.map(millis),
     };
-    session.call(Kind::Write, request, Admin::freeze).await?;
+    let frozen = session.call(Kind::Write, request, Admin::freeze).await?;
+    screen.report(frozen.consequences);
     answer(service.as_deref(), true, lasts, screen)
 }
 
@@ -63,7 +64,10 @@ pub async fn unfreeze(
     let request = v1::UnfreezeRequest {
         service: service.clone().unwrap_or_default(),
     };
-    session.call(Kind::Write, request, Admin::unfreeze).await?;
+    let unfrozen = session.call(Kind::Write, request, Admin::unfreeze).await?;
+    screen.report_only(unfrozen.consequences, |shown| {
+        shown.remaining.retain(|hold| hold.kind != "freeze")
+    });
     // The service and the cluster can be frozen at the same time.
     let request = v1::ListVerdictsRequest {
         consistency: session.consistency(),

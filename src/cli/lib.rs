@@ -8,8 +8,10 @@
 mod backup;
 mod cluster;
 pub mod connect;
+mod consequences;
 pub mod context;
 pub mod documents;
+mod drain;
 mod dynamodb;
 mod explain;
 pub mod failure;
@@ -28,11 +30,13 @@ mod member;
 mod notify;
 mod output;
 mod pki;
+mod progress;
 mod provider;
 mod provider_test;
 pub mod reach;
 mod region;
 mod rollout;
+mod server;
 mod service;
 pub mod setup;
 mod switch;
@@ -55,13 +59,13 @@ use quorate_stored::upgrade::names::commands::{self, Translation};
 const HELP: &str = "\
 Asks and changes a Quorate cluster
 Usage: quoratectl [OPTIONS] COMMAND
-
 Everyday:
   verdict      Which regions are up, and which one is active (list, get, watch)
   explain      Why a service does or does not switch
-  switch       Switches to another region (list, show, start, abort, approve, retry, skip, drill)
+  switch       Moves traffic now (list, show, start, home, abort, approve, retry, skip, drill)
   rollout      Moves traffic to another region in steps (start, plan, status, pause, resume, abort)
   region       Moves all services out of a region (list, drain, undrain)
+  server       Takes one address out of all records (list, drain, undrain)
   freeze       Stops automatic switches
   unfreeze     Lets automatic switches resume
   lease        Runs a command only in the region that holds the lease (run)
@@ -128,6 +132,9 @@ enum Command {
     /// The regions of all services, and their drains
     #[command(subcommand)]
     Region(region::Command),
+    /// The addresses of all services, and their drains
+    #[command(subcommand)]
+    Server(server::Command),
     /// Stops automatic switches of one service or of all
     Freeze(freeze::FreezeArguments),
     /// Lets automatic switches resume
@@ -204,7 +211,7 @@ enum Command {
         "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
         "  12  `rollout start --wait`: traffic returned to the old region\n",
         "  13  `service apply --dry-run --exit-code`: something would change\n",
-        "  14  `region drain`: the drain is in force, but some traffic has not left\n",
+        "  14  a drain is in force, but some traffic has not left; `switch home`: a service is not at home\n",
         "  15  `switch … --wait`: an approval, a rule or a failed step holds the switch",
     ))]
     Options(Global),
@@ -289,6 +296,7 @@ impl Cli {
                 rollout::run(command, &connection.session()?, screen).await
             }
             Command::Region(command) => region::run(command, &connection.session()?, screen).await,
+            Command::Server(command) => server::run(command, &connection.session()?, screen).await,
             Command::Freeze(arguments) => {
                 freeze::freeze(arguments, &connection.session()?, screen).await
             }

@@ -8,11 +8,16 @@ use clap::ValueEnum;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
+use super::consequences;
 use super::failure::{Exit, Failure};
 pub use quorate_core::printable;
 use quorate_core::{human_duration, printable_json, printable_lines};
+use quorate_proto::v1::Consequences;
 use quorate_service_file as service_file;
 use quorate_stored::upgrade::names::json::OutdatedKeys;
+
+/// How many services that need no attention are named in a line.
+const NAMED_SERVICES: usize = 8;
 
 /// The format of an answer.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -53,6 +58,17 @@ pub struct Screen<'a> {
     outdated_keys: OutdatedKeys,
     /// The warnings so far.
     warnings: Vec<String>,
+    /// What the JSON of the answer must name.
+    consequences: Option<Consequences>,
+    /// The same for people, until it is printed.
+    report: String,
+}
+
+#[derive(Serialize)]
+struct WithConsequences<'a, T> {
+    #[serde(flatten)]
+    answer: &'a T,
+    consequences: Consequences,
 }
 
 impl<'a> Screen<'a> {
@@ -68,6 +84,8 @@ impl<'a> Screen<'a> {
             err,
             outdated_keys,
             warnings: Vec::new(),
+            consequences: None,
+            report: String::new(),
         }
     }
 
@@ -77,8 +95,40 @@ impl<'a> Screen<'a> {
         value: &T,
         text: impl FnOnce(&T) -> String,
     ) -> Result<Exit, Failure> {
-        self.print(value, Layout::Indented, text)?;
+        match self.consequences.take() {
+            None => self.print(value, Layout::Indented, text)?,
+            Some(consequences) => {
+                let text = text(value) + &self.take_report();
+                let answer = WithConsequences {
+                    answer: value,
+                    consequences,
+                };
+                self.print(&answer, Layout::Indented, |_| text)?;
+            }
+        }
         Ok(Exit::Done)
+    }
+
+    /// Adds the consequences of a change to the answer, or to the failure. A person who waits gets them with the first progress.
+    pub fn report(&mut self, consequences: Option<Consequences>) {
+        self.report_only(consequences, |_| {});
+    }
+
+    /// As [`Self::report`]. `trim` spares people what the command says in its own words; programs get everything.
+    pub fn report_only(
+        &mut self,
+        consequences: Option<Consequences>,
+        trim: impl FnOnce(&mut Consequences),
+    ) {
+        let mut shown = consequences.clone().unwrap_or_default();
+        trim(&mut shown);
+        self.report = consequences::describe(&shown);
+        self.consequences = consequences;
+    }
+
+    /// The lines of the report that are not printed yet.
+    pub fn take_report(&mut self) -> String {
+        std::mem::take(&mut self.report)
     }
 
     /// Prints one of a stream of answers, on one line.
@@ -134,10 +184,16 @@ impl<'a> Screen<'a> {
 
     /// Prints the failure, if there is one. For a program, stderr is one document, so the warnings go into the same one.
     pub fn end(self, failure: Option<&Failure>) -> io::Result<()> {
-        if self.format == Output::Table || self.warnings.is_empty() {
+        if self.format == Output::Table {
+            self.err.write_all(self.report.as_bytes())?;
+        }
+        if self.format == Output::Table || self.warnings.is_empty() && self.consequences.is_none() {
             return failure.map_or(Ok(()), |failure| failure.print(self.format, self.err));
         }
         let mut document = serde_json::json!({ "warnings": self.warnings });
+        if let Some(consequences) = &self.consequences {
+            document["consequences"] = serde_json::to_value(consequences)?;
+        }
         if let Some(failure) = failure {
             document["error"] = failure.json();
         }
@@ -148,7 +204,10 @@ impl<'a> Screen<'a> {
     /// Tells a person who waits how far the command is.
     pub fn progress(&mut self, line: &str) -> io::Result<()> {
         match self.format {
-            Output::Table => writeln!(self.err, "{}", printable(line)),
+            Output::Table => {
+                let report = self.take_report();
+                write!(self.err, "{}\n{report}", printable(line))
+            }
             Output::Json => Ok(()),
         }
     }
@@ -182,6 +241,20 @@ pub fn table<const N: usize>(
 /// Milliseconds for people.
 pub fn ms(ms: u64) -> String {
     human_duration(Duration::from_millis(ms))
+}
+
+/// The first few names, and how many follow.
+pub fn some_of(services: &[String]) -> String {
+    match services.split_at_checked(NAMED_SERVICES) {
+        Some((named, others)) if !others.is_empty() => {
+            format!("{} and {} more", named.join(", "), others.len())
+        }
+        _ => services.join(", "),
+    }
+}
+
+pub fn count_services(services: usize) -> String {
+    format!("{services} service{}", if services == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

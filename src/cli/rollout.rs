@@ -135,11 +135,9 @@ pub async fn run(
                 plan_only: is_plan,
             };
             let kind = if is_plan { Kind::Read } else { Kind::Write };
-            let started = session
-                .call(kind, request, Admin::start_rollout)
-                .await?
-                .rollout
-                .unwrap_or_default();
+            let answer = session.call(kind, request, Admin::start_rollout).await?;
+            screen.report(answer.consequences);
+            let started = answer.rollout.unwrap_or_default();
             if is_plan {
                 screen.answer(&started, |rollout| plan(&service, rollout))
             } else if wait.wait.is_some() {
@@ -164,6 +162,7 @@ pub async fn run(
                 .call(Kind::Write, request, Admin::abort_switch)
                 .await?;
             let v1::AbortSwitchResponse { epoch, to, .. } = answer;
+            screen.report(answer.consequences);
             screen.answer(
                 &json!({ "service": service, "epoch": epoch, "to": to }),
                 |_| format!("{service}: all traffic returns to {to}, epoch {epoch}\n"),
@@ -182,9 +181,10 @@ async fn pause(
         service: service.clone(),
         resume,
     };
-    session
+    let answer = session
         .call(Kind::Write, request, Admin::pause_rollout)
         .await?;
+    screen.report(answer.consequences);
     follow(&service, Wait { wait: None }, session, screen).await
 }
 

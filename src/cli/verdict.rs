@@ -124,16 +124,16 @@ pub(super) fn active_names(primary: &str, active: &[String]) -> String {
     }
 }
 
+fn active_regions(service: &ServiceVerdict) -> impl Iterator<Item = &RegionVerdict> {
+    service.regions.iter().filter(|each| {
+        Some(&each.region) == service.active_region.as_ref()
+            || service.active_regions.contains(&each.region)
+    })
+}
+
 /// The worst verdict on an active region. `Undecided` while there is none.
 pub(super) fn active_verdict(service: &ServiceVerdict) -> Verdict {
-    let is_active = |it: &&RegionVerdict| {
-        Some(&it.region) == service.active_region.as_ref()
-            || service.active_regions.contains(&it.region)
-    };
-    let active = service
-        .regions
-        .iter()
-        .filter(is_active)
+    let active = active_regions(service)
         .max_by_key(|it| (it.verdict() == Verdict::Down, it.verdict() != Verdict::Up));
     let is_switching = matches!(service.phase(), Phase::Authorised | Phase::Written);
     match active.map_or(Verdict::Undecided, RegionVerdict::verdict) {
@@ -226,6 +226,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
     notes.extend(service.no_writes.iter().map(|_| "NO WRITES".to_owned()));
     notes.extend(service.watchdog_warnings.iter().cloned());
     for (what, why) in [
+        ("OVERLOAD", &service.overload),
         ("frozen", &service.frozen),
         ("drift", &service.drift),
         ("stalled", &service.stalled),
@@ -237,6 +238,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
     for region in &service.regions {
         let name = &region.region;
         notes.extend(region.drained.clone());
+        notes.extend(region.drained_servers.values().cloned());
         if !region.dropped_addresses.is_empty() {
             notes.push(format!(
                 "{name} serves without {}",
@@ -256,12 +258,17 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
                 .map(|it| format!("warning about {name}: {}", it.text)),
         );
     }
-    // A freeze has its note already.
-    let rule = service
-        .blocked_by
-        .as_ref()
-        .filter(|rule| **rule != Rule::Frozen.as_str());
-    notes.extend(rule.map(|rule| format!("failover blocked by {rule}")));
+    notes.extend(service.flapping_servers.iter().cloned());
+    match &service.blocked_by {
+        Some(rule) if has_only_live_regions(service) => {
+            notes.push(format!("the rule {rule} keeps a dead server in DNS"))
+        }
+        // A freeze has its note already.
+        Some(rule) if rule != Rule::Frozen.as_str() => {
+            notes.push(format!("failover blocked by {rule}"))
+        }
+        _ => {}
+    }
     if service.recent_automatic_switches >= FLAPPING {
         notes.push(format!(
             "{} automatic switches in the last hour",
@@ -269,6 +276,10 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
         ));
     }
     notes
+}
+
+fn has_only_live_regions(service: &ServiceVerdict) -> bool {
+    active_regions(service).all(|region| region.verdict() == Verdict::Up)
 }
 
 /// Name, state and notes of a service.

@@ -270,8 +270,12 @@ impl Channel {
     }
 
     fn lists(&self, word: &str) -> bool {
-        // A pager that was set up for the alarms of Quorate 0.2.0 must not miss this one.
-        let is_implied = word == "no-writes" && self.lists("stuck");
+        // A pager that was set up for the alarms of Quorate 0.2.0 must not miss the later ones.
+        let is_implied = match word {
+            "no-writes" => self.lists("stuck"),
+            "overload" => self.lists("blocked"),
+            _ => false,
+        };
         is_implied
             || self
                 .config()
@@ -426,7 +430,7 @@ fn pagerduty_event(
     message: &Message,
 ) -> serde_json::Value {
     let severity = match message.topic {
-        "stuck" | "blocked" | "no-writes" => "critical",
+        "stuck" | "blocked" | "no-writes" | "overload" => "critical",
         "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "watchdog"
         | "test" => "warning",
         _ => "error",

@@ -58,16 +58,18 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
         .collect();
     for message in files().flat_map(|file| &file.message_type) {
         for field in &message.field {
+            let path = format!(".quorate.v1.{}.{}", message.name(), field.name());
+            if field.name() == "consequences" {
+                config
+                    .field_attribute(&path, "#[serde(skip_serializing_if = \"Option::is_none\")]");
+            }
             let function = match field.type_name().trim_start_matches(".quorate.v1.") {
                 ".google.protobuf.Timestamp" => "timestamp".to_owned(),
                 name if enums.contains(name) => format!("enum_word::<{name}, _>"),
                 _ => continue,
             };
             let attribute = format!("#[serde(serialize_with = \"crate::{function}\")]");
-            config.field_attribute(
-                format!(".quorate.v1.{}.{}", message.name(), field.name()),
-                attribute,
-            );
+            config.field_attribute(path, attribute);
         }
     }
 }

@@ -182,7 +182,8 @@ async fn freezing_needs_a_reason_and_is_seen() {
         "app: no automatic switches: cluster frozen by ada: storm; `quoratectl unfreeze` ends that\n"
     );
     let json = world.run(&["unfreeze", "-o", "json"]).await.ends(0).json();
-    assert_eq!(json, json!({ "service": null, "frozen": false }));
+    assert_eq!(json["frozen"], json!(false));
+    assert_eq!(json.get("service"), Some(&json!(null)));
 }
 
 const START: [&str; 9] = [

@@ -12,6 +12,7 @@ mod init;
 mod json;
 pub(crate) mod lease;
 mod lease_holders;
+mod maintenance;
 mod pipeline;
 mod revocation;
 mod saved_files;

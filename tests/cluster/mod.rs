@@ -45,7 +45,7 @@ mod probes;
 mod provider_test;
 mod readiness;
 mod reads;
-mod regions;
+pub(crate) mod regions;
 mod replay;
 mod rollout;
 mod route53;

@@ -95,9 +95,10 @@ async fn alerts_and_panels_show_a_live_outage() {
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
         for metric in metrics(rule["query"].as_str().unwrap()) {
-            // It exists only during a warning, as in `probes::grey`.
-            let is_optional =
-                metric == "quorate_region_warning" || metric == "quorate_service_switch_held";
+            // These exist only during a warning, a hold or a drain.
+            let is_optional = metric == "quorate_region_warning"
+                || metric == "quorate_service_switch_held"
+                || metric == "quorate_server_drain_remaining";
             assert!(
                 is_optional || !prometheus.query(&metric).is_empty(),
                 "{metric} of {rule}"

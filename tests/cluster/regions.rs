@@ -10,7 +10,12 @@ use crate::common::cluster::{Cluster, PROVIDER, SOON, ZONE, quoratectl, until};
 use crate::common::dns_server::{DnsServer, update_zone};
 
 /// A service whose regions have these servers. The address of a server ends in its number.
-fn service(name: &str, servers: &[Region], regions: &[(&str, &[usize])], policy: &str) -> String {
+pub fn service(
+    name: &str,
+    servers: &[Region],
+    regions: &[(&str, &[usize])],
+    policy: &str,
+) -> String {
     let mut file = format!(
         "name = '{name}'\n[[record]]\nprovider = '{PROVIDER}'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 30\n"
     );
@@ -37,7 +42,7 @@ fn addresses(servers: &[usize]) -> Vec<String> {
 }
 
 #[track_caller]
-fn resolves(dns: &DnsServer, name: &str, servers: &[usize]) {
+pub fn resolves(dns: &DnsServer, name: &str, servers: &[usize]) {
     until(&format!("{name} resolves to {servers:?}"), SOON, || {
         (ask(dns.address(), &format!("{name}.{ZONE}"))? == addresses(servers)).then_some(())
     });
@@ -133,17 +138,42 @@ async fn records_follow_dead_regions_dead_servers_and_a_drain() {
     servers[1].set(Health::Up);
     resolves(&dns, "shop", &[1, 2]);
     resolves(&dns, "app", &[1, 2]);
-    assert_eq!(
-        cluster.ctl(&["region", "undrain", "eu"]).ok(),
-        json!({ "was_drained": true, "returning": ["app"], "staying_away": ["shop"] })
-    );
+    let undrained = cluster.ctl(&["region", "undrain", "eu"]).ok();
+    assert_eq!(undrained["returning"], json!(["app"]));
+    assert_eq!(undrained["staying_away"], json!(["shop"]));
     resolves(&dns, "app", &[0, 1, 2]);
     cluster.serves("ap", 6);
     cluster.check_switches(&["adopt", "leave", "restore", "drain", "join", "join"]);
+
+    drain_a_server_and_go_home(&cluster, &dns);
 
     let file = cluster.dir().join("evidence.json");
     let file = file.to_str().unwrap();
     cluster.ctl(&["history", "evidence", "--out", file]).ok();
     quoratectl(&["history", "verify", file]).ok();
     cluster.check_hashes();
+}
+
+/// `shop` is in `us`. Both commands end only when DNS answers.
+fn drain_a_server_and_go_home(cluster: &Cluster, dns: &DnsServer) {
+    let shop = || dns.dig(&format!("shop.{ZONE}"), "A");
+    // `app` has no other server in `us`, so the drain is held there.
+    let drained = cluster.ctl(&[
+        "server",
+        "drain",
+        "192.0.2.11",
+        "--reason",
+        "new disks",
+        "--wait",
+        "1m",
+    ]);
+    assert_eq!(drained.exit, 14, "{drained:?}");
+    assert_eq!(shop(), addresses(&[2]), "{drained:?}");
+    cluster.ctl(&["server", "undrain", "192.0.2.11"]).ok();
+    resolves(dns, "shop", &[1, 2]);
+
+    until("all services are at home", SOON, || {
+        (cluster.ctl(&["switch", "home", "--yes"]).exit == 0).then_some(())
+    });
+    assert_eq!(shop(), addresses(&[0]));
 }

@@ -1,8 +1,8 @@
 //! The status page in seven situations: what it says, what the browser may load, and how it looks in Chromium.
 
 mod browser;
-mod fleet;
-mod overview;
+pub(crate) mod fleet;
+pub(crate) mod overview;
 mod placements;
 mod steps;
 

@@ -12,13 +12,14 @@ use super::errors::{EPOCH, invalid, invalid_field, refused, status};
 use super::preview::Plan;
 use super::removal::RemovalPreviews;
 use super::{
-    audit, confirmation, convert, drill, preview, provider_test, providers, regions, steps,
+    audit, confirmation, consequences, convert, drill, home, preview, provider_test, providers,
+    regions, servers, steps,
 };
 use crate::reads::compute;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
 use quorate_core::{
-    Action, Actor, Cause, Command, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
+    Action, Actor, Cause, Epoch, Freeze, Holder, Intent, Intervention, LONGEST_TIME,
     MembershipChange, Refusal, RegionName, Response as Applied, RolloutChange, RolloutPlan, Rule,
     Service, ServiceName, ServiceState, State, millis,
 };
@@ -65,6 +66,17 @@ impl Admin {
             Applied::Refused(refusal) => Err(refused(refusal)),
             done => Ok(done),
         }
+    }
+
+    /// Proposes a change of services or holds, and names what it ends and what follows.
+    pub(super) async fn change(
+        &self,
+        by: Actor,
+        action: Action,
+    ) -> Result<(Applied, Option<v1::Consequences>), Status> {
+        self.cluster.redirect_to_leader()?;
+        let consequences = consequences::foresee(self.cluster.as_ref(), &action).await?;
+        Ok((self.propose(by, action).await?, consequences))
     }
 
     /// Why automatic switches of the service are stopped; `None` also if nobody can tell now.
@@ -117,8 +129,11 @@ impl Admin {
             by: by.name.clone(),
             reason,
         };
-        let unchanged = self.propose(by, action).await? == Applied::Unchanged;
-        Ok(Response::new(v1::InterventionResponse { unchanged }))
+        let (applied, consequences) = self.change(by, action).await?;
+        Ok(Response::new(v1::InterventionResponse {
+            unchanged: applied == Applied::Unchanged,
+            consequences,
+        }))
     }
 
     async fn change_version(&self, by: Actor, change: VersionChange) -> Reply<v1::VersionResponse> {
@@ -204,10 +219,12 @@ impl AdminService for Admin {
             by: by.name.clone(),
             confirmed,
         };
-        let result = apply_result(&self.propose(by, action).await?, is_known);
+        let (applied, consequences) = self.change(by, action).await?;
+        let result = apply_result(&applied, is_known);
         let warnings = warnings.iter().map(describe_warning).collect();
         let answer = v1::ApplyServiceResponse {
             result: result.into(),
+            consequences,
             warnings,
             ..Default::default()
         };
@@ -226,8 +243,8 @@ impl AdminService for Admin {
                 .require(self.cluster.as_ref(), &by, &service)
                 .await?;
         }
-        self.propose(by, Action::RemoveService { service }).await?;
-        Ok(Response::new(v1::RemoveServiceResponse {}))
+        let (_, consequences) = self.change(by, Action::RemoveService { service }).await?;
+        Ok(Response::new(v1::RemoveServiceResponse { consequences }))
     }
 
     async fn list_services(
@@ -309,11 +326,13 @@ impl AdminService for Admin {
             cause,
             found: None,
         };
-        match self.propose(by, Action::Authorise(intent)).await? {
+        let (applied, consequences) = self.change(by, Action::Authorise(intent)).await?;
+        match applied {
             Applied::Authorised(epoch) => Ok(Response::new(v1::StartSwitchResponse {
                 epoch: epoch.0,
                 frozen: self.frozen(&service).await,
                 failback: self.failback(&service).await,
+                consequences,
             })),
             other => {
                 let message = format!("the log answered {other:?} to a switch");
@@ -325,6 +344,16 @@ impl AdminService for Admin {
                 ))
             }
         }
+    }
+
+    async fn switch_home(
+        &self,
+        request: Request<v1::SwitchHomeRequest>,
+    ) -> Reply<v1::SwitchHomeResponse> {
+        let by = caller(&request)?;
+        home::switch(self, by, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn switch(&self, request: Request<v1::SwitchRequest>) -> Reply<v1::SwitchResponse> {
@@ -392,12 +421,13 @@ impl AdminService for Admin {
             cause,
             found: None,
         };
-        self.propose(by, Action::Authorise(intent)).await?;
+        let (_, consequences) = self.change(by, Action::Authorise(intent)).await?;
         let frozen = self.frozen(&service).await;
         Ok(Response::new(v1::AbortSwitchResponse {
             epoch: epoch.0,
             to: to.to_string(),
             frozen,
+            consequences,
         }))
     }
 
@@ -492,19 +522,20 @@ impl AdminService for Admin {
             service: service.clone(),
             change: RolloutChange::Start(plan),
         };
+        let consequences = consequences::of_service(&state, &service, &action)
+            .unwrap_or_default()
+            .if_any();
         if !plan_only {
             self.propose(by, action.clone()).await?;
         }
         // Compute the answer on the copy of the state, so that a dry run and a real start answer alike.
-        if let Applied::Refused(refusal) = state.apply(
-            state.position(),
-            &Command::stamped(state.log_time(), 0, action),
-        ) {
-            return Err(refused(refusal));
-        }
+        consequences::rehearse(&mut state, action).map_err(refused)?;
         let service = state.services().get(&service);
         let rollout = service.and_then(|it| Some(convert::rollout(&state, it, it.rollout()?)));
-        Ok(Response::new(v1::StartRolloutResponse { rollout }))
+        Ok(Response::new(v1::StartRolloutResponse {
+            rollout,
+            consequences,
+        }))
     }
 
     async fn pause_rollout(
@@ -518,15 +549,16 @@ impl AdminService for Admin {
         } else {
             RolloutChange::Pause
         };
-        self.propose(
-            by,
-            Action::Rollout {
-                service: convert::name("service", &service)?,
-                change,
-            },
-        )
-        .await?;
-        Ok(Response::new(v1::PauseRolloutResponse {}))
+        let (_, consequences) = self
+            .change(
+                by,
+                Action::Rollout {
+                    service: convert::name("service", &service)?,
+                    change,
+                },
+            )
+            .await?;
+        Ok(Response::new(v1::PauseRolloutResponse { consequences }))
     }
 
     async fn freeze(&self, request: Request<v1::FreezeRequest>) -> Reply<v1::FreezeResponse> {
@@ -550,15 +582,15 @@ impl AdminService for Admin {
             },
             None => Action::Freeze { service, freeze },
         };
-        self.propose(by, action).await?;
-        Ok(Response::new(v1::FreezeResponse {}))
+        let (_, consequences) = self.change(by, action).await?;
+        Ok(Response::new(v1::FreezeResponse { consequences }))
     }
 
     async fn unfreeze(&self, request: Request<v1::UnfreezeRequest>) -> Reply<v1::UnfreezeResponse> {
         let by = caller(&request)?;
         let service = convert::optional_name("service", &request.into_inner().service)?;
-        self.propose(by, Action::Unfreeze { service }).await?;
-        Ok(Response::new(v1::UnfreezeResponse {}))
+        let (_, consequences) = self.change(by, Action::Unfreeze { service }).await?;
+        Ok(Response::new(v1::UnfreezeResponse { consequences }))
     }
 
     async fn drain_region(
@@ -589,6 +621,38 @@ impl AdminService for Admin {
         let (regions, read) = self.cluster.read(consistency, regions::list).await?;
         Ok(Response::new(v1::ListRegionsResponse {
             regions,
+            read: Some(read),
+        }))
+    }
+
+    async fn drain_server(
+        &self,
+        request: Request<v1::DrainServerRequest>,
+    ) -> Reply<v1::DrainServerResponse> {
+        let by = caller(&request)?;
+        servers::drain(self, by, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn undrain_server(
+        &self,
+        request: Request<v1::UndrainServerRequest>,
+    ) -> Reply<v1::UndrainServerResponse> {
+        let by = caller(&request)?;
+        servers::undrain(self, by, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn list_servers(
+        &self,
+        request: Request<v1::ListServersRequest>,
+    ) -> Reply<v1::ListServersResponse> {
+        let consistency = convert::consistency(request.into_inner().consistency);
+        let (servers, read) = self.cluster.read(consistency, servers::list).await?;
+        Ok(Response::new(v1::ListServersResponse {
+            servers,
             read: Some(read),
         }))
     }

@@ -42,7 +42,7 @@ pub fn access(path: &str) -> Option<Access> {
         | (
             "quorate.v1.AdminService",
             "ListServices" | "ListMembers" | "ListAuditLog" | "ListProviders" | "ListRegions"
-            | "ListRevocations",
+            | "ListServers" | "ListRevocations",
         )
         | (
             "quorate.v1.HistoryService",
@@ -55,9 +55,9 @@ pub fn access(path: &str) -> Option<Access> {
         ) => &[Role::Viewer],
         (
             "quorate.v1.AdminService",
-            "StartSwitch" | "Freeze" | "Unfreeze" | "DrainRegion" | "UndrainRegion"
-            | "TransferLeadership" | "CheckProviders" | "TestChannels" | "ApproveSwitch"
-            | "RetryStep" | "SkipStep" | "HoldVersion",
+            "StartSwitch" | "Freeze" | "Unfreeze" | "DrainRegion" | "UndrainRegion" | "DrainServer"
+            | "UndrainServer" | "SwitchHome" | "TransferLeadership" | "CheckProviders"
+            | "TestChannels" | "ApproveSwitch" | "RetryStep" | "SkipStep" | "HoldVersion",
         ) => &[Role::Operator],
         ("quorate.v1.AdminService", "StartRollout" | "PauseRollout" | "AbortSwitch" | "Drill") => {
             &[Role::Operator, Role::Pipeline]

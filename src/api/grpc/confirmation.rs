@@ -85,10 +85,13 @@ pub(super) async fn check(
 pub(super) fn require_version(cluster: &dyn Cluster, service: &Service) -> Result<(), Status> {
     let mut version = Version::V0;
     cluster.with_state(&mut |state, _| version = state.version().number);
-    if version >= Version::V1 || service.database_probe().is_none() {
+    let keys = service.keys_of_version_1();
+    let Some(key) = keys.first().filter(|_| version < Version::V1) else {
         return Ok(());
-    }
-    let message = "`database_probe` needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`";
+    };
+    let message = format!(
+        "`{key}` needs cluster version 1: upgrade all nodes, then run `quoratectl cluster version --take`"
+    );
     Err(forbidden("VERSION", message, vec![]))
 }
 

@@ -69,6 +69,17 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
             .drains()
             .get(&region.name)
             .map(|it| it.describe(&region.name).to_string()),
+        drained_servers: state
+            .server_drains()
+            .iter()
+            .filter(|(address, _)| region.has_address(**address))
+            .map(|(address, drain)| {
+                (
+                    address.to_string(),
+                    drain.describe_server(*address).to_string(),
+                )
+            })
+            .collect(),
         dropped_addresses: texts(service.dropped_in(&region.name)),
         since_ms: since.map_or(0, |since| ms(state.log_time().since(since))),
         sites_up: tally.up,
@@ -135,6 +146,8 @@ pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerd
         step_progress: steps::under_way(state, service),
         no_writes: status.no_writes.map(|why| why.to_string()),
         watchdog_warnings: state.watchdog_warnings(service),
+        overload: state.overload(service).map(|why| why.to_string()),
+        flapping_servers: texts(state.flapping_servers(service)),
     }
 }
 

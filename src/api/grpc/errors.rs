@@ -53,6 +53,7 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::UnknownRegion(_) | Refusal::NoRegion { .. } => {
             status(Code::NotFound, "NO_REGION", message, [])
         }
+        Refusal::UnknownServer(_) => status(Code::NotFound, "NO_SERVER", message, []),
         Refusal::Epoch { current, .. } => status(
             Code::Aborted,
             "EPOCH_CHANGED",

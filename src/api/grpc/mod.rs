@@ -14,13 +14,17 @@ pub mod auth;
 mod briefing;
 pub mod cluster;
 mod confirmation;
+mod consequences;
 pub(super) mod convert;
+mod drains;
 mod drill;
 pub mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/grpc.rs"]
 pub mod fuzz;
 pub mod history;
+mod holds;
+mod home;
 mod incidents;
 mod lease;
 mod lease_changes;
@@ -31,6 +35,7 @@ mod providers;
 mod regions;
 mod removal;
 mod replication;
+mod servers;
 mod signs;
 mod standing;
 pub(super) mod steps;

@@ -18,12 +18,11 @@ use super::convert::text;
 use super::drill::inspect_all;
 use super::errors::refused;
 use super::providers::{all, inspections};
-use super::{lease_changes, without_records};
-use quorate_base::runtime::unix_time;
+use super::{consequences, lease_changes, without_records};
 use quorate_core::{
-    Action, AnswerChange, Command, Effect, Hash, LogTime, Placement, Position, Probe, Record,
-    RecordValue, Refusal, Region, RegionName, Response, RrSet, Service, ServiceName, ServiceState,
-    Site, SlowHeartbeat, State, failback_wait, hash, human_duration, millis,
+    Action, AnswerChange, Effect, Hash, Placement, Probe, Record, RecordValue, Refusal, Region,
+    RegionName, RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State,
+    failback_wait, hash, human_duration,
 };
 use quorate_inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use quorate_leader::adopt::describe_answers;
@@ -67,6 +66,14 @@ pub async fn preview(
 
     let mut changes = plan.effect_changes();
     changes.extend(findings);
+    if changes.iter().any(|change| change.subject == "join") {
+        for stays in changes
+            .iter_mut()
+            .filter(|change| change.subject == "answer" && change.old == change.new)
+        {
+            stays.detail += " at first";
+        }
+    }
     Ok(v1::PreviewServiceResponse {
         service: plan.service.config().name.to_string(),
         result: plan.result.into(),
@@ -80,6 +87,7 @@ pub async fn preview(
         changes,
         effect,
         confirmation,
+        consequences: plan.consequences,
     })
 }
 
@@ -128,6 +136,10 @@ pub async fn preview_removal(
     else {
         return Err(refused(Refusal::NoService(name)));
     };
+    let removal = Action::RemoveService {
+        service: name.clone(),
+    };
+    let consequences = consequences::foresee(cluster.as_ref(), &removal).await?;
     let request = InspectionRequest {
         service: Some(name.clone()),
         new_records: records.clone(),
@@ -178,6 +190,7 @@ pub async fn preview_removal(
     Ok(v1::PreviewServiceResponse {
         service: name.to_string(),
         changes,
+        consequences,
         ..Default::default()
     })
 }
@@ -192,7 +205,7 @@ pub(super) struct Plan {
     service: ServiceState,
     /// The automatic switch that the file causes or brings forward: where to, and after what time.
     earlier_switch: Option<(Placement, Duration)>,
-    /// The records and the probes that the service did not have.
+    /// The records that it takes over, and the probes that it did not have.
     pub records: Vec<Record>,
     probes: Vec<(RegionName, Probe)>,
     /// The regions that the service did not have in this form.
@@ -200,6 +213,9 @@ pub(super) struct Plan {
     /// A heartbeat that is too slow for `max_replication_lag`.
     slow_heartbeat: Option<SlowHeartbeat>,
     lease_changes: Vec<ServiceChange>,
+    consequences: Option<v1::Consequences>,
+    /// Whether the cluster's version takes any part of a region for that region.
+    adopts_parts: bool,
 }
 
 impl Plan {
@@ -228,24 +244,6 @@ impl Plan {
             .filter(|region| !is_known(region))
             .cloned()
             .collect();
-        let has_record = |record: &&Record| {
-            // Quorate has not written the records of a service that it only observed.
-            let before =
-                before.filter(|before| service.observe_only || !before.config().observe_only);
-            before.is_some_and(|before| {
-                before
-                    .config()
-                    .records
-                    .iter()
-                    .any(|old| old.is_same(record))
-            })
-        };
-        let records = service
-            .records
-            .iter()
-            .filter(|record| !has_record(record))
-            .cloned()
-            .collect();
 
         if before.is_none_or(|before| *before.config() != service) {
             state.check_beside_others(&service)?;
@@ -258,27 +256,11 @@ impl Plan {
             by,
             confirmed,
         };
-        let next = Position {
-            index: state.position().index + 1,
-            ..state.position()
-        };
-        // The state has no wall time before its first window.
-        let wall = if state.wall() > 0 {
-            state.wall()
-        } else {
-            millis(unix_time())
-        };
-        let result = match after.apply(
-            next,
-            &Command {
-                at: LogTime::default(),
-                wall,
-                action,
-            },
-        ) {
-            Response::Refused(refusal) => return Err(refusal),
-            response => apply_result(&response, before.is_some()),
-        };
+        let consequences = consequences::of_service(state, &name, &action)?.if_any();
+        let result = apply_result(
+            &consequences::rehearse(&mut after, action)?,
+            before.is_some(),
+        );
         let planned = state.planned_switch(&name);
         let earlier_switch = after.planned_switch(&name).filter(|(to, wait)| {
             planned.is_none_or(|(old_to, old_wait)| *to != old_to || *wait < old_wait)
@@ -290,6 +272,7 @@ impl Plan {
             .get(&name)
             .cloned()
             .ok_or(Refusal::NoService(name))?;
+        let records = records_to_take_over(before, &service);
         let slow_heartbeat = state.slow_heartbeat(&service);
         let lease_changes = before
             .map(|before| lease_changes::of_revision(before, service.config(), state.log_time()))
@@ -306,6 +289,8 @@ impl Plan {
             new_regions,
             slow_heartbeat,
             lease_changes,
+            consequences,
+            adopts_parts: state.places_targets(),
         })
     }
 
@@ -359,6 +344,7 @@ impl Plan {
     ) -> Vec<ServiceChange> {
         let mut changes = Vec::from_iter(self.switch_change());
         changes.extend(self.new_records(cluster, answers).await);
+        changes.extend(self.returning_servers());
         changes.extend(without_records::changes(
             self.old_service.as_ref(),
             &self.service,
@@ -492,6 +478,86 @@ impl Plan {
         Some(change("switch", None, detail, "", true))
     }
 
+    /// The servers that the records leave out, and that this file judges in another way. The effect has those that return at once.
+    fn returning_servers(&self) -> Vec<ServiceChange> {
+        let Some(placement) = self
+            .service
+            .placement()
+            .filter(|_| !self.service.config().observe_only)
+        else {
+            return vec![];
+        };
+        let mut changes = vec![];
+        for region in &self.new_regions {
+            let gains_min_up = region.min_up.is_some()
+                && self
+                    .old_region(&region.name)
+                    .is_none_or(|old| old.min_up.is_none());
+            for address in placement.dropped_in(&region.name) {
+                let has_new_probe = self
+                    .probes
+                    .iter()
+                    .any(|(_, probe)| region.address_of(probe) == Some(*address));
+                if gains_min_up || has_new_probe {
+                    changes.push(self.server_joins(&region.name, *address));
+                }
+            }
+        }
+        changes
+    }
+
+    /// What the leader will adopt. Behind a fence of this cluster, that may be any part of a region.
+    fn adopted_placement(
+        &self,
+        found: &[(&Record, Option<&RrSet>)],
+        answers: &[NodeAnswer],
+    ) -> Option<Placement> {
+        let mut readings =
+            inspections(answers).flat_map(|(_, node)| node.new_records.iter().flatten());
+        let is_own = readings.any(|reading| reading.answer.is_some() && reading.epoch.is_some());
+        let part = || {
+            self.service
+                .answered_part(found)
+                .filter(|_| is_own && self.adopts_parts)
+        };
+        self.service.answered_placement(found).or_else(part)
+    }
+
+    /// The regions and servers that Quorate adds to the records after it has adopted them.
+    fn joins_after_adoption(&self, adopted: &Placement, has_traffic: bool) -> Vec<ServiceChange> {
+        let config = self.service.config();
+        let mut changes = vec![];
+        for Region { name, .. } in &config.regions {
+            if config.is_active_active()
+                && !adopted.has(name)
+                && !self.effect.joining.contains(name)
+            {
+                changes.push(joins(name));
+            }
+            changes.extend(
+                adopted
+                    .dropped_in(name)
+                    .iter()
+                    .map(|address| self.server_joins(name, *address)),
+            );
+        }
+        for change in &mut changes {
+            change.confirm = has_traffic;
+        }
+        changes
+    }
+
+    fn server_joins(&self, region: &RegionName, address: IpAddr) -> ServiceChange {
+        let when = if self.service.is_server_drained(address) {
+            "its drain has ended"
+        } else {
+            "it is up"
+        };
+        let detail = format!("the server {address} of {region} gets traffic too, once {when}");
+        let hint = "to keep it out of DNS, take it out of `values`";
+        change("join", None, detail, hint, true)
+    }
+
     /// Each action that a node lacks. It needs a confirmation only when the file begins to name it.
     fn missing_actions(&self, answers: &[NodeAnswer]) -> Vec<ServiceChange> {
         let named_before = self
@@ -617,7 +683,7 @@ impl Plan {
             return changes;
         }
         let decided = self.service.placement().cloned();
-        let Some(placement) = decided.or_else(|| self.service.answered_placement(&found)) else {
+        let Some(placement) = decided.or_else(|| self.adopted_placement(&found, answers)) else {
             changes.push(self.not_one_region(&found));
             return changes;
         };
@@ -632,17 +698,10 @@ impl Plan {
             return changes;
         }
         let config = self.service.config();
-        if self.old_service.is_none() && config.is_active_active() {
+        if self.service.placement().is_none() && (self.old_service.is_none() || !found.is_empty()) {
             // A record that is created has no traffic that could move.
-            let confirm = found.iter().any(|(_, old)| old.is_some());
-            let others = config
-                .regions
-                .iter()
-                .filter(|region| !placement.has(&region.name));
-            changes.extend(others.map(|region| ServiceChange {
-                confirm,
-                ..joins(&region.name)
-            }));
+            let has_traffic = found.iter().any(|(_, old)| old.is_some());
+            changes.extend(self.joins_after_adoption(&placement, has_traffic));
         }
         let desired = placement.answers(config);
         let mut created = vec![];
@@ -785,6 +844,23 @@ impl Plan {
     }
 }
 
+/// The records that must be read to know what the file does to them.
+fn records_to_take_over(before: Option<&ServiceState>, after: &ServiceState) -> Vec<Record> {
+    let new = after.config();
+    let mut records = new.records.clone();
+    let Some(old) = before.map(ServiceState::config) else {
+        return records;
+    };
+    // Records that the old file could not adopt may fit the new one.
+    let may_adopt = after.placement().is_none()
+        && (old.regions != new.regions || old.is_active_active() != new.is_active_active());
+    // Quorate has not written the records of a service that it only observed.
+    if new.observe_only || !(old.observe_only || may_adopt) {
+        records.retain(|record| !old.records.iter().any(|known| known.is_same(record)));
+    }
+    records
+}
+
 fn joins(region: &RegionName) -> ServiceChange {
     change(
         "join",
@@ -862,7 +938,7 @@ async fn untested_values(region: &Region, old: Option<&Region>) -> Option<Servic
     (!untested.is_empty()).then(|| change("value", None, detail, &hint, probes_old_address))
 }
 
-fn addresses(region: &Region) -> BTreeSet<IpAddr> {
+pub(super) fn addresses(region: &Region) -> BTreeSet<IpAddr> {
     region
         .values
         .values()

@@ -5,13 +5,10 @@ use std::collections::BTreeMap;
 use tonic::Status;
 
 use super::admin::{Admin, duration, required};
-use super::convert::{self, texts};
-use super::errors::refused;
-use quorate_core::{
-    Action, Actor, Command, Drain, DrainProgress, Failback, Placement, Refusal, RegionName,
-    Response, ServiceState, State, Verdict, millis,
-};
-use quorate_proto::v1::{self, Consistency, DrainStatus};
+use super::convert;
+use super::drains::{self, Target};
+use quorate_core::{Action, Actor, Failback, RegionName, Response, State, Verdict};
+use quorate_proto::v1::{self, Consistency};
 
 pub(super) async fn drain(
     admin: &Admin,
@@ -26,31 +23,15 @@ pub(super) async fn drain(
         reason: required(request.reason)?,
         lasts: duration(request.for_ms)?,
     };
-    let look = |state: &State| plan(state, &region, &action);
-    let (plan, _) = admin.cluster.read(Consistency::Linearizable, look).await?;
-    if !request.plan_only {
-        admin.propose(by, action).await?;
-    }
-    Ok(v1::DrainRegionResponse {
-        plan: plan.map_err(refused)?,
-    })
-}
-
-/// Applies the drain to an excerpt of each service, so that the plan follows the real rules.
-fn plan(
-    state: &State,
-    region: &RegionName,
-    drain: &Action,
-) -> Result<Vec<v1::DrainedService>, Refusal> {
-    state.check_region(region)?;
-    let command = Command::stamped(state.log_time(), state.wall(), drain.clone());
-    let planned = |service: &ServiceState| {
-        let name = &service.config().name;
-        let mut drained = state.excerpt(name);
-        drained.apply(state.position(), &command);
-        progress(&drained, drained.services().get(name)?, region)
-    };
-    Ok(services_in(state, region).filter_map(planned).collect())
+    let (plan, consequences) = drains::begin(
+        admin,
+        by,
+        Target::Region(&region),
+        action,
+        request.plan_only,
+    )
+    .await?;
+    Ok(v1::DrainRegionResponse { plan, consequences })
 }
 
 pub(super) async fn undrain(
@@ -61,7 +42,8 @@ pub(super) async fn undrain(
     let region: RegionName = convert::name("region", &request.region)?;
     let look = |state: &State| {
         let mut answer = v1::UndrainRegionResponse::default();
-        for service in services_in(state, &region)
+        for service in Target::Region(&region)
+            .services(state)
             .filter(|it| !it.is_active(&region) && !it.is_only_observed())
         {
             let config = service.config();
@@ -77,7 +59,9 @@ pub(super) async fn undrain(
         answer
     };
     let (mut answer, _) = admin.cluster.read(Consistency::Linearizable, look).await?;
-    answer.was_drained = admin.propose(by, Action::Undrain { region }).await? == Response::Done;
+    let (response, consequences) = admin.change(by, Action::Undrain { region }).await?;
+    answer.was_drained = response == Response::Done;
+    answer.consequences = consequences;
     Ok(answer)
 }
 
@@ -93,7 +77,8 @@ pub(super) fn list(state: &State) -> Vec<v1::RegionStatus> {
         }
     }
     for (name, drain) in state.drains() {
-        regions.entry(name).or_default().drain = Some(describe(state, name, drain));
+        regions.entry(name).or_default().drain =
+            Some(drains::describe(state, Target::Region(name), drain));
     }
     regions
         .into_iter()
@@ -102,65 +87,4 @@ pub(super) fn list(state: &State) -> Vec<v1::RegionStatus> {
             ..status
         })
         .collect()
-}
-
-fn describe(state: &State, region: &RegionName, drain: &Drain) -> v1::Drain {
-    let files = || services_in(state, region).map(ServiceState::config);
-    v1::Drain {
-        by: drain.by.clone(),
-        reason: drain.reason.clone(),
-        since: convert::timestamp(drain.since.wall),
-        ends_in_ms: drain
-            .until
-            .map(|until| millis(until.at.since(state.log_time()))),
-        remaining: services_in(state, region)
-            .filter_map(|it| progress(state, it, region))
-            .collect(),
-        ttl: files()
-            .flat_map(|it| &it.records)
-            .map(|record| record.ttl)
-            .max()
-            .unwrap_or_default(),
-        unverified: texts(files().filter(|it| !it.has_records()).map(|it| &it.name)),
-    }
-}
-
-fn services_in<'s>(
-    state: &'s State,
-    region: &RegionName,
-) -> impl Iterator<Item = &'s ServiceState> {
-    state
-        .services()
-        .values()
-        .filter(|it| it.config().region(region).is_some())
-}
-
-/// `None` if the service has no traffic in the region.
-fn progress(
-    state: &State,
-    service: &ServiceState,
-    region: &RegionName,
-) -> Option<v1::DrainedService> {
-    let (status, to, detail) = match state.drain_progress(service, region) {
-        DrainProgress::Clear => return None,
-        DrainProgress::Due(to) => {
-            let ends = service
-                .running_rollout()
-                .map(|it| format!("this ends the rollout to {}", it.plan.to));
-            (DrainStatus::Due, Some(to), ends)
-        }
-        DrainProgress::Moving(stalled) => (
-            DrainStatus::Moving,
-            service.placement().cloned(),
-            stalled.map(|why| why.to_string()),
-        ),
-        DrainProgress::Waiting(why) => (DrainStatus::Waiting, None, Some(why.to_string())),
-        DrainProgress::Held(why) => (DrainStatus::Held, None, Some(why.to_string())),
-    };
-    Some(v1::DrainedService {
-        service: service.config().name.to_string(),
-        status: status.into(),
-        to: texts(to.iter().flat_map(Placement::regions)),
-        detail,
-    })
 }

@@ -23,15 +23,21 @@ pub(super) fn require_version(state: &State) -> Result<(), Status> {
 }
 
 impl Admin {
-    /// Returns whether there was nothing to change.
-    async fn keep_up(&self, by: Actor, service: &str, upkeep: Upkeep) -> Result<bool, Status> {
+    /// Returns whether there was nothing to change, and the consequences.
+    async fn keep_up(
+        &self,
+        by: Actor,
+        service: &str,
+        upkeep: Upkeep,
+    ) -> Result<(bool, Option<v1::Consequences>), Status> {
         let service = convert::name("service", service)?;
         let (known, _) = self
             .cluster
             .read(v1::Consistency::Linearizable, require_version)
             .await?;
         known?;
-        Ok(self.propose(by, Action::Upkeep { service, upkeep }).await? == Applied::Unchanged)
+        let (applied, consequences) = self.change(by, Action::Upkeep { service, upkeep }).await?;
+        Ok((applied == Applied::Unchanged, consequences))
     }
 }
 
@@ -59,7 +65,7 @@ impl WatchdogService for Admin {
             by: by.name.clone(),
             reason: required(reason)?,
         };
-        let unchanged = self.keep_up(by, &service, Upkeep::Pause(pause)).await?;
+        let (unchanged, _) = self.keep_up(by, &service, Upkeep::Pause(pause)).await?;
         Ok(Response::new(v1::PauseFenceResponse { unchanged }))
     }
 
@@ -68,10 +74,13 @@ impl WatchdogService for Admin {
         request: Request<v1::ResumeFenceRequest>,
     ) -> Reply<v1::ResumeFenceResponse> {
         let by = caller(&request)?;
-        let unchanged = self
+        let (unchanged, consequences) = self
             .keep_up(by, &request.into_inner().service, Upkeep::Resume)
             .await?;
-        Ok(Response::new(v1::ResumeFenceResponse { unchanged }))
+        Ok(Response::new(v1::ResumeFenceResponse {
+            unchanged,
+            consequences,
+        }))
     }
 
     async fn forget_watchdog(

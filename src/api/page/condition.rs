@@ -19,6 +19,10 @@ pub(super) enum Condition {
     Down,
     /// There is no quorum, and this node's probes of a region that gets traffic fail.
     Failing,
+    /// Regions or servers die in turn as they get traffic.
+    Overload,
+    /// A rule keeps a dead server of a live region in the records.
+    DeadServer,
     /// The steps of a switch need a person.
     Held,
     NoWrites,
@@ -53,6 +57,13 @@ impl Condition {
                 Urgent,
                 "fails this node's probes",
                 "fail this node's probes",
+            ),
+            Self::Overload => ("overload", Urgent, "is overloaded", "are overloaded"),
+            Self::DeadServer => (
+                "dead-server",
+                Urgent,
+                "sends users to a dead server",
+                "send users to a dead server",
             ),
             Self::Held => (
                 "held",

@@ -292,6 +292,10 @@ impl Facts<'_> {
 
     /// What users may notice now.
     fn outage(&self) -> Option<(Condition, String)> {
+        // An overload explains why regions are down.
+        if let Some(why) = self.state.overload(self.service) {
+            return Some((Condition::Overload, why.to_string()));
+        }
         let next_step = self
             .state
             .next_move(self.service)
@@ -310,6 +314,12 @@ impl Facts<'_> {
                 }
             };
             return Some((Condition::Down, note));
+        }
+        if let Some(rule) = self.status.failover.blocked_by() {
+            return Some((
+                Condition::DeadServer,
+                format!("the rule {rule} keeps a dead server in DNS"),
+            ));
         }
         if let Some(hold) = self.state.step_hold(self.service) {
             return Some((Condition::Held, hold.to_string()));
@@ -377,6 +387,17 @@ impl Facts<'_> {
     fn warning(&self) -> Option<String> {
         if let Some(cell) = self.active().find(|cell| cell.is_drained) {
             return Some(format!("{} is drained, and still gets traffic", cell.name));
+        }
+        if let Some(why) = self.state.flapping_servers(self.service).first() {
+            return Some(why.to_string());
+        }
+        if let Some((address, drain)) = self
+            .state
+            .server_drains()
+            .iter()
+            .find(|(address, _)| self.service.is_server_drained(**address))
+        {
+            return Some(drain.describe_server(*address).to_string());
         }
         // A drained region may well be down: people work on it.
         for Cell {

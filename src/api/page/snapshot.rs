@@ -221,12 +221,8 @@ pub(super) fn cluster_part(
             text,
         });
     }
-    for (region, drain) in state.drains() {
-        problems.push(Problem {
-            is_urgent: false,
-            text: format!("{}.", drain.describe(region)),
-        });
-    }
+    let (drains, undrain): (Vec<_>, Vec<_>) = drains(state).unzip();
+    problems.extend(drains);
     if state.voters().values().collect::<BTreeSet<_>>().len() == 1 {
         problems.push(Problem {
             is_urgent: false,
@@ -264,12 +260,16 @@ pub(super) fn cluster_part(
         ),
         Some(_) => command("Allow automatic switches again", "quoratectl unfreeze"),
     };
-    let undrain = state.drains().keys().map(|region| {
-        command(
-            &format!("Let traffic return to {region}"),
-            format!("quoratectl region undrain {region}"),
-        )
-    });
+    let home = state
+        .services()
+        .values()
+        .any(|service| service.away_since().is_some())
+        .then(|| {
+            command(
+                "Bring all services back to their first regions",
+                "quoratectl switch home",
+            )
+        });
     ClusterPart {
         name: members.cluster.clone(),
         node: members.answered_by,
@@ -279,8 +279,36 @@ pub(super) fn cluster_part(
         members: members.members.iter().map(without_progress).collect(),
         blind,
         services: state.services().keys().cloned().collect(),
-        commands: undrain.chain([freeze]).collect(),
+        commands: undrain.into_iter().chain(home).chain([freeze]).collect(),
     }
+}
+
+/// Each drain, and the command that ends it.
+fn drains(state: &State) -> impl Iterator<Item = (Problem, Command)> {
+    let regions = state
+        .drains()
+        .iter()
+        .map(|(region, drain)| ("region", region.to_string(), drain.describe(region)));
+    let servers = state.server_drains().iter().map(|(address, drain)| {
+        (
+            "server",
+            address.to_string(),
+            drain.describe_server(*address),
+        )
+    });
+    regions.chain(servers).map(|(noun, name, why)| {
+        let problem = Problem {
+            is_urgent: false,
+            text: format!("{why}."),
+        };
+        (
+            problem,
+            command(
+                &format!("Let traffic return to {name}"),
+                format!("quoratectl {noun} undrain {name}"),
+            ),
+        )
+    })
 }
 
 /// A member without the figures that change with every log entry.
@@ -551,7 +579,18 @@ fn problems(service: &ServiceState, verdict: &v1::ServiceVerdict) -> Vec<Problem
         add(true, format!("{what}: {why}."));
     }
     if let Some(rule) = &verdict.blocked_by {
-        add(true, format!("The rule {rule} blocks the failover."));
+        let effect = if service.dead_active_region().is_some() {
+            "blocks the failover"
+        } else {
+            "keeps a dead server in DNS"
+        };
+        add(true, format!("The rule {rule} {effect}."));
+    }
+    if let Some(why) = &verdict.overload {
+        add(true, format!("Overload: {why}."));
+    }
+    for why in &verdict.flapping_servers {
+        add(false, format!("{why}."));
     }
     if let Some(drift) = &verdict.drift {
         add(

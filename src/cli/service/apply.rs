@@ -10,6 +10,7 @@ use super::preview::{self, ask};
 use super::removal::Removal;
 use super::sources::{self, Earlier, Source};
 use crate::connect::{Admin, Kind, Session, Verdicts};
+use crate::consequences;
 use crate::failure::{Exit, Failure, usage};
 use crate::output::{Output, Screen, printable};
 use crate::verdict::active_verdict;
@@ -343,7 +344,8 @@ impl Run<'_> {
             .unwrap_or_default();
 
         let has_news =
-            !(preview.changes.is_empty() && preview.warnings.is_empty() && settings.is_empty());
+            !(preview.changes.is_empty() && preview.warnings.is_empty() && settings.is_empty())
+                || preview.consequences.is_some();
         if screen.format == Output::Table && (has_news || self.arguments.dry_run) {
             screen
                 .out
@@ -404,6 +406,7 @@ impl Run<'_> {
         mut file: Applied,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
+        let mut news = String::new();
         // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
         if !(source.is_found && file.preview.result() == ApplyResult::Unchanged) {
             let request = v1::ApplyServiceRequest::confirming(source.text.clone(), &file.preview);
@@ -411,12 +414,14 @@ impl Run<'_> {
                 .session
                 .call(Kind::Write, request, Admin::apply_service)
                 .await;
-            file.preview.result = answer.map_err(|failure| in_file(source, failure))?.result;
+            let answer = answer.map_err(|failure| in_file(source, failure))?;
+            file.preview.result = answer.result;
+            news = consequences::update(&mut file.preview.consequences, answer.consequences);
         }
         file.applied = true;
         let line = |file: &Applied| {
             format!(
-                "{}: {}\n",
+                "{}: {}\n{news}",
                 printable(&file.preview.service),
                 file.preview.result()
             )

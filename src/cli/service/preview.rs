@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use crate::consequences;
 use crate::failure::Failure;
 use crate::output::{Screen, printable};
 use crate::terminal::confirm;
@@ -20,9 +21,10 @@ pub(super) fn ask(screen: &mut Screen<'_>) -> Result<(), Failure> {
 /// What a file would change.
 pub(super) fn describe(preview: &PreviewServiceResponse, settings: &[SettingChange]) -> String {
     let service = printable(&preview.service);
+    let mut follows = preview.consequences.clone().unwrap_or_default();
     let mut text = match preview.result() {
         ApplyResult::Unchanged => format!("{service} would stay as it is\n"),
-        result if preview.changes.is_empty() => {
+        result if preview.changes.is_empty() && follows.moves.is_empty() => {
             format!("{service} would be {result}, and DNS would stay as it is\n")
         }
         result => format!("{service} would be {result}\n"),
@@ -31,6 +33,16 @@ pub(super) fn describe(preview: &PreviewServiceResponse, settings: &[SettingChan
         let _ = writeln!(text, "~ {}", printable(&setting.to_string()));
     }
     text += &describe_changes(&preview.changes);
+    // The only move needs no second line.
+    if follows.moves.len() == 1
+        && preview
+            .changes
+            .iter()
+            .any(|change| change.subject == "switch")
+    {
+        follows.moves.clear();
+    }
+    text += &consequences::describe(&follows);
     for warning in &preview.warnings {
         let _ = writeln!(text, "  warning: {}", printable(warning));
     }

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::preview::describe_changes;
 use crate::connect::{Admin, Kind, Session};
+use crate::consequences;
 use crate::failure::Failure;
 use crate::output::{Output, Screen, printable};
 use quorate_core::Record;
@@ -14,6 +15,11 @@ pub(super) struct Removal {
     pub service: String,
     removed: bool,
     changes: Vec<ServiceChange>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consequences: Option<v1::Consequences>,
+    /// For people: the consequences that came after the preview.
+    #[serde(skip)]
+    news: String,
 }
 
 impl Removal {
@@ -29,10 +35,13 @@ impl Removal {
             remove: service.clone(),
             view_only: true,
         };
-        let mut changes = session
+        let v1::PreviewServiceResponse {
+            mut changes,
+            consequences,
+            ..
+        } = session
             .call(Kind::Read, request, Admin::preview_service)
-            .await?
-            .changes;
+            .await?;
         for record in taken {
             let (name, fence) = (record.to_string(), format!(" {} ", record.fence_name()));
             // A fence has a name of its own, or is described by its record.
@@ -53,12 +62,18 @@ impl Removal {
         }
         if screen.format == Output::Table {
             let (name, changes) = (printable(&service), describe_changes(&changes));
-            write!(screen.out, "{name} would be removed\n{changes}")?;
+            let ends = consequences
+                .as_ref()
+                .map(consequences::describe)
+                .unwrap_or_default();
+            write!(screen.out, "{name} would be removed\n{changes}{ends}")?;
         }
         Ok(Self {
             service,
             removed: false,
             changes,
+            consequences,
+            news: String::new(),
         })
     }
 
@@ -67,14 +82,15 @@ impl Removal {
             service: self.service.clone(),
             confirmed: true,
         };
-        session
+        let answer = session
             .call(Kind::Write, request, Admin::remove_service)
             .await?;
+        self.news = consequences::update(&mut self.consequences, answer.consequences);
         self.removed = true;
         Ok(())
     }
 
     pub fn done(&self) -> String {
-        format!("{}: removed\n", self.service)
+        format!("{}: removed\n{}", self.service, self.news)
     }
 }

@@ -158,6 +158,7 @@ pub(super) async fn approve(
     let answer = session
         .call(Kind::Write, request, Admin::approve_switch)
         .await?;
+    screen.report(answer.consequences);
     let what = if answer.unchanged {
         "needs no further approval"
     } else {
@@ -178,9 +179,10 @@ pub(super) async fn retry(
         epoch: seen.switch.epoch,
         reason: subject.common.reason,
     };
-    session
+    let answer = session
         .call(Kind::Write, request, Admin::retry_step)
         .await?;
+    screen.report(answer.consequences);
     seen.follow("step retried", subject.common.wait, session, screen)
         .await
 }
@@ -204,7 +206,8 @@ pub(super) async fn skip(
         reason: subject.common.reason,
         step,
     };
-    session.call(Kind::Write, request, Admin::skip_step).await?;
+    let answer = session.call(Kind::Write, request, Admin::skip_step).await?;
+    screen.report(answer.consequences);
     seen.follow("step skipped", subject.common.wait, session, screen)
         .await
 }

@@ -1,6 +1,7 @@
 //! `quoratectl switch`: lists switches and their evidence, rehearses, starts, steers and aborts them.
 
 pub mod drill;
+mod home;
 mod intervene;
 pub mod show;
 pub(super) mod steps;
@@ -52,6 +53,8 @@ pub enum Command {
         quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait\n  \
         quoratectl switch start app --to us-east-1 --override gate:dynamodb-lag")]
     Start(Start),
+    /// Brings all services back to the first regions of their files, side by side
+    Home(home::Arguments),
     /// Calls off the open switch, and returns to the region that had the traffic
     #[command(
         after_help = "Examples:\n  quoratectl switch abort app --reason 'false alarm' --wait\n\n\
@@ -192,6 +195,7 @@ pub async fn run(
                 switch.status() == SwitchStatus::Simulated
                     || switch.cause == "take-back"
                     || switch.cause == "addresses"
+                    || switch.cause == "spread"
                     || !switch.dropped_addresses.is_empty()
             };
             screen.answer(&answer, |answer| {
@@ -210,6 +214,7 @@ pub async fn run(
         Command::Show { service, epoch } => show::run(service, epoch, session, screen).await,
         Command::Drill(arguments) => drill::run(arguments, session, screen).await,
         Command::Start(start) => self::start(start, session, screen).await,
+        Command::Home(arguments) => home::run(arguments, session, screen).await,
         Command::Abort(abort) => self::abort(abort, session, screen).await,
         Command::Approve(approve) => intervene::approve(approve, session, screen).await,
         Command::Retry(retry) => intervene::retry(retry, session, screen).await,
@@ -277,9 +282,15 @@ async fn start(start: Start, session: &Session, screen: &mut Screen<'_>) -> Resu
         epoch,
         frozen,
         failback,
+        consequences,
     } = session
         .call(Kind::Write, request, Admin::start_switch)
         .await?;
+    screen.report_only(consequences, |shown| {
+        shown
+            .moves
+            .retain(|coming| failback.is_none() || coming.cause != "failback")
+    });
     let started = Started {
         frozen,
         failback,
@@ -307,9 +318,15 @@ async fn abort(
         reason,
         only_rollout: false,
     };
-    let v1::AbortSwitchResponse { epoch, to, frozen } = session
+    let v1::AbortSwitchResponse {
+        epoch,
+        to,
+        frozen,
+        consequences,
+    } = session
         .call(Kind::Write, request, Admin::abort_switch)
         .await?;
+    screen.report(consequences);
     let started = Started {
         frozen,
         ..Started::new(service, epoch, to)

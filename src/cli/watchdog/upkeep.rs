@@ -146,6 +146,7 @@ pub async fn resume(
     let resumed = session
         .call(Kind::Write, request, Watchdogs::resume_fence)
         .await?;
+    screen.report(resumed.consequences);
     let answer = await_confirmation(
         service,
         "the end of the pause",

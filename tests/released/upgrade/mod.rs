@@ -4,4 +4,5 @@ mod killed;
 mod rolling;
 mod stage;
 mod stopped;
+mod unfinished;
 mod versions;

@@ -68,7 +68,7 @@ impl Stage {
     /// The same with more tables in each node's file.
     pub async fn start_with(release: &'static str, settings: &str) -> Option<Self> {
         let programs = programs(release);
-        let server = DnsServer::bind(ZONE, &["app"])?;
+        let server = DnsServer::bind(ZONE, &["app", "dropped", "drained", "asking"])?;
         let timing = if release == FIRST {
             FIRST_TIMING
         } else {

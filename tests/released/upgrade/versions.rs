@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::rolling::{LONGEST_GAP, leader_last, upgrade, wait_until_all_are_well};
 use super::stage::{Stage, THIRD};
+use super::unfinished::{ACTION, Unfinished};
 use crate::common::cluster::{SOON, quoratectl, run_quoratectl, until};
 use crate::common::fake_channels::{CHAT, FakeChannels, PAGER};
 
@@ -132,11 +133,13 @@ async fn an_upgrade_can_go_back_with_its_notice_and_its_hold() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]
-async fn the_new_version_keeps_the_evidence_and_ends_the_way_back() {
-    let Some(mut stage) = Stage::start(THIRD).await else {
+async fn the_new_version_keeps_evidence_and_unfinished_work_and_ends_the_way_back() {
+    let Some(mut stage) = Stage::start_with(THIRD, ACTION).await else {
         return;
     };
+    let unfinished = Unfinished::begin(&stage).await;
     stage.fail_over();
+    let epochs = Unfinished::epochs(&stage);
     let before = save(&stage, &["history", "evidence", "--out"], "before.json");
     change_all(&mut stage, upgrade);
 
@@ -159,6 +162,13 @@ async fn the_new_version_keeps_the_evidence_and_ends_the_way_back() {
     assert_eq!(audit["entries"][0]["action"], "take-version");
 
     stage.fail_over();
+    assert_eq!(
+        Unfinished::epochs(&stage),
+        epochs,
+        "the upgrade decides nothing"
+    );
+    unfinished.finish(&stage);
+
     let after = save(&stage, &["history", "evidence", "--out"], "after.json");
     let verify = ["history", "verify", &after, "--previous", &before];
     assert_eq!(

@@ -1,0 +1,240 @@
+//! The holds that a change ends, and the moves that follow it.
+//!
+//! No command knows its own. The change is applied to a copy of the state, and the two states are compared.
+
+use std::time::Duration;
+
+use tonic::Status;
+
+use super::cluster::Cluster;
+use super::convert::{self, texts};
+use super::holds;
+use quorate_base::runtime::unix_time;
+use quorate_core::{
+    Action, Cause, ComingMove, Command, Intent, Position, Refusal, Response, ServiceName,
+    ServiceState, State, millis,
+};
+use quorate_proto::v1::{self, Consequences, Consistency};
+
+/// Applies an action to a copy of the state, as the next entry.
+pub(super) fn rehearse(copy: &mut State, action: Action) -> Result<Response, Refusal> {
+    let next = Position {
+        index: copy.position().index + 1,
+        ..copy.position()
+    };
+    // The state has no wall time before its first window.
+    let wall = if copy.wall() > 0 {
+        copy.wall()
+    } else {
+        millis(unix_time())
+    };
+    let at = copy.log_time();
+    match copy.apply(next, &Command { at, wall, action }) {
+        Response::Refused(refusal) => Err(refusal),
+        response => Ok(response),
+    }
+}
+
+/// What the action would do now. `None` if there is nothing to name, as when the state refuses it.
+pub(super) async fn foresee(
+    cluster: &dyn Cluster,
+    action: &Action,
+) -> Result<Option<Consequences>, Status> {
+    // An excerpt has the cluster's holds, whether or not its service exists.
+    let any_name = convert::name("service", "any")?;
+    let look = |state: &State| {
+        let concerned = state
+            .services()
+            .values()
+            .filter(|service| concerns(state, action, service));
+        let names: Vec<_> = concerned
+            .map(|service| service.config().name.clone())
+            .collect();
+        (of_cluster(state.excerpt(&any_name), action), names)
+    };
+    let ((mut all, names), _) = cluster.read(Consistency::Linearizable, look).await?;
+
+    // One read for each service, so that the log is applied in between.
+    for name in names {
+        let look = |state: &State| of_service(state, &name, action).unwrap_or_default();
+        all.append(cluster.read(Consistency::Stale, look).await?.0);
+    }
+    Ok(all.if_any())
+}
+
+/// Spares the copies of services that the action cannot change.
+fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
+    let config = service.config();
+    match action {
+        Action::Authorise(Intent { service: name, .. })
+        | Action::Freeze {
+            service: Some(name),
+            ..
+        }
+        | Action::FreezeFor {
+            service: Some(name),
+            ..
+        }
+        | Action::Unfreeze {
+            service: Some(name),
+        }
+        | Action::RemoveService { service: name }
+        | Action::Rollout { service: name, .. }
+        | Action::Intervene { service: name, .. }
+        | Action::Upkeep { service: name, .. } => *name == config.name,
+        Action::ApplyService { service: file, .. } => file.name == config.name,
+        Action::Drain { region, .. } | Action::Undrain { region } => {
+            config.region(region).is_some()
+        }
+        Action::DrainServer { address, .. } | Action::UndrainServer { address } => config
+            .regions
+            .iter()
+            .any(|region| region.has_address(*address)),
+        Action::Freeze { service: None, .. } => false,
+        Action::Unfreeze { service: None } => state.why_frozen(service).is_some(),
+        _ => true,
+    }
+}
+
+fn of_cluster(mut copy: State, action: &Action) -> Consequences {
+    let before = holds::of_cluster(&copy);
+    // This copy refuses what names a service. That changes no hold of the cluster.
+    let _ = rehearse(&mut copy, action.clone());
+    Consequences {
+        ended: holds::ended(before, &holds::of_cluster(&copy)),
+        remaining: Vec::from_iter(holds::cluster_freeze(&copy).filter(|_| lifts_hold(action))),
+        moves: vec![],
+    }
+}
+
+/// What the action would do to one service.
+pub(super) fn of_service(
+    state: &State,
+    name: &ServiceName,
+    action: &Action,
+) -> Result<Consequences, Refusal> {
+    let mut after = state.excerpt(name);
+    rehearse(&mut after, action.clone())?;
+    let Some(old) = state.services().get(name) else {
+        return Ok(Consequences::default());
+    };
+    suppose_adoption(&mut after, old);
+
+    let known = state.coming_moves(name);
+    let is_news = |coming: &ComingMove| {
+        !known
+            .iter()
+            .any(|other| other.to == coming.to && other.wait == coming.wait)
+    };
+    let mut moves = after.coming_moves(name);
+    // A move can end a hold too, as a drain ends a rollout.
+    for _ in moves
+        .iter()
+        .filter(|coming| coming.wait.is_zero() && is_news(coming))
+    {
+        if let Some(intent) = after.due().pop() {
+            let _ = rehearse(&mut after, Action::Authorise(intent));
+        }
+    }
+    let ended = ended_holds(state, old, &after);
+    let remaining = match after.services().get(name) {
+        Some(new) if lifts_hold(action) => holds::in_force(&after, new),
+        _ => vec![],
+    };
+
+    if let Some((end, lasts)) = timed_end(action)
+        && rehearse(&mut after, end).is_ok()
+    {
+        for later in after.coming_moves(name) {
+            if moves.iter().all(|coming| coming.to != later.to) {
+                moves.push(ComingMove {
+                    wait: later.wait.max(lasts),
+                    ..later
+                });
+            }
+        }
+    }
+    moves.retain(is_news);
+    Ok(Consequences {
+        ended,
+        remaining,
+        moves: moves.iter().map(|coming| describe(name, coming)).collect(),
+    })
+}
+
+fn ended_holds(before: &State, old: &ServiceState, after: &State) -> Vec<v1::Hold> {
+    let held = holds::of_service(before, old);
+    let Some(new) = after.services().get(&old.config().name) else {
+        return held;
+    };
+    let mut ended = holds::ended(held, &holds::of_service(after, new));
+    // A file can take a service out of a drain, for example with a new name for the region.
+    if new.revision() != old.revision() {
+        ended.extend(holds::ended(
+            holds::drains(before, Some(old)),
+            &holds::drains(after, Some(new)),
+        ));
+    }
+    ended
+}
+
+/// After observe mode or a restore, the leader reads the records again. They most likely answer what was seen last.
+fn suppose_adoption(after: &mut State, old: &ServiceState) {
+    let name = &old.config().name;
+    let unadopted = after
+        .services()
+        .get(name)
+        .filter(|new| new.placement().is_none());
+    let Some((new, found)) = unadopted.zip(old.placement()) else {
+        return;
+    };
+    let adoption = Intent {
+        service: name.clone(),
+        epoch: new.next_epoch(&Cause::Adopt),
+        to: found.primary.clone(),
+        cause: Cause::Adopt,
+        found: Some(Box::new(found.clone())),
+    };
+    // If the new file lacks that region, no move is known.
+    let _ = rehearse(after, Action::Authorise(adoption));
+}
+
+fn lifts_hold(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Unfreeze { .. } | Action::Undrain { .. } | Action::UndrainServer { .. }
+    )
+}
+
+/// What happens by itself to a timed hold, and when.
+fn timed_end(action: &Action) -> Option<(Action, Duration)> {
+    match action {
+        Action::FreezeFor { service, lasts, .. } => Some((
+            Action::Unfreeze {
+                service: service.clone(),
+            },
+            *lasts,
+        )),
+        Action::Drain { region, lasts, .. } => Some((
+            Action::Undrain {
+                region: region.clone(),
+            },
+            (*lasts)?,
+        )),
+        Action::DrainServer { address, lasts, .. } => {
+            Some((Action::UndrainServer { address: *address }, (*lasts)?))
+        }
+        _ => None,
+    }
+}
+
+fn describe(service: &ServiceName, ComingMove { cause, to, wait }: &ComingMove) -> v1::ComingMove {
+    v1::ComingMove {
+        service: service.to_string(),
+        cause: cause.word().to_owned(),
+        active_regions: texts(to.active()),
+        dropped_addresses: texts(to.dropped.values().flatten()),
+        placement: to.to_string(),
+        due_in_ms: millis(*wait),
+    }
+}

@@ -1,0 +1,143 @@
+//! The holds of a state, as lists that can be compared. A hold is what people have set up to keep traffic from moving freely.
+
+use quorate_core::{Freeze, RolloutStatus, ServiceState, State, StepHold, Window, instant};
+use quorate_proto::v1::Hold;
+
+/// The cluster's freeze, and all drains.
+pub(super) fn of_cluster(state: &State) -> Vec<Hold> {
+    let mut holds = Vec::from_iter(cluster_freeze(state));
+    holds.extend(drains(state, None));
+    holds
+}
+
+/// Those that belong to the service alone.
+pub(super) fn of_service(state: &State, service: &ServiceState) -> Vec<Hold> {
+    let mut holds = Vec::from_iter(service_freeze(service));
+    let windows = service.config().policy.windows.iter();
+    holds.extend(windows.map(|each| window(state, service, each)));
+
+    if let Some(rollout) = service.running_rollout() {
+        let plan = &rollout.plan;
+        let what = format!("the rollout to {} by {}", plan.to, plan.by);
+        if rollout.status == RolloutStatus::Paused {
+            holds.push(hold(
+                "rollout-pause",
+                Some(service),
+                format!("the pause of {what}"),
+            ));
+        }
+        holds.push(hold("rollout", Some(service), what));
+    }
+    if let Some(StepHold::Approval { to, .. }) = state.step_hold(service) {
+        let epoch = service.newest_epoch();
+        let detail = format!("the wait for approval of the switch to {to}, epoch {epoch}");
+        holds.push(Hold {
+            subject: Some(epoch.to_string()),
+            ..hold("approval", Some(service), detail)
+        });
+    }
+    if let Some(pause) = service.roster().pause() {
+        let detail = format!("the pause of the fence by {} ({})", pause.by, pause.reason);
+        holds.push(hold("fence-pause", Some(service), detail));
+    }
+    holds
+}
+
+/// The drains that apply to one service, or all.
+pub(super) fn drains(state: &State, service: Option<&ServiceState>) -> Vec<Hold> {
+    let regions = state
+        .drains()
+        .iter()
+        .filter(|(region, _)| service.is_none_or(|service| service.is_drained(region)))
+        .map(|(region, drain)| ("region-drain", region.to_string(), drain));
+    let servers = state
+        .server_drains()
+        .iter()
+        .filter(|(address, _)| service.is_none_or(|service| service.is_server_drained(**address)))
+        .map(|(address, drain)| ("server-drain", address.to_string(), drain));
+
+    let mut holds = vec![];
+    for (kind, subject, drain) in regions.chain(servers) {
+        let end = drain.until.map_or_else(
+            || "without an end".to_owned(),
+            |until| format!("until {}", instant(until.wall)),
+        );
+        let detail = format!(
+            "the drain of {subject} by {} ({}, {end})",
+            drain.by, drain.reason
+        );
+        holds.push(Hold {
+            subject: Some(subject),
+            ..hold(kind, service, detail)
+        });
+    }
+    holds
+}
+
+pub(super) fn cluster_freeze(state: &State) -> Option<Hold> {
+    Some(freeze(None, state.freeze()?))
+}
+
+/// The service's own holds that stop its automatic switches now.
+pub(super) fn in_force(state: &State, service: &ServiceState) -> Vec<Hold> {
+    let windows = service.config().policy.windows.iter();
+    let open = windows.filter(|each| each.open_at(state.wall()).is_some());
+    service_freeze(service)
+        .into_iter()
+        .chain(open.map(|each| window(state, service, each)))
+        .collect()
+}
+
+/// The holds of `before` that `after` lacks, or has in another form.
+pub(super) fn ended(mut before: Vec<Hold>, after: &[Hold]) -> Vec<Hold> {
+    before.retain(|hold| !after.contains(hold));
+    for old in &mut before {
+        let successor = after
+            .iter()
+            .find(|new| new.kind == old.kind && new.subject == old.subject);
+        old.replaced_by = successor.map(|new| new.detail.clone());
+    }
+    before
+}
+
+fn service_freeze(service: &ServiceState) -> Option<Hold> {
+    Some(freeze(Some(service), service.frozen()?))
+}
+
+fn freeze(service: Option<&ServiceState>, Freeze { by, reason, until }: &Freeze) -> Hold {
+    // The reason of a timed freeze has its end.
+    let end = if until.is_some() {
+        ""
+    } else {
+        ", without an end"
+    };
+    hold(
+        "freeze",
+        service,
+        format!("the freeze by {by} ({reason}{end})"),
+    )
+}
+
+fn window(state: &State, service: &ServiceState, window: &Window) -> Hold {
+    let now = window
+        .open_at(state.wall())
+        .map_or("", |_| ", which is open now");
+    Hold {
+        subject: Some(window.to_string()),
+        ..hold(
+            "window",
+            Some(service),
+            format!("the window `{window}`{now}"),
+        )
+    }
+}
+
+fn hold(kind: &str, service: Option<&ServiceState>, detail: String) -> Hold {
+    Hold {
+        kind: kind.to_owned(),
+        service: service.map(|service| service.config().name.to_string()),
+        subject: None,
+        detail,
+        replaced_by: None,
+    }
+}

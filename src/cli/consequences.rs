@@ -1,0 +1,76 @@
+//! The holds that a command ends and the moves that follow it, for people.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_core::{human_duration, printable};
+use quorate_proto::v1::{ComingMove, Consequences, Hold};
+
+/// One line for each hold, and one for all services that move alike.
+pub fn describe(consequences: &Consequences) -> String {
+    let mut lines = vec![];
+    for hold in &consequences.ended {
+        lines.push(match &hold.replaced_by {
+            Some(new) => format!("{}: this replaces {} with {new}", owner(hold), hold.detail),
+            None => format!("{}: this ends {}", owner(hold), hold.detail),
+        });
+    }
+    for hold in &consequences.remaining {
+        lines.push(format!("{}: still held by {}", owner(hold), hold.detail));
+    }
+
+    let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for ComingMove {
+        service,
+        cause,
+        placement,
+        due_in_ms,
+        ..
+    } in &consequences.moves
+    {
+        groups
+            .entry((due_in_ms.div_ceil(1_000), placement, cause))
+            .or_default()
+            .push(service);
+    }
+    for ((seconds, placement, cause), services) in groups {
+        let when = match seconds {
+            0 => "at once".to_owned(),
+            _ => format!("in {}", human_duration(Duration::from_secs(seconds))),
+        };
+        lines.push(format!(
+            "{}: traffic then goes to {placement} {when} ({cause})",
+            services.join(", ")
+        ));
+    }
+    lines
+        .iter()
+        .flat_map(|line| ["  ".to_owned(), printable(line), "\n".to_owned()])
+        .collect()
+}
+
+fn owner(hold: &Hold) -> &str {
+    hold.service.as_deref().unwrap_or("the cluster")
+}
+
+/// Takes out what a plan has shown already. Waits have run on since then.
+pub fn omit(consequences: &mut Consequences, shown: Option<&Consequences>) {
+    let Some(shown) = shown else { return };
+    consequences
+        .ended
+        .retain(|hold| !shown.ended.contains(hold));
+    consequences.moves.retain(|coming| {
+        !shown
+            .moves
+            .iter()
+            .any(|other| other.service == coming.service && other.placement == coming.placement)
+    });
+}
+
+/// Replaces what a preview has shown with what the change did. Returns the lines that the preview lacked.
+pub fn update(shown: &mut Option<Consequences>, actual: Option<Consequences>) -> String {
+    let mut news = actual.clone().unwrap_or_default();
+    omit(&mut news, shown.as_ref());
+    *shown = actual;
+    describe(&news)
+}

@@ -1,0 +1,296 @@
+//! What `region drain` and `server drain` share: the plan, the progress and the result.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::connect::{Admin, Kind, Session};
+use super::failure::{Exit, Failure};
+use super::output::{Screen, count_services, ms, printable, some_of};
+use super::progress;
+use quorate_core::millis;
+use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService};
+
+#[derive(Debug, Args)]
+#[group(skip)]
+pub struct Options {
+    /// Why; every answer about it shows this
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// End it after this time [default: only with `undrain`]
+    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
+    lasts: Option<Duration>,
+    /// Only show the plan
+    #[arg(long)]
+    dry_run: bool,
+    /// How long to follow the progress. The drain goes on without this command
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    wait: Duration,
+}
+
+/// What is drained.
+#[derive(Serialize)]
+pub enum Target {
+    #[serde(rename = "region")]
+    Region(String),
+    #[serde(rename = "address")]
+    Server(String),
+}
+
+#[derive(Serialize)]
+struct Drained {
+    #[serde(flatten)]
+    target: Target,
+    plan: Vec<DrainedService>,
+    /// When the command ended; `None` after a dry run.
+    drain: Option<v1::Drain>,
+}
+
+impl Target {
+    /// Its command, and its name there.
+    fn words(&self) -> (&str, &str) {
+        match self {
+            Self::Region(name) => ("region", name),
+            Self::Server(address) => ("server", address),
+        }
+    }
+
+    /// Begins the drain, unless this is a dry run. Returns the plan.
+    async fn begin(
+        &self,
+        options: &Options,
+        session: &Session,
+        screen: &mut Screen<'_>,
+    ) -> Result<(Vec<DrainedService>, Option<v1::Consequences>), Failure> {
+        let reason = options.reason.clone();
+        let for_ms = options.lasts.map(millis);
+        let plan_only = options.dry_run;
+        let kind = if plan_only { Kind::Read } else { Kind::Write };
+        match self {
+            Self::Region(name) => {
+                let request = v1::DrainRegionRequest {
+                    region: name.clone(),
+                    reason,
+                    for_ms,
+                    plan_only,
+                };
+                let answer = session.call(kind, request, Admin::drain_region).await?;
+                Ok((answer.plan, answer.consequences))
+            }
+            Self::Server(address) => {
+                let request = v1::DrainServerRequest {
+                    address: address.clone(),
+                    reason,
+                    for_ms,
+                    plan_only,
+                };
+                let answer = session.call(kind, request, Admin::drain_server).await?;
+                for warning in answer.warnings {
+                    screen.warn(warning);
+                }
+                Ok((answer.plan, answer.consequences))
+            }
+        }
+    }
+
+    async fn read_drain(&self, session: &Session) -> Result<Option<v1::Drain>, Failure> {
+        // A node that is behind would not know the drain yet.
+        let consistency = Consistency::Linearizable.into();
+        Ok(match self {
+            Self::Region(name) => {
+                let request = v1::ListRegionsRequest { consistency };
+                let answer = session
+                    .call(Kind::Read, request, Admin::list_regions)
+                    .await?;
+                answer
+                    .regions
+                    .into_iter()
+                    .find(|status| status.region == *name)
+                    .and_then(|status| status.drain)
+            }
+            Self::Server(address) => {
+                let request = v1::ListServersRequest { consistency };
+                let answer = session
+                    .call(Kind::Read, request, Admin::list_servers)
+                    .await?;
+                answer
+                    .servers
+                    .into_iter()
+                    .find(|status| status.address == *address)
+                    .and_then(|status| status.drain)
+            }
+        })
+    }
+}
+
+pub async fn run(
+    target: Target,
+    options: Options,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let (plan, consequences) = target.begin(&options, session, screen).await?;
+    let (_, name) = target.words();
+    let planned = format!(
+        "{name} has the traffic of {}\n{}",
+        count_services(plan.len()),
+        describe_services(&target, &plan)
+    );
+    if !options.dry_run {
+        planned.lines().try_for_each(|line| screen.progress(line))?;
+    }
+    let is_planned = |coming: &v1::ComingMove| {
+        coming.due_in_ms == 0
+            && plan
+                .iter()
+                .any(|each| each.service == coming.service && each.status() == DrainStatus::Due)
+    };
+    screen.report_only(consequences, |shown| {
+        shown.moves.retain(|coming| !is_planned(coming))
+    });
+    if options.dry_run {
+        let text = format!("{planned}{}nothing was changed\n", screen.take_report());
+        return screen.answer(
+            &Drained {
+                target,
+                plan,
+                drain: None,
+            },
+            |_| text,
+        );
+    }
+
+    let drain = follow(&target, plan.len(), options.wait, session, screen).await?;
+    let text = describe(&target, &drain);
+    let exit = if drain.remaining.is_empty() {
+        Exit::Done
+    } else {
+        Exit::TrafficStays
+    };
+    screen.answer(
+        &Drained {
+            target,
+            plan,
+            drain: Some(drain),
+        },
+        |_| text,
+    )?;
+    Ok(exit)
+}
+
+/// Waits until every service has left that can, or for `limit`.
+async fn follow(
+    target: &Target,
+    planned: usize,
+    limit: Duration,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<v1::Drain, Failure> {
+    let (noun, name) = target.words();
+    let ask = async || target.read_drain(session).await;
+    let describe = |drain: &Option<v1::Drain>| {
+        let remaining = &drain.as_ref()?.remaining;
+        let goes_on = remaining
+            .iter()
+            .any(|service| service.status() != DrainStatus::Held);
+        goes_on.then(|| describe_progress(planned, remaining))
+    };
+    let unknown = |why: &str| {
+        Failure::new(
+            Exit::OutcomeUnknown,
+            format!("{name} is drained, but the progress is not known: {why}"),
+        )
+        .hint(format!("follow it with `quoratectl {noun} list`"))
+    };
+    progress::follow(limit, screen, ask, describe, unknown)
+        .await?
+        .ok_or_else(|| {
+            Failure::new(
+                Exit::OutcomeUnknown,
+                format!("the drain of {name} has ended already"),
+            )
+            .hint(format!("`quoratectl {noun} list` shows where traffic is"))
+        })
+}
+
+/// A drain in a table.
+pub fn cell(drain: Option<&v1::Drain>) -> String {
+    drain
+        .map(|drain| format!("by {}: {}", drain.by, drain.reason))
+        .unwrap_or_default()
+}
+
+fn describe_progress(planned: usize, remaining: &[DrainedService]) -> String {
+    let all = planned.max(remaining.len());
+    let mut line = format!("{} of {all} have left", all - remaining.len());
+    let mut moving = remaining
+        .iter()
+        .filter(|it| it.status() == DrainStatus::Moving);
+    if let Some(why) = moving.find_map(|it| it.detail.as_ref()) {
+        line += &format!("; stalled, the cluster keeps trying: {why}");
+    }
+    line
+}
+
+pub fn describe(target: &Target, drain: &v1::Drain) -> String {
+    let (noun, name) = target.words();
+    let mut text = match drain.remaining.len() {
+        0 if drain.ttl == 0 => format!("{name} is drained: all services have left\n"),
+        0 => format!(
+            "{name} is drained: all services have left, and resolvers follow within the TTL of {} s\n",
+            drain.ttl
+        ),
+        left => format!(
+            "{name} STILL HAS THE TRAFFIC of {}; the cluster keeps trying\n{}",
+            count_services(left),
+            describe_services(target, &drain.remaining)
+        ),
+    };
+    if !drain.unverified.is_empty() {
+        text += &format!(
+            "without records, so Quorate does not see whether DNS follows: {}\n",
+            some_of(&drain.unverified)
+        );
+    }
+    text + &match drain.ends_in_ms {
+        Some(left) => format!(
+            "the drain ends in {}, or with `quoratectl {noun} undrain {name}`\n",
+            ms(left)
+        ),
+        None => format!("`quoratectl {noun} undrain {name}` ends the drain\n"),
+    }
+}
+
+/// One line for all services that fare alike. Those with a problem are all named.
+fn describe_services(target: &Target, services: &[DrainedService]) -> String {
+    let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for it in services {
+        let mut to = it.to.clone();
+        to.sort();
+        groups
+            .entry((it.status(), to, &it.detail))
+            .or_default()
+            .push(it.service.clone());
+    }
+
+    let others = match target {
+        Target::Region(_) => "",
+        Target::Server(_) => "other servers of ",
+    };
+    let mut text = String::new();
+    for ((status, to, detail), names) in groups {
+        let fate = match status {
+            DrainStatus::Due => format!("to {others}{}", to.join(" + ")),
+            DrainStatus::Moving => format!("on the way to {others}{}", to.join(" + ")),
+            DrainStatus::Waiting => "must wait".to_owned(),
+            DrainStatus::Held | DrainStatus::Unspecified => "cannot move".to_owned(),
+        };
+        text += &match detail {
+            Some(why) => format!("  {fate}: {} ({})\n", names.join(", "), printable(why)),
+            None => format!("  {fate}: {}\n", some_of(&names)),
+        };
+    }
+    text
+}

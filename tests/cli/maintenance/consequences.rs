@@ -1,0 +1,136 @@
+//! A command names every hold that it ends, and every move that follows.
+
+use super::{World, file};
+use crate::page::fleet;
+use crate::steering::stage::Stage;
+
+async fn frozen_in_an_outage() -> World {
+    let world = World::of([file("app", "")]).await;
+    world.ctl("freeze app --reason migration").await.ends(0);
+    fleet::kill(&world.fake, |_, region| region == "eu");
+    world
+}
+
+#[tokio::test]
+async fn a_timed_freeze_names_the_one_that_it_replaces_and_what_moves_at_its_end() {
+    let world = frozen_in_an_outage().await;
+    let said = world
+        .ctl("freeze app --reason deploy --for 1h")
+        .await
+        .ends(0);
+    said.shows("app: this replaces the freeze by ada (migration, without an end) with the freeze by ada (deploy, until");
+    said.shows("app: traffic then goes to us in 1 h");
+}
+
+#[tokio::test]
+async fn only_the_end_of_the_last_freeze_announces_the_failover() {
+    let world = frozen_in_an_outage().await;
+    world.ctl("freeze --reason storm").await.ends(0);
+    let first = &world.ctl("unfreeze app -o json").await.json()["consequences"];
+    assert_eq!(first["ended"][0]["service"], "app");
+    assert_eq!(first["remaining"][0]["kind"], "freeze");
+    assert!(first["moves"][0].is_null(), "{first}");
+
+    let last = world.ctl("unfreeze").await;
+    last.shows("the cluster: this ends the freeze by ada (storm");
+    last.shows("app: traffic then goes to us at once (failover)");
+}
+
+#[tokio::test]
+async fn a_new_name_for_a_frozen_service_names_the_freeze() {
+    let world = World::of([file("app", "")]).await;
+    world.ctl("freeze app --reason migration").await.ends(0);
+    let renamed = file("app", "").replacen("app", "shop", 1);
+    for option in ["--dry-run", "--yes"] {
+        let said = world
+            .apply_file(&renamed, &["--prune", option])
+            .await
+            .ends(0);
+        assert_eq!(
+            said.out
+                .matches("app: this ends the freeze by ada (migration")
+                .count(),
+            1,
+            "{said:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_file_names_the_window_and_the_drain_that_it_escapes_without_a_question() {
+    let world = World::of([file("app", "windows = ['Sat 02:00-04:00']")]).await;
+    world.ctl("region drain us --reason routers").await.ends(0);
+    let said = world
+        .apply_file(&file("app", "").replace("'us'", "'usa'"), &[])
+        .await
+        .ends(0);
+    said.shows("app: this ends the window `Sat 02:00-04:00`");
+    said.shows("app: this ends the drain of us by ada");
+}
+
+#[tokio::test]
+async fn a_second_drain_names_the_first_and_the_return_at_its_end() {
+    let world = World::of([file("app", "failback = 'automatic'")]).await;
+    world
+        .ctl("region drain eu --reason routers --wait 0s")
+        .await
+        .ends(14);
+    fleet::lead(&world.fake);
+    let said = world
+        .ctl("region drain eu --reason cables --for 2h --dry-run")
+        .await;
+    said.shows("this replaces the drain of eu by ada (routers, without an end)");
+    said.shows("app: traffic then goes to eu in 2 h");
+    world.ctl("region undrain eu").await.shows("(failback)");
+}
+
+#[tokio::test]
+async fn a_switch_names_the_paused_rollout_that_it_ends_also_if_its_wait_fails() {
+    let world = World::of([file("app", "")]).await;
+    world
+        .ctl("rollout start app --to us --steps 100")
+        .await
+        .ends(0);
+    world.ctl("rollout pause app").await.ends(0);
+    let said = world
+        .ctl("switch start app --to us --wait=1ms -o json")
+        .await
+        .ends(6);
+    said.complains(r#""kind":"rollout-pause""#);
+    said.complains(r#""kind":"rollout""#);
+}
+
+#[tokio::test]
+async fn an_abort_ends_the_wait_for_approval_and_a_freeze_does_not() {
+    let world = Stage::awaiting_approval().serve().await;
+    let frozen = world.ctl("freeze app --reason doubt").await.ends(0);
+    assert!(!frozen.out.contains("approval"), "{frozen:?}");
+    world
+        .ctl("switch abort app")
+        .await
+        .shows("this ends the wait for approval of the switch to east");
+}
+
+#[tokio::test]
+async fn a_timed_drain_names_the_way_out_and_the_way_back() {
+    let world = World::of([file("app", "")]).await;
+    let answer = world
+        .ctl("server drain 203.0.113.11 --reason disks --for 1h --dry-run -o json")
+        .await
+        .json();
+    let moves = &answer["consequences"]["moves"];
+    assert_eq!(moves[0]["placement"], "eu without 203.0.113.11");
+    assert_eq!(moves[1]["placement"], "eu");
+    assert_eq!(moves[1]["due_in_ms"], 3_600_000);
+}
+
+#[tokio::test]
+async fn a_drain_names_the_rollout_that_its_move_ends() {
+    let world = World::of([file("app", "")]).await;
+    world.ctl("rollout start app --to us").await.ends(0);
+    fleet::lead(&world.fake);
+    world
+        .ctl("region drain us --reason routers --dry-run")
+        .await
+        .shows("app: this ends the rollout to us by ada");
+}

@@ -1,0 +1,165 @@
+//! Single servers: their drains, and the question before one joins a record.
+
+use metrics_exporter_prometheus::PrometheusBuilder;
+use quorate::api::{http::Answers, metrics::NodeAnswers};
+use quorate::core::{Epoch, RecordValue, RrSet};
+
+use super::{EU_1, EU_2, World, file};
+use crate::page::fleet;
+use crate::page::overview::expect;
+
+fn drain(address: &str) -> String {
+    format!("server drain {address} --reason disks --wait 0s")
+}
+
+#[track_caller]
+fn assert_metric(world: &World, wanted: &str) {
+    let counters = PrometheusBuilder::new().build_recorder().handle();
+    let text = NodeAnswers::new(world.fake.clone(), counters).metrics();
+    assert!(
+        text.lines().any(|line| line == wanted),
+        "{wanted} is not in:\n{text}"
+    );
+}
+
+#[tokio::test]
+async fn a_drain_needs_version_1_and_a_known_address() {
+    let old = World::new().await;
+    for line in [drain(EU_1), format!("server undrain {EU_1}")] {
+        old.ctl(&line)
+            .await
+            .ends(3)
+            .complains("quoratectl cluster version --take");
+    }
+    let world = World::of([file("app", "")]).await;
+    world
+        .ctl(&drain("203.0.113.12"))
+        .await
+        .ends(4)
+        .complains("quoratectl server list");
+}
+
+#[tokio::test]
+async fn a_drained_server_is_shown_everywhere_and_the_last_one_stays() {
+    let world = World::of([file("app", "")]).await;
+    world
+        .ctl(&drain(EU_2))
+        .await
+        .ends(14)
+        .shows("to other servers of eu: app");
+    assert_metric(
+        &world,
+        &format!("quorate_server_drain_remaining{{address=\"{EU_2}\"}} 1"),
+    );
+    fleet::lead(&world.fake);
+    assert_metric(
+        &world,
+        &format!("quorate_server_drain_remaining{{address=\"{EU_2}\"}} 0"),
+    );
+
+    world
+        .ctl("server list")
+        .await
+        .shows("is drained: all services have left");
+    world
+        .ctl("verdict get app")
+        .await
+        .shows("is drained by ada: disks");
+    let row = expect(&world.fake, "warning", "app has a warning.").await;
+    assert!(row["note"].as_str().unwrap().contains("disks"), "{row}");
+
+    let last = world.ctl(&drain(EU_1)).await.ends(14);
+    last.shows("cannot move: app");
+    last.complains("every probe of eu tests a drained server");
+}
+
+#[tokio::test]
+async fn a_dead_server_that_a_freeze_holds_is_urgent_and_no_failover() {
+    let world = World::of([file("app", "")]).await;
+    world.ctl("freeze app --reason migration").await.ends(0);
+    world
+        .fake
+        .report_each(|_, endpoint| !endpoint.probe.check.to_string().contains(EU_2));
+    world
+        .ctl("verdict get app")
+        .await
+        .shows("the rule frozen keeps a dead server in DNS");
+    expect(&world.fake, "urgent", "app sends users to a dead server.").await;
+}
+
+/// A minute passes in which the probes of these addresses fail.
+fn fail(world: &World, addresses: &str) {
+    for _ in 0..12 {
+        world.fake.pass(std::time::Duration::from_secs(5));
+        world
+            .fake
+            .report_each(|_, endpoint| !endpoint.probe.check.to_string().contains(addresses));
+        fleet::lead(&world.fake);
+    }
+}
+
+#[tokio::test]
+async fn a_flapping_server_is_named_and_counted() {
+    let world = World::of([file("app", "steady = '1s'")]).await;
+    for _ in 0..4 {
+        fail(&world, "none");
+        fail(&world, EU_2);
+    }
+    let answer = world.ctl("verdict get app -o json").await.json();
+    let why = answer["verdict"]["flapping_servers"][0].as_str().unwrap();
+    assert!(why.contains(EU_2), "{why}");
+    world.ctl("verdict get app").await.shows(why);
+    assert_metric(&world, "quorate_service_flapping{service=\"app\"} 1");
+}
+
+#[tokio::test]
+async fn regions_that_die_in_turn_are_shown_as_an_overload() {
+    let world = World::of([file("app", "steady = '1s'")]).await;
+    for _ in 0..3 {
+        fail(&world, "203.0.113.");
+        fail(&world, "198.51.100.");
+    }
+    world.ctl("verdict get app").await.shows("OVERLOAD: ");
+    assert_metric(&world, "quorate_service_overload{service=\"app\"} 1");
+    expect(&world.fake, "urgent", "us is down: app is overloaded.").await;
+}
+
+#[tokio::test]
+async fn a_file_that_will_add_a_server_to_the_record_asks_first() {
+    let with_min_up = file("app", "");
+    let plain = with_min_up.replace("min_up = 1\n", "");
+    let observed = format!("mode = 'observe'\n{with_min_up}");
+    for (old, new, fence) in [
+        (None, &with_min_up, None),
+        (None, &plain, Some(Epoch(3))),
+        (Some(&observed), &with_min_up, None),
+        (Some(&plain), &with_min_up, None),
+    ] {
+        let world = World::of([]).await;
+        let values = [RecordValue::A(EU_1.parse().unwrap())].into();
+        world
+            .fake
+            .new_record
+            .lock()
+            .unwrap()
+            .as_mut()
+            .unwrap()
+            .answer = Some(RrSet { ttl: 60, values });
+        world
+            .fake
+            .new_record
+            .lock()
+            .unwrap()
+            .as_mut()
+            .unwrap()
+            .epoch = fence;
+        if let Some(old) = old {
+            world.apply_file(old, &["--yes"]).await.ends(0);
+        }
+        world
+            .apply_file(new, &[])
+            .await
+            .ends(3)
+            .shows(&format!("! the server {EU_2} of eu gets traffic too"));
+    }
+}
