@@ -100,6 +100,8 @@ sabotages! {
     SilentSwings = "silent-swings",
     /// Traffic fails back to a region however few of its servers are up.
     AnyCapacity = "any-capacity",
+    /// A drained server gets traffic like any other.
+    IgnoreServerDrains = "ignore-server-drains",
     /// An incident does not count the time for which resolvers keep an answer.
     IgnoreCaches = "ignore-caches",
     /// No notice ends.

@@ -2,7 +2,7 @@
 //!
 //! Every node checks the leader's proposal again here: the log itself refuses a leader that is wrong or late.
 
-use crate::decision::cause::{Author, Cause, Destination};
+use crate::decision::cause::{Author, Cause, Destination, Subject};
 use crate::decision::evidence::{Evidence, LagBound};
 
 use crate::decision::placement::Placement;
@@ -25,6 +25,9 @@ impl State {
         let wall = self.wall;
 
         let service = self.service_mut(&intent.service)?;
+        let displaced = service
+            .request_to_repeat()
+            .filter(|_| switch.cause.powers().subject == Subject::Servers);
         service.recent.record(stamp.at, counts_as_flapping);
         if switch.cause.powers().author == Author::Person {
             service.obey_person(&switch);
@@ -47,6 +50,16 @@ impl State {
         // A verdict ignores the addresses that are left out.
         if has_addresses {
             self.refresh_verdicts_of(&intent.service..=&intent.service);
+        }
+        if let Some(request) = displaced {
+            // Its rules passed before the servers changed. If they do not now, it could not be approved either.
+            let _ = self.authorise(
+                stamp,
+                &Intent {
+                    epoch: intent.epoch.next(),
+                    ..request
+                },
+            );
         }
         Ok(intent.epoch)
     }

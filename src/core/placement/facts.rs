@@ -85,7 +85,11 @@ impl State {
         address: IpAddr,
     ) -> Server {
         let name = TargetName::server(&region.name, address);
-        let drained_at = self.server_drains.get(&address).map(|it| it.since.index);
+        let drain = self
+            .server_drains
+            .get(&address)
+            .filter(|_| !Sabotage::IgnoreServerDrains.active());
+        let drained_at = drain.map(|it| it.since.index);
         // What no probe tests alone is as healthy as its region.
         let current = service
             .address_verdict(&region.name, address)

@@ -158,6 +158,13 @@ impl ServiceState {
         }
     }
 
+    /// The pending decision, unless the leader would make it again by itself.
+    pub(crate) fn request_to_repeat(&self) -> Option<Intent> {
+        let Switch { to, cause, .. } = self.pending()?;
+        let recurs = cause.is_automatic() || cause.departure().is_some();
+        (!recurs).then(|| self.next_intent(to, cause.clone()))
+    }
+
     pub(crate) fn refuse_while_pending(&self) -> Refusal {
         StepRefusal::Pending {
             service: self.config().name.clone(),
@@ -215,19 +222,21 @@ impl State {
         wanted.find(|intent| intent.cause.ends_outage() && self.blocking_rule(intent).is_none())
     }
 
-    /// Consent may take hours. Until then nothing is lost if a decision is replaced that the leader makes again by itself.
+    /// Consent may take hours. Until then nothing is lost if a change of servers takes the next epoch, and the decision the one after.
     fn gives_way_to_servers(&self, service: &ServiceState) -> bool {
-        let recurs = |it: &Switch| it.cause.is_automatic() || it.cause.departure().is_some();
-        self.places_targets()
-            && !service.is_fenced()
-            && service.pending().is_some_and(recurs)
-            && matches!(
-                self.next_move(service),
-                Some(
-                    NextMove::Hold(StepHold::Approval { .. })
-                        | NextMove::Wait(StepWait::LongerOutage { .. })
-                )
+        let awaits_consent = matches!(
+            self.next_move(service),
+            Some(
+                NextMove::Hold(StepHold::Approval { .. })
+                    | NextMove::Wait(StepWait::LongerOutage { .. })
             )
+        );
+        self.places_targets()
+            && awaits_consent
+            && !service.is_fenced()
+            && service
+                .request_to_repeat()
+                .is_none_or(|it| self.blocking_rule(&it).is_none())
     }
 
     /// Whether a pending decision should be withdrawn. The log shows that it has changed nothing yet, so any leader may do that.

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use super::{Fault, steps};
 use quorate_core::{
     Author, Cause, Opinion, Placement, Region, RegionEvidence, RegionName, Rule, RuleResult,
-    Sentence, Service, Site, Stamp, Switch, Tally, Thresholds, Version, Vote,
+    Sentence, Service, Site, Stamp, Subject, Switch, Tally, Thresholds, Version, Vote,
 };
 use quorate_stored::upgrade;
 
@@ -532,13 +532,18 @@ impl Judge<'_> {
         let is_after = match before.superseded {
             // A pending switch lets the open one go on, until it takes effect itself.
             _ if was_pending && !before.is_without_effect() => {
-                is_later(
-                    authorised,
-                    &before.took_effect().unwrap_or(before.authorised),
-                ) && self
-                    .switch
-                    .took_effect()
-                    .is_none_or(|effect| ended.index <= effect.index)
+                // A change of servers repeats the request that it has replaced, in the same entry.
+                let is_repeated = before.cause.powers().subject == Subject::Servers
+                    && before.authorised == *authorised;
+                (is_repeated
+                    || is_later(
+                        authorised,
+                        &before.took_effect().unwrap_or(before.authorised),
+                    ))
+                    && self
+                        .switch
+                        .took_effect()
+                        .is_none_or(|effect| ended.index <= effect.index)
             }
             // After a restoration, or with a new service file, the records are adopted later.
             Some(superseded) => {

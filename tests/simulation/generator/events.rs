@@ -97,6 +97,10 @@ pub const TEMPLATES: &[(u64, &str)] = &[
 pub const RELATED: &[(&str, &str)] = &[
     ("servers", "down APP SERVERS; down APP SERVERS"),
     ("min_up", "down APP SERVERS for LONG"),
+    (
+        "min_up",
+        "drain-server APP SERVERS; gone APP SERVERS for LONG",
+    ),
     ("min_up", "down|grey|fragile APP SERVERS"),
     ("fall", "grey APP SERVERS"),
     ("overload", "fragile APP eu|eu+us for LONG"),

@@ -29,7 +29,15 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             Region::named(&decision.switch.to).servers(),
         ),
         "failback" => (Servers::NONE, Region::named(&decision.switch.to).servers()),
-        "leave" | "join" | "addresses" => (
+        // A region may leave for servers that had left before it.
+        "leave" => (
+            (decision.before.servers - decision.after.servers)
+                .regions()
+                .map(Region::servers)
+                .collect(),
+            decision.after.servers - decision.before.servers,
+        ),
+        "join" | "addresses" => (
             decision.before.servers - decision.after.servers,
             decision.after.servers - decision.before.servers,
         ),

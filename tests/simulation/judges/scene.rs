@@ -66,6 +66,18 @@ impl Scene<'_> {
         let mut choices = (0..1_u32 << fit.len())
             .rev()
             .filter(|choice| choice.count_ones() as usize * 2 > self.seen.voters.len());
+        // A removal that has stopped halfway needs a majority of those that would stay, too.
+        let in_doubt = self
+            .seen
+            .calls
+            .iter()
+            .filter(|call| call.accepted().is_none() && !call.is_refused());
+        let stays = |machine: &Machine| {
+            !in_doubt
+                .clone()
+                .any(|call| call.command == Command::RemoveMember(machine.seat))
+        };
+        let staying = self.voters().filter(|machine| stays(machine)).count();
         choices.any(|choice| {
             let chosen = || {
                 fit.iter()
@@ -80,6 +92,7 @@ impl Scene<'_> {
                     .collect::<BTreeSet<_>>()
                     .len()
                     >= sites
+                && chosen().filter(|machine| stays(machine)).count() * 2 > staying
         })
     }
 

@@ -5,7 +5,7 @@ use super::court::{Court, unless};
 use crate::simulation::clock::time_of;
 
 /// So many switches within the time are a swing.
-const SWING: (usize, u64) = (6, 100_000);
+const SWING: (usize, u64) = (4, 150_000);
 
 pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let earlier = || {
