@@ -159,7 +159,8 @@
 //! 2. Every provider write belongs to a committed intent. A quorum confirmed its sender as leader after that commit. A service with
 //!    `mode = "observe"` has no writes.
 //! 3. An automatic switch needs a quorum of distinct sites that report `from` as down and `to` as up, all logged in the current term
-//!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. Each region or address that
+//!    and fresh. Where the policy has a tolerance, the quorum may instead see `from` exceed it, and `to` clean. A `from`
+//!    that has too few live servers counts as down. Each region or address that
 //!    leaves or joins a set needs such a quorum too, but a region that takes over in part also leaves out its undecided addresses.
 //!    The exception is a *spread*: with `overload = "spread"`, targets that have died in turn get traffic for a while without a quorum's "up".
 //! 4. Silent or expired is never down. Nor is blind, unless the site has reached the region since its controls began to fail.
@@ -195,8 +196,8 @@
 //! 22. Once the fence phase has begun, nothing is withdrawn automatically. Once promotion has begun, the only way back is a new switch
 //!     with all gates and steps.
 //! 23. Order does not matter. Once nothing is undecided, all waits are over, and a placement without dead addresses is allowed, the
-//!     addresses depend only on the file, the health, the holds and the primary. A degraded target waits until it is clean, and of
-//!     two drains that cannot both be met the later one waits.
+//!     addresses depend only on the file, the health, the holds and the primary. A degraded target waits until it is clean, and a
+//!     drain waits until its target can be spared.
 //! 24. No record keeps a dead address while a placement with live ones is allowed. If a rule holds it, the same alarm is on as for a
 //!     dead region. A spread keeps dead addresses, with an alarm of its own.
 //! 25. With vouching, no loss of nodes stops writes while all watchdogs reach each other, unless a fence phase has begun or a restore is

@@ -127,6 +127,14 @@ pub(super) fn of_service(
             .any(|other| other.to == coming.to && other.wait == coming.wait)
     };
     let mut moves = after.coming_moves(name);
+    // A decision that waits may have lost its reason. Its withdrawal moves nothing.
+    let pending = after
+        .services()
+        .get(name)
+        .filter(|new| new.pending().is_some());
+    if let Some(withdrawal) = pending.and_then(|new| after.withdrawal(new)) {
+        let _ = rehearse(&mut after, Action::Authorise(withdrawal));
+    }
     // A move can end a hold too, as a drain ends a rollout.
     for _ in moves
         .iter()
@@ -168,6 +176,14 @@ fn ended_holds(before: &State, old: &ServiceState, after: &State) -> Vec<v1::Hol
         return held;
     };
     let mut ended = holds::ended(held, &holds::of_service(after, new));
+    // A change of servers gives the waiting switch a new epoch.
+    if let Some((was, is)) = old.pending().zip(new.pending())
+        && was.epoch != is.epoch
+        && (&was.to, &was.cause) == (&is.to, &is.cause)
+        && let Some(approval) = ended.iter_mut().find(|hold| hold.kind == "approval")
+    {
+        approval.replaced_by = Some(format!("that of epoch {}", is.epoch));
+    }
     // A file can take a service out of a drain, for example with a new name for the region.
     if new.revision() != old.revision() {
         ended.extend(holds::ended(

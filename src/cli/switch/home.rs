@@ -187,6 +187,7 @@ fn describe(services: &[Homecoming]) -> String {
             HomeStatus::Ready if service.runs_steps => format!("can go to {home}, with steps"),
             HomeStatus::Ready => format!("can go to {home}"),
             HomeStatus::Moving => format!("on the way to {home}"),
+            HomeStatus::Held if service.epoch.is_some() => format!("held on the way to {home}"),
             HomeStatus::Held | HomeStatus::Unspecified => format!("cannot go to {home}"),
         };
         groups

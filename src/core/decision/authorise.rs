@@ -155,12 +155,20 @@ impl State {
         }
 
         if let (Cause::Drain { .. }, Some(primary)) = (&intent.cause, service.target())
-            && !service.is_drained(primary)
+            && !service.counts_as_drained(primary)
         {
             return Err(Refusal::Rule {
                 rule: Rule::Drained,
                 detail: Sentence::NotDrained(primary.clone()),
             });
+        }
+
+        if intent.cause == Cause::Short
+            && service
+                .target()
+                .is_none_or(|it| !self.is_short(service, it))
+        {
+            return Err(Refusal::NotDue);
         }
 
         let whole = match &intent.found {
@@ -276,7 +284,7 @@ impl ServiceState {
             Sentence::SwitchedToDown(switch.to.clone())
         } else if rules.any(|result| result.rule == Rule::CandidateClean) {
             Sentence::SwitchedToDegraded(switch.to.clone())
-        } else if self.is_drained(&switch.to) && chooses_region {
+        } else if self.counts_as_drained(&switch.to) && chooses_region {
             Sentence::SwitchedToDrained(switch.to.clone())
         } else {
             return;

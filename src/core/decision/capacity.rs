@@ -77,7 +77,7 @@ impl State {
         let is_better = |region: &&Region| {
             let is_good = || {
                 let clean = self.candidate_clean(service, region, &Cause::Degraded);
-                !service.is_drained(&region.name) && clean.is_none_or(|it| it.permits())
+                !service.counts_as_drained(&region.name) && clean.is_none_or(|it| it.permits())
             };
             self.candidate_up(service, region, cause).permits()
                 && (cause.departure() == Some(Departure::Down) || is_good())
@@ -112,7 +112,7 @@ impl State {
         let is_judged = self.places_targets()
             && cause.is_leisurely()
             && service.is_live(&to.name)
-            && !service.is_active(&to.name);
+            && (!service.is_active(&to.name) || self.is_short(service, &to.name));
         if !is_judged || Sabotage::AnyCapacity.active() {
             return None;
         }

@@ -73,10 +73,12 @@ pub enum Cause {
     Addresses { region: RegionName },
     /// An operator has drained the primary.
     Drain { by: String, reason: String },
-    /// An operator has drained a server of this region. This and the next exist from version 1 on.
+    /// An operator has drained a server of this region. This and the following exist from version 1 on.
     DrainServer { region: RegionName },
     /// Targets die in turn as they get traffic. This region, or its servers, get their part whatever their health is.
     Spread { region: RegionName },
+    /// The primary has served with too few servers, and a whole region is ready.
+    Short,
 }
 
 /// Why a region should lose its traffic, the most urgent first.
@@ -191,7 +193,7 @@ impl Recall {
 
 impl Cause {
     /// The words of the table.
-    pub const WORDS: [&str; 18] = [
+    pub const WORDS: [&str; 19] = [
         "adopt",
         "outside",
         "failover",
@@ -210,6 +212,7 @@ impl Cause {
         "addresses",
         "drain",
         "spread",
+        "short",
     ];
 
     /// The table.
@@ -226,6 +229,7 @@ impl Cause {
             Self::Outside            => ("outside",   Records, Primary,      Answered,  ByPerson,  false, &[]),
             Self::Failover           => ("failover",  Policy,  Primary,      Other,     ByAnybody, true,  &[ActiveDown, CandidateUp, Steady, Frozen, Window]),
             Self::Degraded           => ("degraded",  Policy,  Primary,      Other,     ByAnybody, true,  &[ActiveDegraded, CandidateUp, CandidateClean, Steady, Frozen, Window]),
+            Self::Short              => ("short",     Policy,  Primary,      Other,     ByAnybody, true,  &[CandidateUp, Steady, Frozen, Window]),
             Self::Failback           => ("failback",  Policy,  Primary,      Preferred, ByAnybody, true,  &[Failback, CandidateUp, Steady, Frozen, Window]),
             Self::Rollout { .. }     => ("rollout",   Plan,    RolloutStep,  Planned,   ByAnybody, true,  &[CandidateUp, Frozen, Drift]),
             Self::TakeBack { .. }    => ("take-back", Plan,    RolloutBack,  Planned,   ByLeader,  true,  &[]),
@@ -336,6 +340,7 @@ impl Cause {
         match self {
             Self::Failover => Some(Departure::Down),
             Self::Degraded => Some(Departure::Degraded),
+            Self::Short => Some(Departure::Short),
             Self::Drain { .. } => Some(Departure::Drained),
             Self::Leave { why, .. } => Some(*why),
             Self::Adopt
@@ -377,6 +382,7 @@ impl Cause {
             | Self::Outside
             | Self::Failover
             | Self::Degraded
+            | Self::Short
             | Self::Failback
             | Self::TakeBack { .. }
             | Self::Practice { .. }
@@ -442,6 +448,10 @@ impl Cause {
                 format!("the record was changed to {to} outside Quorate"),
             ),
             Self::Failover | Self::Degraded => ("failover", outage),
+            Self::Short => (
+                "switch",
+                format!("the primary has too few live servers, and {to} has enough"),
+            ),
             Self::Failback => ("failback", format!("{to} is preferred and up again")),
             Self::Rollout { .. } => ("rollout", requested),
             Self::TakeBack { why } => ("take back", why.to_string()),
@@ -472,7 +482,7 @@ impl Cause {
             Self::Spread { region } => (
                 "spread",
                 format!(
-                    "targets die in turn as they get traffic, so all of {region} carries its part"
+                    "targets die in turn as they get traffic, so region {region} gets its part whatever the probes find"
                 ),
             ),
             Self::Leave { .. } => ("leave", outage),

@@ -112,7 +112,7 @@ impl State {
 
     /// `None` unless traffic or the lease would move to a drained region.
     fn drained(&self, service: &ServiceState, to: &Region, cause: &Cause) -> Option<RuleResult> {
-        let drain = self.drains.get(&to.name)?;
+        let (drain, why) = self.drain_behind(service, &to.name)?;
         if service.target() == Some(&to.name) {
             return None;
         }
@@ -127,17 +127,21 @@ impl State {
         };
         let mut undrained = service
             .others()
-            .filter(|region| !self.drains.contains_key(*region));
+            .filter(|region| !service.counts_as_drained(region));
         if cause.ends_outage() && !undrained.any(could_take_over) {
             return Some(RuleResult::new(
                 Rule::Drained,
                 true,
-                Sentence::LastResort(to.name.clone()),
+                if service.is_drained(&to.name) {
+                    Sentence::LastResort(to.name.clone())
+                } else {
+                    Sentence::InSpiteOf(Box::new(why))
+                },
             ));
         }
         Some(RuleResult {
             clears_at: drain.until.map(|until| until.at),
-            ..RuleResult::new(Rule::Drained, false, drain.describe(&to.name))
+            ..RuleResult::new(Rule::Drained, false, why)
         })
     }
 
@@ -250,7 +254,7 @@ impl State {
             return RuleResult::new(Rule::Window, true, Sentence::NoWindows);
         }
         if let Some(left) = cause.departure().and(cause.leaving().or(service.target()))
-            && service.is_drained(left)
+            && (service.is_drained(left) || service.serves_drained(left))
             && self.places_targets()
         {
             return RuleResult::new(Rule::Window, true, Sentence::DrainedInWindow(left.clone()));

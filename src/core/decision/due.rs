@@ -51,7 +51,7 @@ impl State {
         if let Some(intent) = &planned
             && intent.cause.powers().subject == Subject::RolloutBack
             && service.verdict(&intent.to) == Verdict::Up
-            && !service.is_drained(&intent.to)
+            && !service.counts_as_drained(&intent.to)
         {
             return planned;
         }

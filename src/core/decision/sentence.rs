@@ -262,6 +262,10 @@ pub enum Sentence {
         by: String,
         reason: Box<Sentence>,
     },
+    #[error("{0} has too few servers, because {1}")]
+    MissesServer(RegionName, Box<Sentence>),
+    #[error("{0}; but it is the last resort")]
+    InSpiteOf(Box<Sentence>),
     #[error("{0} is not drained")]
     ServerNotDrained(String),
     #[error("{0} is drained, but it is the last resort")]
@@ -270,13 +274,13 @@ pub enum Sentence {
     ServerDegraded(String, Tally),
     #[error("{0} is flapping: it has left {1} times in the last hour, and waits longer each time")]
     Flapping(String, u32),
-    #[error("only {ready} of the {all} servers of {region} could take traffic")]
+    #[error("only {ready} of the {all} servers of {region} are up and not drained")]
     FewServers {
         region: RegionName,
         ready: usize,
         all: usize,
     },
-    #[error("{0} is drained, and no window holds a drain")]
+    #[error("a drain waits for traffic to leave {0}, and no window holds that")]
     DrainedInWindow(RegionName),
     #[error("{} die in turn as they get traffic{}: add capacity, or shed load", join(.targets, " and "), if *.is_spread { ", so it is spread over them whatever the probes find" } else { "" })]
     Overload {

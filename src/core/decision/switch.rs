@@ -246,10 +246,18 @@ impl Switch {
         }
     }
 
-    /// Whether it leads to a drained region, because no other could take over.
+    /// Whether it leads to a drained region or server, because no other could take over.
     pub fn is_last_resort(&self) -> bool {
+        self.last_resort().is_some()
+    }
+
+    fn last_resort(&self) -> Option<&Sentence> {
         let mut rules = self.evidence.rules.iter();
-        rules.any(|result| result.rule == Rule::Drained && !result.overridden)
+        Some(
+            &rules
+                .find(|result| result.rule == Rule::Drained && !result.overridden)?
+                .detail,
+        )
     }
 
     /// The switch in an operator's words: `failover app: eu-west-3 -> us-east-1 (3 of 3 sites report eu-west-3 down)`.
@@ -276,8 +284,8 @@ impl Switch {
                 ))
             });
         let (word, mut reason) = self.cause.wording(&self.to, outage.unwrap_or_default());
-        if self.is_last_resort() {
-            reason += &format!("; {}", Sentence::LastResort(self.to.clone()));
+        if let Some(why) = self.last_resort() {
+            reason += &format!("; {why}");
         }
         if self.simulated {
             return format!(

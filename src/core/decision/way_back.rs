@@ -50,7 +50,8 @@ impl ServiceState {
     pub(crate) fn way_back(&self, retreat: Retreat<'_>) -> Option<Way> {
         let current = self.placement()?;
         let live = |region: &RegionName| {
-            (self.is_live(region) && !self.is_drained(region)).then(|| Way::To(region.clone()))
+            (self.is_live(region) && !self.counts_as_drained(region))
+                .then(|| Way::To(region.clone()))
         };
 
         if let Retreat::Home(home) = retreat {
@@ -121,7 +122,7 @@ impl ServiceState {
         if !is_certain
             && held
                 .regions()
-                .any(|it| self.is_drained(it) && !current.has(it))
+                .any(|it| self.counts_as_drained(it) && !current.has(it))
         {
             return None;
         }
@@ -177,6 +178,9 @@ impl ServiceState {
             Some(way) => Ok(way.primary().clone()),
             None if self.config().region(origin).is_none() => {
                 Err(Refusal::WayBackRemoved(origin.clone()))
+            }
+            None if self.is_live(origin) && !self.is_drained(origin) => {
+                Err(Refusal::WayBackLacksServers(origin.clone()))
             }
             None if self.is_live(origin) => Err(Refusal::WayBackDrained(origin.clone())),
             None => Err(Refusal::WayBackDown {
@@ -240,7 +244,7 @@ impl State {
         }
         match (open.cause.powers().subject, open.cause.region()) {
             (Subject::Joining, Some(region)) => {
-                return service.is_live(region) && !service.is_drained(region);
+                return service.is_live(region) && !service.counts_as_drained(region);
             }
             (Subject::Servers, Some(region)) => {
                 return self.has_reason_for_servers(service, region);
@@ -254,7 +258,8 @@ impl State {
         match (open.cause.departure(), open.left_region()) {
             (Some(Departure::Down), Some(left)) => return service.verdict(left) != Verdict::Up,
             (Some(Departure::Drained), Some(left)) => {
-                return service.is_drained(left) && (has_survivor || service.is_live(&open.to));
+                return service.counts_as_drained(left)
+                    && (has_survivor || service.is_live(&open.to));
             }
             _ => {}
         }

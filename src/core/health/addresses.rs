@@ -130,6 +130,21 @@ impl Region {
             .collect()
     }
 
+    /// The servers that can stand in for each other. Each family has a record of its own, and a server without a probe stands in for
+    /// none that has one: nobody would notice its death.
+    pub(crate) fn servers_by_family(&self) -> [Vec<IpAddr>; 2] {
+        let probed = self.probed_addresses();
+        [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|family| {
+            let counts = |address: &IpAddr| probed.contains(address) || !probed.iter().any(family);
+            self.addresses().filter(family).filter(counts).collect()
+        })
+    }
+
+    /// How many of each family no drain and no wait may take away.
+    pub(crate) fn least_servers(&self) -> usize {
+        self.min_up.or(self.need).unwrap_or(1)
+    }
+
     /// Those of `addresses` that it has. None of them, if it could not be probed or reached without them.
     pub(crate) fn spared(&self, addresses: &BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
         let probed = self.probed_addresses();

@@ -7,11 +7,11 @@ use crate::placement::target::{Health, Server, Target};
 /// How many servers a region should have in each record.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Demand {
-    /// With fewer, no wait and no drain keeps a server out.
+    /// With fewer, no wait keeps a server out, and no drain takes one out.
     pub least: usize,
     /// With fewer, no degraded server stays out.
     pub enough: usize,
-    /// Whether a drained server may return, because no other region could take over.
+    /// Whether a drained server may return if no other is left, because no other region could take over.
     pub is_last_resort: bool,
 }
 
@@ -58,16 +58,17 @@ pub(super) fn servers(all: &[Server], demand: Demand) -> Vec<&Server> {
     chosen.extend(degraded.filter(is_needed));
 
     let lacking = demand.least.saturating_sub(chosen.len());
-    chosen.extend(drained_reserve(all, demand).into_iter().take(lacking));
+    let may_return = demand.is_last_resort && chosen.is_empty();
+    chosen.extend(drained_reserve(all, may_return).into_iter().take(lacking));
     chosen
 }
 
 /// The drained servers that could fill in. People may be at work on those that left long ago, so they come last.
-fn drained_reserve(all: &[Server], demand: Demand) -> Vec<&Server> {
+fn drained_reserve(all: &[Server], may_return: bool) -> Vec<&Server> {
     let can_serve = |it: &Target| match it.health {
         Health::Down => false,
         Health::Undecided => it.is_serving,
-        Health::Up | Health::Short | Health::Degraded => it.is_serving || demand.is_last_resort,
+        Health::Up | Health::Short | Health::Degraded => it.is_serving || may_return,
     };
     let mut reserve: Vec<_> = all
         .iter()

@@ -36,6 +36,8 @@ impl State {
 
         wanted.sort_by_key(|intent| match intent.cause.powers().subject {
             Subject::Overload => 0,
+            // A region may be down only for a drained server that people have stopped.
+            Subject::Servers if !intent.cause.is_automatic() => 1,
             // Steps take their time, and users should get the live servers meanwhile.
             Subject::Servers if self.places_targets() && service.config().has_steps() => 1,
             // `min_active` may let only one region leave, and that must be the dead one.
@@ -52,9 +54,14 @@ impl State {
             reasons.push(Departure::Down);
         } else if self.exceeds_tolerance(service, region) {
             reasons.push(Departure::Degraded);
+        } else if self.is_short(service, region) {
+            reasons.push(Departure::Short);
         }
         // A dead region leaves by a failover, with the gates and the consent that an outage needs.
-        if service.is_drained(region) && service.is_live(region) && !service.is_only_observed() {
+        if self.is_drained_away(service, region)
+            && service.is_live(region)
+            && !service.is_only_observed()
+        {
             reasons.push(Departure::Drained);
         }
         reasons
@@ -65,10 +72,7 @@ impl State {
         let wanted = self.wanted_placement(service, &present.primary);
         let mut causes = vec![];
         for region in present.beside.difference(&wanted.beside) {
-            let mut reasons = self.departures(service, region);
-            if reasons.is_empty() && self.is_short(service, region) {
-                reasons.push(Departure::Short);
-            }
+            let reasons = self.departures(service, region);
             causes.extend(reasons.into_iter().map(|why| Cause::Leave {
                 region: region.clone(),
                 why,
@@ -92,16 +96,14 @@ impl State {
         causes
     }
 
-    fn is_short(&self, service: &ServiceState, region: &RegionName) -> bool {
+    pub(crate) fn is_short(&self, service: &ServiceState, region: &RegionName) -> bool {
         let region = service
             .config()
             .region(region)
-            .filter(|_| !service.is_only_observed());
+            .filter(|_| self.places_targets() && !service.is_only_observed());
         region.is_some_and(|it| {
-            matches!(
-                self.region_health(service, it),
-                Health::Short | Health::Down
-            )
+            !service.dropped_in(&it.name).is_empty()
+                && self.region_health(service, it) == Health::Short
         })
     }
 
@@ -155,8 +157,7 @@ impl State {
         let name = &region.name;
 
         if let Some(why) = cause.departure() {
-            let is_true = self.departures(service, name).contains(&why)
-                || why == Departure::Short && self.is_short(service, name);
+            let is_true = self.departures(service, name).contains(&why);
             if !is_true || !placement.beside.contains(name) {
                 return None;
             }

@@ -22,8 +22,7 @@ impl State {
     ) -> Target {
         let name = TargetName::region(&region.name);
         let drain = self
-            .drains
-            .get(&region.name)
+            .drain_behind(service, &region.name)
             .filter(|_| !service.is_only_observed());
         Target {
             health: if self.is_spread_over(service, &name) {
@@ -32,7 +31,7 @@ impl State {
                 self.region_health(service, region)
             },
             is_serving: region.name == *primary || service.serves(&name),
-            drained_at: drain.map(|it| it.since.index),
+            drained_at: drain.map(|(it, _)| it.since.index),
             name,
         }
     }
@@ -53,26 +52,18 @@ impl State {
             }
             Verdict::Undecided => Health::Undecided,
             Verdict::Up if service.dropped_in(name).is_empty() => Health::Up,
-            Verdict::Up => match self.tally_of_undrained(service, region).verdict() {
+            Verdict::Up => match self.tally_without_excuses(service, region).verdict() {
                 Verdict::Up => Health::Up,
-                // Only drained servers keep it up.
-                Verdict::Down
-                    if service.address_verdicts(name).all(|(address, it)| {
-                        it.verdict == Verdict::Down || service.is_server_drained(address)
-                    }) =>
-                {
-                    Health::Down
-                }
                 Verdict::Down => Health::Short,
                 Verdict::Undecided => Health::Undecided,
             },
         }
     }
 
-    fn tally_of_undrained(&self, service: &ServiceState, region: &Region) -> Tally {
+    fn tally_without_excuses(&self, service: &ServiceState, region: &Region) -> Tally {
         let opinions = self.by_site(|node| {
             let probes = self.probe_opinions(node, service, &region.name, |run| run.opinion);
-            region.opinion_apart_from(probes, &NO_ADDRESSES, service.drained_servers())
+            region.opinion_apart_from(probes, &NO_ADDRESSES, &service.absent_servers())
         });
         Tally::count(&opinions, service.config().policy.quorum)
     }

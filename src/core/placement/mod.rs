@@ -12,6 +12,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `target`, `facts` | what is known of a target; how that is read from the state |
+//! | `drains` | when the drain of a server is one of its region |
 //! | `choice` | which targets serve: two functions without any state |
 //! | `wanted` | the wanted placement, and that of each decision |
 //! | `primary`, `difference` | which region should be the primary; the causes that lead to the wanted placement |
@@ -20,6 +21,7 @@
 
 mod choice;
 mod difference;
+mod drains;
 mod facts;
 pub(crate) mod falls;
 mod overload;

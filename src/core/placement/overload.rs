@@ -37,16 +37,13 @@ impl State {
             .iter()
             .filter(|it| it.server.is_none() == has_regions);
         Some(Sentence::Overload {
-            targets: named.map(ToString::to_string).collect(),
-            is_spread: swing
-                .targets
-                .iter()
-                .any(|it| self.is_spread_over(service, it)),
+            targets: named.clone().map(ToString::to_string).collect(),
+            is_spread: named.clone().any(|it| self.is_spread_over(service, it)),
         })
     }
 
     /// Whether a target should have traffic whatever its health is. That ends by time, so one that is really dead leaves again.
-    pub(super) fn is_spread_over(&self, service: &ServiceState, target: &TargetName) -> bool {
+    pub(crate) fn is_spread_over(&self, service: &ServiceState, target: &TargetName) -> bool {
         if !service.config().policy.spreads_overload || service.config().has_steps() {
             return false;
         }

@@ -15,7 +15,7 @@ impl State {
         primary: &RegionName,
     ) -> Vec<Intent> {
         let leave = |why| {
-            let cause = self.cause_to_leave(primary, why)?;
+            let cause = self.cause_to_leave(service, primary, why)?;
             Some(service.next_intent(self.failover_candidate(service, &cause)?, cause))
         };
         self.departures(service, primary)
@@ -24,14 +24,24 @@ impl State {
             .collect()
     }
 
-    fn cause_to_leave(&self, primary: &RegionName, why: Departure) -> Option<Cause> {
+    fn cause_to_leave(
+        &self,
+        service: &ServiceState,
+        primary: &RegionName,
+        why: Departure,
+    ) -> Option<Cause> {
         Some(match why {
             Departure::Down => Cause::Failover,
             Departure::Degraded => Cause::Degraded,
-            // It has taken over in part, and stays until a failback.
-            Departure::Short => return None,
+            Departure::Short => {
+                // A file that asks for no number of servers is served by the live ones. One outage is then one switch.
+                let region = service.config().region(primary)?;
+                let asks_for_more =
+                    region.min_up.or(region.need).is_some() || service.config().is_active_active();
+                asks_for_more.then_some(Cause::Short)?
+            }
             Departure::Drained => {
-                let drain = self.drains.get(primary)?;
+                let (drain, _) = self.drain_behind(service, primary)?;
                 Cause::Drain {
                     by: drain.by.clone(),
                     reason: drain.reason.clone(),
@@ -51,7 +61,7 @@ impl State {
         let up = preferred.filter(|region| service.verdict(&region.name) == Verdict::Up);
         let to = up.min_by_key(|region| {
             (
-                service.is_drained(&region.name),
+                service.counts_as_drained(&region.name),
                 self.degradation(service, region).is_some(),
             )
         })?;
@@ -71,6 +81,9 @@ impl State {
             .filter(|region| {
                 service.verdict(region) == Verdict::Up || service.takes_over_in_part(region, cause)
             })
+            .filter(|region| {
+                cause.departure() != Some(Departure::Short) || !self.is_short(service, region)
+            })
             .collect();
         // Active regions and those of a rollout come first: they have traffic, or had it a moment ago.
         let rollout = service.running_rollout();
@@ -81,8 +94,8 @@ impl State {
                 self.watches_writers() && service.obstacle_to_fence(name, self.log_time).is_some();
             (
                 cannot_write,
-                service.is_drained(name),
-                service.is_partly_up(name),
+                service.counts_as_drained(name),
+                service.is_partly_up(name) || self.is_short(service, name),
                 is_degraded,
                 !service.is_active(name),
                 !rollout.is_some_and(|rollout| rollout.has_used(name)),

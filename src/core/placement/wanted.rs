@@ -9,7 +9,7 @@ use crate::model::names::RegionName;
 use crate::model::service::Region;
 use crate::model::version::Version;
 use crate::placement::choice::{self, Demand};
-use crate::placement::target::Health;
+use crate::placement::target::{Health, Server};
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 
@@ -108,44 +108,29 @@ impl State {
         if self.has_calm_servers(service, region) || Sabotage::KeepDeadAddresses.active() {
             return present.clone();
         }
-        let asked_for = region.min_up.or(region.need);
         let demand = Demand {
-            least: asked_for.unwrap_or(1),
-            enough: asked_for.unwrap_or(usize::MAX),
+            least: region.least_servers(),
+            enough: region.min_up.or(region.need).unwrap_or(usize::MAX),
             is_last_resort: !service.awaits_relief(&region.name),
         };
 
         let probed = region.probed_addresses();
-        let mut left_out = BTreeSet::new();
+        let mut left_out: BTreeSet<_> = region
+            .addresses()
+            .filter(|it| service.is_server_drained(*it))
+            .collect();
         let mut has_live_server = false;
-        // Each family has a record of its own.
-        for family in [IpAddr::is_ipv4, IpAddr::is_ipv6] {
-            // A server without a probe stands in for none that has one: nobody would notice its death.
-            let counts = |address: &IpAddr| probed.contains(address) || !probed.iter().any(family);
-            let (counted, others): (Vec<_>, Vec<_>) =
-                region.addresses().filter(family).partition(counts);
-            let servers: Vec<_> = counted
+        for family in region.servers_by_family() {
+            let servers: Vec<_> = family
                 .iter()
                 .map(|it| self.server(service, region, *it))
                 .collect();
-            let chosen = choice::servers(&servers, demand);
-
-            let is_known = probed.is_empty() || probed.iter().any(family);
-            has_live_server |= is_known
-                && chosen
-                    .iter()
-                    .any(|it| it.target.health != Health::Undecided);
-            let is_chosen = |address| {
-                chosen
-                    .iter()
-                    .any(|it| it.target.name.server == Some(address))
-            };
-            left_out.extend(counted.into_iter().filter(|it| !is_chosen(*it)));
-            left_out.extend(
-                others
-                    .into_iter()
-                    .filter(|it| service.is_server_drained(*it)),
-            );
+            let is_watched = probed.is_empty() || family.iter().any(|it| probed.contains(it));
+            left_out.extend(family);
+            for Server { target, .. } in choice::servers(&servers, demand) {
+                left_out.retain(|it| target.name.server != Some(*it));
+                has_live_server |= is_watched && target.health != Health::Undecided;
+            }
         }
 
         if has_live_server {

@@ -149,10 +149,10 @@ impl State {
         if service.config().is_active_active() {
             return Err(Refusal::ActiveActive(name.clone()));
         }
-        if let Some(drain) = self.drains.get(to) {
+        if let Some((_, detail)) = self.drain_behind(service, to) {
             return Err(Refusal::Rule {
                 rule: Rule::Drained,
-                detail: drain.describe(to),
+                detail,
             });
         }
         if !service.config().has_records() && plan.steps.count() > 1 {
@@ -268,8 +268,8 @@ impl State {
                 self.excess(service, to)?,
             ));
         }
-        if let Some(drain) = self.drains.get(to) {
-            return Some(drain.describe(to));
+        if let Some((_, why)) = self.drain_behind(service, to) {
+            return Some(why);
         }
         let fails = |guard: &&Guard| match self.guard_outcome(rollout, guard) {
             RuleOutcome::Fail => true,

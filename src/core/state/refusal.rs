@@ -152,4 +152,8 @@ pub enum Refusal {
     Upkeep(#[from] UpkeepRefusal),
     #[error("no service has a server with the address {0}: see `quoratectl server list`")]
     UnknownServer(IpAddr),
+    #[error(
+        "`{0}` has too few servers without its drained ones: see `quoratectl server list`, and undrain one first"
+    )]
+    WayBackLacksServers(RegionName),
 }

@@ -169,6 +169,7 @@ impl State {
         let ways = self
             .wanted_switches(service)
             .into_iter()
+            .chain(self.rollout_intent(service))
             .filter_map(without_it);
         let hold = match (
             ways.min_by_key(|(_, rule)| rule.is_some()),
@@ -181,10 +182,7 @@ impl State {
             }
             (Some((placement, None)), _) => return DrainProgress::Due(placement),
             (Some((_, Some(result))), _) => DrainHold::Rule(Box::new(result)),
-            (None, _) => DrainHold::TooFewServers(
-                region.name.clone(),
-                region.min_up.or(region.need).unwrap_or(1),
-            ),
+            (None, _) => DrainHold::TooFewServers(region.name.clone(), region.least_servers()),
         };
         let returns_soon = |other: &IpAddr| self.server(service, region, *other).target.is_fit();
         let awaits_server = matches!(hold, DrainHold::TooFewServers(..))

@@ -8,6 +8,7 @@ use crate::health::verdict::Verdict;
 use crate::model::names::{NodeId, RegionName, ServiceName};
 use crate::model::service::Region;
 use crate::model::text::{human_duration, join};
+use crate::placement::target::TargetName;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 use crate::status::readiness::{Defect, Readiness};
@@ -245,6 +246,14 @@ impl State {
             return Some(
                 "ALL regions are down, so no switch can help: repair one of them".to_owned(),
             );
+        }
+        if let Some(dead) = service.dead_active_region()
+            && self.is_spread_over(service, &TargetName::region(dead))
+        {
+            return Some(format!(
+                "{dead} is down, and stays in the records: {}",
+                self.overload(service)?
+            ));
         }
         let conclusion = self.explain(name, None)?.conclusion;
         Some(match service.dead_server_with_traffic() {

@@ -127,20 +127,32 @@ impl State {
         }
 
         // A dead region leaves only after a spare one has joined, and that takes more than a failover does.
-        let could_join = |region: &RegionName| {
+        let obstacle_to_join = |region: &RegionName| {
             let results =
                 self.check_rules(&service.next_intent(active, self.cause_to_join(service, region)));
             results
-                .iter()
-                .all(|it| it.permits() || !it.rule.is_about_candidate())
+                .into_iter()
+                .find(|it| !it.permits() && it.rule.is_about_candidate())
         };
         let spare = standbys
             .iter()
-            .filter(|it| service.is_active(it) || could_join(it));
+            .filter(|it| service.is_active(it) || obstacle_to_join(it).is_none());
         if let Some(least @ 2..) = service.config().policy.min_active
             && spare.count() < least
         {
             readiness.defects.push(Defect::MinActive(least));
+            let unclean = standbys
+                .iter()
+                .filter(|it| !service.is_active(it))
+                .filter_map(|region| {
+                    let result =
+                        obstacle_to_join(region).filter(|it| it.rule == Rule::CandidateClean)?;
+                    Some(Defect::Standby {
+                        region: (*region).clone(),
+                        why: Hindrance::Rule(Box::new(result)),
+                    })
+                });
+            readiness.defects.extend(unclean);
         }
 
         readiness.defects.extend(

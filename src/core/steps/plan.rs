@@ -261,12 +261,15 @@ impl State {
             Some(Departure::Degraded) => self
                 .excess(service, from)
                 .is_none_or(|it| it.verdict() == Verdict::Up),
-            Some(Departure::Drained) => !service.is_drained(from),
-            Some(Departure::Short) | None => false,
+            Some(Departure::Drained) => !service.counts_as_drained(from),
+            Some(Departure::Short) => {
+                service.verdict(from) == Verdict::Up && !self.is_short(service, from)
+            }
+            None => false,
         };
         let cannot_arrive = service.verdict(to) == Verdict::Down
             && !service.takes_over_in_part(to, cause)
-            || service.is_drained(to) && !pending.switch.is_last_resort();
+            || service.counts_as_drained(to) && !pending.switch.is_last_resort();
         may_stay || cannot_arrive || self.is_frozen(service)
     }
 }

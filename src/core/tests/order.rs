@@ -111,9 +111,16 @@ impl Present {
             .collect()
     }
 
-    fn can_serve(&self, region: u8) -> bool {
-        let is_usable = |it| !self.dead.contains(&it) && self.drained_server != Some(it);
-        self.drained_region != Some(region) && (region * 3..region * 3 + 3).any(is_usable)
+    /// A region that needs its drained server counts as drained.
+    fn can_serve(&self, file: &Service, region: u8) -> bool {
+        let is_usable = |it: &u8| !self.dead.contains(it) && self.drained_server != Some(*it);
+        let has_drained = self.drained_server.is_some_and(|it| it / 3 == region);
+        let least = file.regions[0]
+            .min_up
+            .or(file.regions[0].need)
+            .filter(|_| has_drained);
+        self.drained_region != Some(region)
+            && (region * 3..region * 3 + 3).filter(is_usable).count() >= least.unwrap_or(1)
     }
 }
 
@@ -208,8 +215,8 @@ proptest! {
 
     #[test]
     fn the_order_of_events_does_not_matter(file in files(), one in pasts(), other in pasts(), present in presents()) {
-        let serving = (0..3).filter(|it| present.can_serve(*it)).count();
-        prop_assume!(present.can_serve(present.primary) && serving >= file.policy.min_active.unwrap_or(1));
+        let serving = (0..3).filter(|it| present.can_serve(&file, *it)).count();
+        prop_assume!(present.can_serve(&file, present.primary) && serving >= file.policy.min_active.unwrap_or(1));
 
         prop_assert_eq!(live_through(&file, &one, &present), live_through(&file, &other, &present));
     }

@@ -54,9 +54,53 @@ fn a_drained_server_is_the_last_resort() {
         "addresses: eu without 192.0.2.0, 192.0.2.1"
     );
     assert_eq!(
+        cluster.clone().revive(&[3, 4, 5]).after(STEADY).play(),
+        "drain: us"
+    );
+    assert_eq!(
         cluster.revive(&[0]).after(STEADY).play(),
         "drain: eu without 192.0.2.1, 192.0.2.2"
     );
+}
+
+#[test]
+fn a_region_that_needs_a_drained_server_counts_as_drained() {
+    let mut cluster = Cluster::at_rest(app());
+    cluster.drains_server(1, None);
+    let switch = cluster.manual("app", "us", &[]);
+    assert!(matches!(
+        cluster.apply(switch),
+        Response::Refused(Refusal::Rule {
+            rule: Rule::Drained,
+            ..
+        })
+    ));
+    assert_eq!(cluster.kill(&[0]).play(), "failover: ap");
+    assert_eq!(cluster.kill(&[2]).play(), "failover: us");
+    assert!(
+        cluster
+            .service("app")
+            .switches()
+            .next()
+            .unwrap()
+            .is_last_resort()
+    );
+    assert_eq!(cluster.revive(&[0]).after(STEADY * 4).play(), "drain: eu");
+
+    let mut cluster = Cluster::at_rest(active_active(1));
+    assert_eq!(cluster.drains_server(1, None).play(), "drain: eu + ap");
+    assert_eq!(cluster.kill(&[1]).revive(&[1]).after(STEADY * 4).play(), "");
+}
+
+#[test]
+fn a_region_below_min_up_gives_way_to_a_whole_one() {
+    let mut cluster = Cluster::at_rest(servers(Some(2)));
+    assert_eq!(
+        cluster.kill(&[3, 4, 5, 0, 1]).play(),
+        "addresses: eu without 192.0.2.0, 192.0.2.1"
+    );
+    assert_eq!(cluster.revive(&[3, 4, 5]).play(), "");
+    assert_eq!(cluster.after(STEADY).play(), "short: us");
 }
 
 #[test]

@@ -163,7 +163,8 @@ impl Attempt<'_> {
                     reason,
                     ..Default::default()
                 };
-                done(admin.drain_server(request).await)
+                let answer = admin.drain_server(request).await?.into_inner();
+                Ok(Answer::Json(serde_json::to_string(&answer).unwrap()))
             }
             Command::UndrainServer(app, server) => {
                 let address = self.clients.address_of(app, server);
@@ -323,7 +324,7 @@ impl Attempt<'_> {
             for_ms,
         };
         let answer = self.admin.freeze(request).await?.into_inner();
-        Ok(Answer::Frozen(serde_json::to_string(&answer).unwrap()))
+        Ok(Answer::Json(serde_json::to_string(&answer).unwrap()))
     }
 
     async fn drain(mut self, region: Region, for_ms: Option<u64>) -> Reply<Answer> {

@@ -84,8 +84,7 @@ pub enum Answer {
         epoch: u64,
         blocked_by: Option<String>,
     },
-    /// The answer as JSON.
-    Frozen(String),
+    Json(String),
     Drained {
         plan: Vec<pb::DrainedService>,
         ttl: Option<u32>,

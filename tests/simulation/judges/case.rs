@@ -81,6 +81,7 @@ impl Decision<'_> {
             "take-back",
             "practice",
             "spread",
+            "short",
         ]
         .contains(&self.cause)
     }

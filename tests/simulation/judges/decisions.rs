@@ -54,11 +54,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             .has_right_clocks()
             .and(unless(
                 ["failover", "degraded"].contains(&decision.cause)
-                    && case
-                        .service
-                        .polls_since(decision.at)
-                        .iter()
-                        .any(|poll| poll.drained.meets(decision.before.servers)),
+                    && case.service.polls_since(decision.at).iter().any(|poll| {
+                        (poll.drained | poll.drained_servers).meets(decision.before.servers)
+                    }),
                 "no window holds a drain",
             ))
             .and(case.has_same_file(since))

@@ -203,7 +203,7 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 },
             );
         }
-        (Command::FreezeFor(scope, _), Answer::Frozen(answer)) => {
+        (Command::FreezeFor(scope, _), Answer::Json(answer)) => {
             let earlier = case
                 .calls_since(case.service.born_at)
                 .filter(|other| other.sent_at < call.sent_at)

@@ -24,7 +24,7 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let is_known = case.has_same_file(decision.at.saturating_sub(1_000));
 
     let (left, entered) = match decision.cause {
-        "failover" | "degraded" => (
+        "failover" | "degraded" | "short" => (
             Region::named(decision.switch.from()).servers(),
             Region::named(&decision.switch.to).servers(),
         ),

@@ -44,6 +44,20 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let entered = decision.after.servers - decision.before.servers;
     if decision.is_automatic() || decision.cause == "manual" {
         for server in (entered & case.poll.drained_servers).each() {
+            let region = server.first().0;
+            let has_other = case.others(region).any(|other| {
+                case.is_clean(other)
+                    && !case.is_drained(other)
+                    && case.deployment.were_sound(
+                        case.file.of(other),
+                        case.last(case.longest_steady() + 10_000),
+                    )
+            });
+            let could_go_elsewhere = has_other
+                && decision.cause != "manual"
+                && !case.file.has_gate()
+                && !case.file.has("table")
+                && !case.file.has("steps");
             let is_clear = unless(
                 !case.was_always(decision.at, |poll| poll.drained_servers.contains(server)),
                 "the drains change",
@@ -55,7 +69,9 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             .and(case.has_same_file(since.saturating_sub(10_000)));
             court.judge(
                 "15/to-a-drained-server",
-                is_clear.map(|()| !can_spare(case, server.first().0, decision.after.servers)),
+                is_clear.map(|()| {
+                    !could_go_elsewhere && !can_spare(case, region, decision.after.servers)
+                }),
                 || format!("{server} is no last resort: {summary}"),
             );
         }
