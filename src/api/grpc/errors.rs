@@ -78,6 +78,7 @@ pub fn refused(refusal: Refusal) -> Status {
         Refusal::NothingToGoBackTo(_)
         | Refusal::WayBackDown { .. }
         | Refusal::WayBackDrained(_)
+        | Refusal::WayBackLacksServers(_)
         | Refusal::WayBackRemoved(_) => forbidden("NOTHING_TO_GO_BACK_TO"),
         Refusal::RecordConflict { .. } => forbidden("RECORD_CONFLICT"),
         Refusal::Unconfirmed(_) => forbidden(UNCONFIRMED),
