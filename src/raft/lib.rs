@@ -264,6 +264,7 @@ impl Raft {
             member_change: tokio::sync::Mutex::default(),
         }));
         tokio::spawn(raft.clone().keep_a_leader());
+        tokio::spawn(raft.clone().complete_changes());
         Ok(raft)
     }
 

@@ -17,6 +17,8 @@ use quorate_core::{MembershipChange, NodeId};
 
 /// How long a replacement waits for the new member to catch up.
 const CATCH_UP: Duration = Duration::from_secs(45);
+/// The pause between two attempts at the second half of a change.
+const RETRY: Duration = Duration::from_secs(1);
 
 impl Raft {
     /// Makes a change. Only the leader can.
@@ -257,14 +259,48 @@ impl Raft {
         }
         if self.is_leaving() {
             // The first half of any other change would end its membership, and the second would meet the same trouble.
-            let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
-            outcome_of(Box::pin(
-                self.0.openraft.change_membership(no_change, false),
-            ))
-            .await?;
+            self.second_half().await?;
             return Err(NotLeader { leader: None }.into());
         }
         outcome_of(Box::pin(change)).await
+    }
+
+    /// Until consensus stops: completes each change whose caller has given up, or whose leader was lost, after its first half.
+    ///
+    /// Old and new voters both need a majority then, so the cluster would bear fewer losses than its members suggest.
+    pub(super) async fn complete_changes(self) {
+        let mut metrics = self.0.openraft.server_metrics();
+        loop {
+            while self.leads_halfway() {
+                let alone = self.0.member_change.lock().await;
+                if self.leads_halfway()
+                    && let Err(MemberError::Fatal(_)) = self.second_half().await
+                {
+                    return;
+                }
+                drop(alone);
+                if self.leads_halfway() {
+                    tokio::time::sleep(RETRY).await;
+                }
+            }
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn leads_halfway(&self) -> bool {
+        let metrics = self.0.openraft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.state.is_leader() && metrics.membership_config.get_joint_config().len() > 1
+    }
+
+    async fn second_half(&self) -> Result<(), MemberError> {
+        let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
+        outcome_of(Box::pin(
+            self.0.openraft.change_membership(no_change, false),
+        ))
+        .await
     }
 
     /// Whether a change that removes this node has stopped halfway, with the old and the new voters both in force.

@@ -90,7 +90,7 @@ fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
             .regions
             .iter()
             .any(|region| region.has_address(*address)),
-        Action::Freeze { service: None, .. } => false,
+        Action::Freeze { service: None, .. } => service.pending().is_some(),
         Action::Unfreeze { service: None } => state.why_frozen(service).is_some(),
         _ => true,
     }

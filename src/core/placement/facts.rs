@@ -144,7 +144,9 @@ impl State {
         };
         match verdict {
             Verdict::Down if !turns(Verdict::Up) => Health::Down,
-            Verdict::Up | Verdict::Undecided if exceeds() => Health::Degraded,
+            Verdict::Up | Verdict::Undecided if exceeds() && !turns(Verdict::Down) => {
+                Health::Degraded
+            }
             Verdict::Up if !turns(Verdict::Down) => Health::Up,
             _ => Health::Undecided,
         }

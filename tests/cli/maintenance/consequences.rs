@@ -101,14 +101,18 @@ async fn a_switch_names_the_paused_rollout_that_it_ends_also_if_its_wait_fails()
 }
 
 #[tokio::test]
-async fn an_abort_ends_the_wait_for_approval_and_a_freeze_does_not() {
-    let world = Stage::awaiting_approval().serve().await;
-    let frozen = world.ctl("freeze app --reason doubt").await.ends(0);
-    assert!(!frozen.out.contains("approval"), "{frozen:?}");
-    world
-        .ctl("switch abort app")
-        .await
-        .shows("this ends the wait for approval of the switch to east");
+async fn an_abort_or_a_freeze_ends_a_failovers_wait_for_approval() {
+    for command in [
+        "switch abort app",
+        "freeze app --reason doubt",
+        "freeze --reason doubt",
+    ] {
+        let world = Stage::awaiting_approval().serve().await;
+        world
+            .ctl(command)
+            .await
+            .shows("this ends the wait for approval of the switch to east");
+    }
 }
 
 #[tokio::test]

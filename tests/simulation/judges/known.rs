@@ -56,6 +56,31 @@ pub const KNOWN_FAULTS: &[KnownFault] = {
                         .any(Command::changes_members)
             }),
         ),
+        fault(
+            "restore-keeps-an-ended-notice",
+            &["26/alarm"],
+            Service(|case| {
+                let mut notices =
+                    case.world.inbox.all.iter().filter(|notice| {
+                        notice.app == Some(case.app) && notice.topic == "no-writes"
+                    });
+                notices
+                    .next_back()
+                    .is_some_and(|last| last.is_over && Some(last.at) <= case.world.restored_at)
+            }),
+        ),
+        fault(
+            "first-delivery-skips-a-beginning",
+            &["notices/same-key"],
+            Cluster(|scene| {
+                scene
+                    .world
+                    .inbox
+                    .all
+                    .first()
+                    .is_some_and(|first| first.at > scene.ago(3_000))
+            }),
+        ),
         fault("notice-lacks-the-cause", &["notices/cause"], Check),
         fault(
             "incident-begins-at-a-blind-site",

@@ -161,6 +161,13 @@ fn judge_plan(
                     .iter()
                     .all(|to| case.service.verdict.active_regions.contains(to))
         }
+        // A node needs 20 checks after its start to call a region clean.
+        pb::DrainStatus::Held
+            if case.file.has_tolerance
+                && call.sent_at < case.service.file_since() + 25 * case.file.interval =>
+        {
+            return;
+        }
         pb::DrainStatus::Held => !has_left || had_none && case.poll.primary.is_none(),
         _ => return,
     };

@@ -51,7 +51,7 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         || case.was_commanded(decision.at.saturating_sub(5_000));
     let may_be_slow = case.file.has_tolerance && case.file.has("max_latency");
     let has_other_reason = decision.cause == "leave" && may_be_drained
-        || ["leave", "degraded"].contains(&decision.cause) && may_be_slow;
+        || ["leave", "degraded", "addresses"].contains(&decision.cause) && may_be_slow;
 
     for (servers, has_passed) in [
         (
@@ -126,7 +126,14 @@ fn memory(case: &Case<'_>, at: u64) -> u64 {
         .any_since(at.saturating_sub(10_000), |fault| {
             fault.slows_log() || matches!(fault, Fault::Pause(_))
         });
-    case.file.opinion_ttl() + REPORT_DELAY + if was_slow { 10_000 } else { 0 }
+    // The probe of a database has its own interval, and a timeout below that.
+    let of_database = case.file.has("database_probe") && !case.file.has("opinion_ttl");
+    let ttl = if of_database {
+        4 * DATABASE_INTERVAL
+    } else {
+        case.file.opinion_ttl()
+    };
+    ttl + REPORT_DELAY + if was_slow { 10_000 } else { 0 }
 }
 
 /// How many sites got such an answer from one of the servers, by their access logs.

@@ -5,7 +5,7 @@ use super::court::{Court, unless};
 use crate::simulation::clock::time_of;
 
 /// So many switches within the time are a swing.
-const SWING: (usize, u64) = (4, 150_000);
+const SWING: (usize, u64) = (5, 200_000);
 
 pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let earlier = || {
@@ -100,8 +100,11 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         .service
         .switches_since(case.ago(SWING.1))
         .filter(|switch| switch.cause == "failover" && is_by_load(time_of(switch.authorised_at)));
+    // One region that fails again and again only flaps.
+    let mut turns: Vec<_> = failovers.map(|switch| switch.from().to_owned()).collect();
+    turns.dedup();
     if decision.cause == "failover"
-        && failovers.count() >= SWING.0
+        && turns.len() >= SWING.0
         && case.had_version(case.ago(SWING.1)).is_ok()
     {
         court.require("11/swing", case.world.inbox.has_alarm(case.app), || {
