@@ -58,10 +58,22 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                 } else {
                     Ok(())
                 };
+                // Nobody knows where an unread record leads, and taking over a new one must move no traffic.
+                let written_at = route.record.and_then(|(_, record)| Some(record.held()?.at));
+                let is_failing = case.had_fault(20_000, |fault| {
+                    fault
+                        .broken_api()
+                        .is_some_and(|provider| case.file.providers.contains(&provider))
+                });
+                let is_readable = unless(
+                    is_failing && written_at > case.world.restored_at,
+                    "a record of a new service cannot be read",
+                );
                 let limit = limit
                     .and(is_known)
                     .and(is_whole)
                     .and(knows_part)
+                    .and(is_readable)
                     .and(time_to_deliver(case, *route))
                     .map(|time| time + case.time_to_read(*route));
                 court.owe("16/adopted", route.name(), limit, || {
