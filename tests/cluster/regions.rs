@@ -157,7 +157,7 @@ async fn records_follow_dead_regions_dead_servers_and_a_drain() {
 /// `shop` is in `us`. Both commands end only when DNS answers.
 fn drain_a_server_and_go_home(cluster: &Cluster, dns: &DnsServer) {
     let shop = || dns.dig(&format!("shop.{ZONE}"), "A");
-    // `app` has no other server in `us`, so the drain is held there.
+    // `app` has no other server in `us`, so that region leaves its set.
     let drained = cluster.ctl(&[
         "server",
         "drain",
@@ -167,7 +167,8 @@ fn drain_a_server_and_go_home(cluster: &Cluster, dns: &DnsServer) {
         "--wait",
         "1m",
     ]);
-    assert_eq!(drained.exit, 14, "{drained:?}");
+    assert_eq!(drained.exit, 0, "{drained:?}");
+    assert_eq!(dns.dig(&format!("app.{ZONE}"), "A"), addresses(&[0, 2]));
     assert_eq!(shop(), addresses(&[2]), "{drained:?}");
     cluster.ctl(&["server", "undrain", "192.0.2.11"]).ok();
     resolves(dns, "shop", &[1, 2]);
