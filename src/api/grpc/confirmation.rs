@@ -85,8 +85,11 @@ pub(super) async fn check(
 pub(super) fn require_version(cluster: &dyn Cluster, service: &Service) -> Result<(), Status> {
     let mut version = Version::V0;
     cluster.with_state(&mut |state, _| version = state.version().number);
+    if version >= Version::V1 {
+        return Ok(());
+    }
     let keys = service.keys_of_version_1();
-    let Some(key) = keys.first().filter(|_| version < Version::V1) else {
+    let Some(key) = keys.first() else {
         return Ok(());
     };
     let message = format!(

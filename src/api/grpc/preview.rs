@@ -20,9 +20,9 @@ use super::errors::refused;
 use super::providers::{all, inspections};
 use super::{consequences, lease_changes, without_records};
 use quorate_core::{
-    Action, AnswerChange, Effect, Hash, Placement, Probe, Record, RecordValue, Refusal, Region,
-    RegionName, RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State,
-    failback_wait, hash, human_duration,
+    Action, AnswerChange, Effect, Hash, Placement, Probe, Record, Refusal, Region, RegionName,
+    RrSet, Service, ServiceName, ServiceState, Site, SlowHeartbeat, State, failback_wait, hash,
+    human_duration,
 };
 use quorate_inspect::{InspectionRequest, NewRecord, NodeAnswer};
 use quorate_leader::adopt::describe_answers;
@@ -938,13 +938,8 @@ async fn untested_values(region: &Region, old: Option<&Region>) -> Option<Servic
     (!untested.is_empty()).then(|| change("value", None, detail, &hint, probes_old_address))
 }
 
-pub(super) fn addresses(region: &Region) -> BTreeSet<IpAddr> {
-    region
-        .values
-        .values()
-        .flatten()
-        .filter_map(RecordValue::address)
-        .collect()
+fn addresses(region: &Region) -> BTreeSet<IpAddr> {
+    region.addresses().collect()
 }
 
 pub(super) fn change(

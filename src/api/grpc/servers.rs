@@ -8,7 +8,6 @@ use tonic::Status;
 use super::admin::{Admin, duration, required};
 use super::convert::{self, texts};
 use super::drains::{self, Target};
-use super::preview::addresses;
 use super::watchdogs::require_version;
 use quorate_core::{Action, Actor, Region, Response, ServiceState, State, Verdict};
 use quorate_proto::v1::{self, Consistency};
@@ -108,10 +107,8 @@ pub(super) fn list(state: &State) -> Vec<v1::ServerStatus> {
     for service in state.services().values() {
         for region in &service.config().regions {
             let name = region.name.to_string();
-            let has_traffic = service
-                .placement()
-                .is_some_and(|placement| placement.has(&region.name));
-            for address in addresses(region) {
+            let has_traffic = service.has_traffic(&region.name);
+            for address in region.addresses() {
                 let verdict = verdict(service, region, address);
                 let status = servers.entry(address).or_default();
                 status.services += 1;
@@ -139,12 +136,9 @@ pub(super) fn list(state: &State) -> Vec<v1::ServerStatus> {
 }
 
 fn verdict(service: &ServiceState, region: &Region, address: IpAddr) -> Verdict {
-    match service
-        .address_verdicts(&region.name)
-        .find(|(tested, _)| *tested == address)
-    {
-        Some((_, current)) => current.verdict,
-        None if addresses(region).len() == 1 => service.verdict(&region.name),
+    match service.address_verdict(&region.name, address) {
+        Some(current) => current.verdict,
+        None if region.addresses().count() == 1 => service.verdict(&region.name),
         None => Verdict::Undecided,
     }
 }

@@ -287,11 +287,7 @@ impl ServiceState {
         each.map(|(address, current)| (*address, current))
     }
 
-    pub(crate) fn address_verdict(
-        &self,
-        region: &RegionName,
-        address: IpAddr,
-    ) -> Option<&CurrentVerdict> {
+    pub fn address_verdict(&self, region: &RegionName, address: IpAddr) -> Option<&CurrentVerdict> {
         self.health.servers().get(region)?.each.get(&address)
     }
 

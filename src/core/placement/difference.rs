@@ -69,7 +69,7 @@ impl State {
 
     /// The differences that keep the primary.
     fn adjustments(&self, service: &ServiceState, present: &Placement) -> Vec<Cause> {
-        let wanted = self.wanted_placement(service, &present.primary);
+        let mut wanted = self.wanted_placement(service, &present.primary);
         let mut causes = vec![];
         for region in present.beside.difference(&wanted.beside) {
             let reasons = self.departures(service, region);
@@ -83,12 +83,13 @@ impl State {
             return causes;
         }
 
+        // A region that should leave keeps changing its servers while a rule holds it.
         for region in &service.config().regions {
             if present.has(&region.name) {
-                causes.extend(
-                    self.change_of_servers(service, present, region)
-                        .map(|(cause, _)| cause),
-                );
+                if !wanted.has(&region.name) {
+                    self.place_servers(service, region, &mut wanted);
+                }
+                causes.extend(self.change_of_servers(service, present, region, &wanted));
             } else if wanted.has(&region.name) {
                 causes.push(self.cause_to_join(service, &region.name));
             }
@@ -96,15 +97,16 @@ impl State {
         causes
     }
 
-    pub(crate) fn is_short(&self, service: &ServiceState, region: &RegionName) -> bool {
-        let region = service
-            .config()
-            .region(region)
-            .filter(|_| self.places_targets() && !service.is_only_observed());
-        region.is_some_and(|it| {
-            !service.dropped_in(&it.name).is_empty()
-                && self.region_health(service, it) == Health::Short
-        })
+    /// Whether a region serves with fewer live servers than its file asks for.
+    pub(crate) fn is_short(&self, service: &ServiceState, name: &RegionName) -> bool {
+        if !self.places_targets()
+            || service.is_only_observed()
+            || service.dropped_in(name).is_empty()
+        {
+            return false;
+        }
+        let region = service.config().region(name);
+        region.is_some_and(|region| self.region_health(service, region) == Health::Short)
     }
 
     pub(crate) fn cause_to_join(&self, service: &ServiceState, name: &RegionName) -> Cause {
@@ -121,15 +123,15 @@ impl State {
         service: &ServiceState,
         present: &Placement,
         config: &Region,
-    ) -> Option<(Cause, Placement)> {
-        let mut wanted = present.clone();
-        self.place_servers(service, config, &mut wanted);
-        if wanted == *present {
+        wanted: &Placement,
+    ) -> Option<Cause> {
+        let region = config.name.clone();
+        let (before, after) = (present.dropped_in(&region), wanted.dropped_in(&region));
+        let changes_mark = region == present.primary && wanted.is_stopgap != present.is_stopgap;
+        if before == after && !changes_mark {
             return None;
         }
 
-        let region = config.name.clone();
-        let (before, after) = (present.dropped_in(&region), wanted.dropped_in(&region));
         let (mut returning, mut leaving) = (before.difference(after), after.difference(before));
         let cause = if leaving.any(|it| service.is_server_drained(*it)) {
             Cause::DrainServer { region }
@@ -140,7 +142,7 @@ impl State {
         } else {
             Cause::Addresses { region }
         };
-        Some((cause, wanted))
+        Some(cause)
     }
 
     /// The placement of a decision that keeps the primary. `None` if its cause is not true.
@@ -163,7 +165,9 @@ impl State {
             }
             placement.remove(name);
         } else if placement.has(name) {
-            let (due, wanted) = self.change_of_servers(service, &placement, region)?;
+            let mut wanted = placement.clone();
+            self.place_servers(service, region, &mut wanted);
+            let due = self.change_of_servers(service, &placement, region, &wanted)?;
             return (due == *cause).then_some(wanted);
         } else if service.config().is_active_active() && self.cause_to_join(service, name) == *cause
         {

@@ -203,7 +203,7 @@ impl ServiceState {
         self.placement().is_some_and(|it| target.is_in(it))
     }
 
-    pub(crate) fn has_traffic(&self, region: &RegionName) -> bool {
+    pub fn has_traffic(&self, region: &RegionName) -> bool {
         self.placement().is_some_and(|it| it.has(region))
     }
 

@@ -52,17 +52,24 @@ impl State {
             return None;
         }
         let forecast = |to: &RegionName| {
-            let results = self.check_rules(&service.next_intent(to, Cause::Failback));
-            let mut blocking = results.iter().filter(|result| !result.permits());
-            let at = blocking.try_fold(self.log_time, |latest, result| {
-                Some(latest.max(result.clears_at?))
-            });
-            (to.clone(), at.map(|at| at.since(self.log_time)))
+            let intent = service.next_intent(to, Cause::Failback);
+            (to.clone(), self.wait_for_rules(&intent))
         };
         let preferred = service.others().filter(|region| service.prefers(region));
         preferred
             .map(forecast)
             .min_by_key(|(_, wait)| wait.unwrap_or(Duration::MAX))
+    }
+
+    /// After what time all rules permit a switch. `None` if one waits for a person or an event.
+    pub(super) fn wait_for_rules(&self, intent: &Intent) -> Option<Duration> {
+        let mut wait = Duration::ZERO;
+        for result in self.check_rules(intent) {
+            if !result.permits() {
+                wait = wait.max(result.clears_at?.since(self.log_time));
+            }
+        }
+        Some(wait)
     }
 
     /// The probes of a region that fail, at every node whose observations count.

@@ -83,17 +83,10 @@ impl State {
             .place(service, intent)
             .ok()
             .filter(|to| Some(to) != service.placement())?;
-        let mut blocking = self
-            .check_rules(intent)
-            .into_iter()
-            .filter(|it| !it.permits());
-        let at = blocking.try_fold(self.log_time, |latest, result| {
-            Some(latest.max(result.clears_at?))
-        })?;
         Some(ComingMove {
             cause: intent.cause.clone(),
             to,
-            wait: at.since(self.log_time),
+            wait: self.wait_for_rules(intent)?,
         })
     }
 
