@@ -114,6 +114,11 @@ impl Region {
         self.opinion(counted, &self.spared(&(dropped | &absent)))
     }
 
+    /// Whether its file lets it be up while some of its probes are down.
+    pub fn has_spares(&self) -> bool {
+        self.spare_probes() > 0 || self.min_up.is_some()
+    }
+
     /// The addresses of its servers.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.values

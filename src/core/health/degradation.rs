@@ -175,8 +175,7 @@ impl State {
     /// The sites that see a region exceed the policy's tolerance. `None` without a tolerance.
     pub(crate) fn excess(&self, service: &ServiceState, region: &RegionName) -> Option<Tally> {
         let tolerance = service.config().policy.tolerance()?;
-        let config = service.config().region(region)?;
-        let has_spare = config.spare_probes() > 0 || config.min_up.is_some();
+        let has_spare = service.config().region(region)?.has_spares();
         // A probe that is down has used up what `need` spares.
         Some(self.tally_bad(service, region, |run| {
             tolerance.is_exceeded(run.recent) || has_spare && run.opinion == Opinion::Down

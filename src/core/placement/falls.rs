@@ -83,6 +83,12 @@ impl Falls {
         }
     }
 
+    pub fn has_since(&self, target: &TargetName, since: LogTime) -> bool {
+        self.0
+            .iter()
+            .any(|it| it.target == *target && it.at >= since)
+    }
+
     /// How often a target has lost its traffic in the last hour.
     pub fn departures_of(&self, target: &TargetName, now: LogTime) -> u32 {
         let is_counted =

@@ -154,8 +154,9 @@ impl ServiceState {
             .filter(|it| self.serves(it) && !it.is_in(&after) && has_failed(it))
             .collect();
         for target in leaving {
-            // No verdict says when a target became degraded.
-            if self.target_down_since(&target).is_none() {
+            // No verdict says when a target became degraded, and one that died without traffic has no fall yet.
+            let since = self.target_down_since(&target);
+            if since.is_none_or(|since| !self.falls.has_since(&target, since)) {
                 self.note_failure(target.clone(), now);
             }
             self.falls.note_departure(&target, now);

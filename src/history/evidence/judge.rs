@@ -389,8 +389,8 @@ impl Judge<'_> {
                 .runs
                 .iter()
                 .filter(|run| tolerance.is_exceeded(run.recent));
-            // The evidence does not say which probes were down, and had used up what `need` spares.
-            exceeding.count() > 0 || region.spare_probes() > 0 && vote.opinion == Opinion::Down
+            // The evidence does not say which probes were down, and had used up what the region can spare.
+            exceeding.count() > 0 || region.has_spares() && vote.opinion == Opinion::Down
         })
     }
 

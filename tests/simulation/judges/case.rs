@@ -9,7 +9,7 @@ use super::scene::Scene;
 use crate::simulation::clients::seen::{Call, News, Poll, Service};
 use crate::simulation::clock::time_of;
 use crate::simulation::play::BEGIN;
-use crate::simulation::script::file::{STEP_TIMEOUT, WINDOW};
+use crate::simulation::script::file::{DATABASE_INTERVAL, STEP_TIMEOUT, WINDOW};
 use crate::simulation::script::{
     App, Command, Fault, Provider, Region, Seat, Servers, ServiceFile,
 };
@@ -218,7 +218,12 @@ impl<'a> Case<'a> {
         let checks = if self.file.has_tolerance { 105 } else { 25 };
         let memory = checks * self.file.interval;
         // A node needs 20 checks after its start to call a region clean.
-        let warming_since = self.ago(25 * self.file.interval);
+        let of_database = if self.file.has("database_probe") {
+            DATABASE_INTERVAL
+        } else {
+            0
+        };
+        let warming_since = self.ago(25 * self.file.interval.max(of_database));
         let is_warm = self.service.file_since() < warming_since && !self.was_shaken(warming_since);
         self.sound().contains(servers)
             && self.deployment.were_sound(servers, self.last(memory))

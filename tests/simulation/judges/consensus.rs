@@ -87,14 +87,13 @@ impl Consensus {
             });
         }
         for member in &answer.members {
-            // The list of the members may be older than a removal.
+            // The list of the members may be older than a removal. One that has stopped halfway completes at any later time.
             let seat = scene.world.nodes[&member.id].seat;
-            let may_be_removed = scene
-                .seen
-                .commands_since(scene.seen.read_at)
-                .any(|command| {
-                    [Command::RemoveMember(seat), Command::ReplaceMember(seat)].contains(command)
-                });
+            let may_be_removed = scene.seen.calls.iter().any(|call| {
+                let is_in_doubt = call.accepted().is_none() && !call.is_refused();
+                [Command::RemoveMember(seat), Command::ReplaceMember(seat)].contains(&call.command)
+                    && (is_in_doubt || call.may_act_since(scene.seen.read_at))
+            });
             let is_refused = member.health() == pb::MemberHealth::Refused
                 && scene.seen.members.contains(&member.id)
                 && !may_be_removed;

@@ -53,8 +53,14 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                 let is_part = servers
                     .regions()
                     .any(|region| !servers.contains(case.file.of(region)));
+                let has_lost_fence = route
+                    .record
+                    .is_some_and(|(_, record)| record.fence_edited_at.is_some());
                 let knows_part = if is_part {
-                    case.had_version(case.now)
+                    case.had_version(case.now).and(unless(
+                        has_lost_fence,
+                        "no fence shows who left the servers out",
+                    ))
                 } else {
                     Ok(())
                 };

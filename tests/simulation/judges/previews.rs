@@ -216,7 +216,9 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 .filter(|other| other.sent_at < call.sent_at)
                 .last();
             if earlier.is_some_and(|earlier| {
-                earlier.command == Command::Freeze(*scope) && earlier.accepted().is_some()
+                earlier.command == Command::Freeze(*scope)
+                    && earlier.accepted().is_some()
+                    && !earlier.may_act_since(call.sent_at)
             }) {
                 court.require(
                     "previews/ended-hold",

@@ -79,7 +79,16 @@ fn judge_hold(case: &Case<'_>, court: &mut Court) {
     else {
         return;
     };
-    let subject = (case.service.switches.len(), case.poll.term, why);
+    // A step that is tried again may fail again between two reads.
+    let retries = case
+        .calls_since(0)
+        .filter(|call| call.command == Command::Retry(case.app) && call.answer.is_some());
+    let subject = (
+        case.service.switches.len(),
+        case.poll.term,
+        why,
+        retries.count(),
+    );
     if !case.world.inbox.has_alarm(case.app) {
         let limit = case.time_to_log().map(|time| time + NOTICE_DELAY);
         court.owe("12/held-with-alarm", subject, limit, || {

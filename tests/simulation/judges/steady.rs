@@ -6,6 +6,8 @@ use crate::simulation::clock::time_of;
 
 /// So many switches within the time are a swing.
 const SWING: (usize, u64) = (5, 200_000);
+/// The alarm may end after this time without a failover.
+const TURN: u64 = 60_000;
 
 pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let earlier = || {
@@ -18,12 +20,14 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     let departures = earlier().filter(|earlier| {
         ["failover", "leave", "addresses"].contains(&earlier.cause) && !entered.is_empty()
     });
-    let departures: Vec<_> = departures
+    let mut departures: Vec<_> = departures
         .filter(|earlier| {
             (earlier.before.servers - earlier.after.servers).contains(entered)
                 && case.deployment.were_dead(entered, earlier.at..earlier.at)
         })
         .collect();
+    // A switch that is withdrawn and decided again answers one failure.
+    departures.dedup_by(|later, earlier| case.deployment.were_dead(entered, earlier.at..later.at));
 
     let wait = match decision.cause {
         "failover" => {
@@ -103,7 +107,14 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     // One region that fails again and again only flaps.
     let mut turns: Vec<_> = failovers.map(|switch| switch.from().to_owned()).collect();
     turns.dedup();
+    let is_going_on = case
+        .service
+        .switches_since(case.ago(TURN))
+        .filter(|switch| switch.cause == "failover")
+        .count()
+        > 1;
     if decision.cause == "failover"
+        && is_going_on
         && turns.len() >= SWING.0
         && case.had_version(case.ago(SWING.1)).is_ok()
     {
