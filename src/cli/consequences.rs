@@ -25,21 +25,27 @@ pub fn describe(consequences: &Consequences) -> String {
         cause,
         placement,
         due_in_ms,
+        added_addresses,
         ..
     } in &consequences.moves
     {
         groups
-            .entry((due_in_ms.div_ceil(1_000), placement, cause))
+            .entry((due_in_ms.div_ceil(1_000), placement, cause, added_addresses))
             .or_default()
             .push(service);
     }
-    for ((seconds, placement, cause), services) in groups {
+    for ((seconds, placement, cause, added), services) in groups {
         let when = match seconds {
             0 => "at once".to_owned(),
             _ => format!("in {}", human_duration(Duration::from_secs(seconds))),
         };
+        let servers = if added.is_empty() {
+            String::new()
+        } else {
+            format!(", which adds {}", added.join(", "))
+        };
         lines.push(format!(
-            "{}: traffic then goes to {placement} {when} ({cause})",
+            "{}: traffic then goes to {placement} {when} ({cause}){servers}",
             services.join(", ")
         ));
     }

@@ -1,4 +1,4 @@
-//! What `region drain` and `server drain` share: the plan, the progress and the result.
+//! What `region` and `server` share: the plan of a drain, its progress, its result and its end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use super::connect::{Admin, Kind, Session};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, count_services, ms, printable, some_of};
 use super::progress;
+use super::verdict::{age, without_leader};
 use quorate_core::millis;
 use quorate_proto::v1::{self, Consistency, DrainStatus, DrainedService};
 
@@ -234,7 +235,34 @@ fn describe_progress(planned: usize, remaining: &[DrainedService]) -> String {
     line
 }
 
-pub fn describe(target: &Target, drain: &v1::Drain) -> String {
+/// A list, and how fresh it is.
+pub fn describe_list(read: Option<v1::ReadInfo>, list: &str) -> String {
+    format!("{}{list}{}", without_leader(read), age(read))
+}
+
+/// What stands below a list about one of its rows.
+pub fn footnote(target: &Target, drain: Option<&v1::Drain>) -> String {
+    drain
+        .map(|drain| format!("\n{}", describe(target, drain)))
+        .unwrap_or_default()
+}
+
+pub fn describe_end(target: &Target, was_drained: bool, returning: &[String]) -> String {
+    let (name, ready) = match target {
+        Target::Region(name) => (name, "steady"),
+        Target::Server(address) => (address, "up and steady"),
+    };
+    if !was_drained {
+        return format!("{name} was not drained\n");
+    }
+    let mut text = format!("{name} is not drained any more\n");
+    if !returning.is_empty() {
+        text += &format!("  returning once it is {ready}: {}\n", some_of(returning));
+    }
+    text
+}
+
+fn describe(target: &Target, drain: &v1::Drain) -> String {
     let (noun, name) = target.words();
     let mut text = match drain.remaining.len() {
         0 if drain.ttl == 0 => format!("{name} is drained: all services have left\n"),

@@ -214,7 +214,7 @@ impl Failure {
     }
 
     fn text(&self) -> String {
-        let mut text = format!("error: {}", printable(&self.message));
+        let mut text = format!("error: {}", printable(&with_flag(&self.message)));
         if let Some(reason) = self
             .more
             .reason
@@ -237,6 +237,14 @@ impl Failure {
             let _ = writeln!(text, "hint: {hint}");
         }
         text
+    }
+}
+
+/// A node names the field of its request. People know the flag that fills it.
+fn with_flag(message: &str) -> String {
+    match message.strip_prefix("for_ms: ") {
+        Some(why) => format!("--for: {why}"),
+        None => message.to_owned(),
     }
 }
 

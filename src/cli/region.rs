@@ -5,8 +5,7 @@ use clap::Subcommand;
 use super::connect::{Admin, Kind, Session};
 use super::drain::{self, Target};
 use super::failure::{Exit, Failure};
-use super::output::{Screen, some_of, table};
-use super::verdict::{age, without_leader};
+use super::output::{Screen, table};
 use quorate_core::RegionName;
 use quorate_proto::v1::{self, RegionStatus};
 
@@ -49,13 +48,8 @@ pub async fn run(
             let answer = session
                 .call(Kind::Read, request, Admin::list_regions)
                 .await?;
-            screen.answer(&answer, |it| {
-                format!(
-                    "{}{}{}",
-                    without_leader(it.read),
-                    describe_regions(&it.regions),
-                    age(it.read)
-                )
+            screen.answer(&answer, |answer| {
+                drain::describe_list(answer.read, &describe_regions(&answer.regions))
             })
         }
         Command::Drain { region, options } => {
@@ -93,28 +87,18 @@ fn describe_regions(regions: &[RegionStatus]) -> String {
         regions.iter().map(row),
     );
     for status in regions {
-        if let Some(drain) = &status.drain {
-            text += &format!(
-                "\n{}",
-                drain::describe(&Target::Region(status.region.clone()), drain)
-            );
-        }
+        text += &drain::footnote(
+            &Target::Region(status.region.clone()),
+            status.drain.as_ref(),
+        );
     }
     text
 }
 
 fn describe_undrain(region: &RegionName, answer: &v1::UndrainRegionResponse) -> String {
-    if !answer.was_drained {
-        return format!("{region} was not drained\n");
-    }
-    let mut text = format!("{region} is not drained any more\n");
-    if !answer.returning.is_empty() {
-        text += &format!(
-            "  returning once it is steady: {}\n",
-            some_of(&answer.returning)
-        );
-    }
-    if !answer.staying_away.is_empty() {
+    let target = Target::Region(region.to_string());
+    let mut text = drain::describe_end(&target, answer.was_drained, &answer.returning);
+    if answer.was_drained && !answer.staying_away.is_empty() {
         text += &format!(
             "  staying away until `quoratectl switch home`, or `switch start SERVICE --to {region}`: {}\n",
             answer.staying_away.join(", ")

@@ -7,8 +7,7 @@ use clap::Subcommand;
 use super::connect::{Admin, Kind, Session};
 use super::drain::{self, Target};
 use super::failure::{Exit, Failure};
-use super::output::{Screen, some_of, table};
-use super::verdict::{age, without_leader};
+use super::output::{Screen, table};
 use quorate_proto::v1::{self, ServerStatus};
 
 #[derive(Debug, Subcommand)]
@@ -51,12 +50,7 @@ pub async fn run(
                 .call(Kind::Read, request, Admin::list_servers)
                 .await?;
             screen.answer(&answer, |answer| {
-                format!(
-                    "{}{}{}",
-                    without_leader(answer.read),
-                    describe_servers(&answer.servers),
-                    age(answer.read)
-                )
+                drain::describe_list(answer.read, &describe_servers(&answer.servers))
             })
         }
         Command::Drain { address, options } => {
@@ -76,7 +70,13 @@ pub async fn run(
                 .call(Kind::Write, request, Admin::undrain_server)
                 .await?;
             screen.report(answer.consequences.take());
-            screen.answer(&answer, |answer| describe_undrain(address, answer))
+            screen.answer(&answer, |answer| {
+                drain::describe_end(
+                    &Target::Server(address.to_string()),
+                    answer.was_drained,
+                    &answer.returning,
+                )
+            })
         }
     }
 }
@@ -103,25 +103,9 @@ fn describe_servers(servers: &[ServerStatus]) -> String {
         servers.iter().map(row),
     );
     for server in servers {
-        if let Some(drain) = &server.drain {
-            text += &format!(
-                "\n{}",
-                drain::describe(&Target::Server(server.address.clone()), drain)
-            );
-        }
-    }
-    text
-}
-
-fn describe_undrain(address: IpAddr, answer: &v1::UndrainServerResponse) -> String {
-    if !answer.was_drained {
-        return format!("{address} was not drained\n");
-    }
-    let mut text = format!("{address} is not drained any more\n");
-    if !answer.returning.is_empty() {
-        text += &format!(
-            "  returning once it is up and steady: {}\n",
-            some_of(&answer.returning)
+        text += &drain::footnote(
+            &Target::Server(server.address.clone()),
+            server.drain.as_ref(),
         );
     }
     text

@@ -50,6 +50,8 @@ pub struct Fake {
     pub is_alone: AtomicBool,
     /// Node 3 cannot write a record.
     pub has_write_error: AtomicBool,
+    /// The list of members says that the cluster version is not taken.
+    pub is_on_trial: AtomicBool,
     /// Whether the last probes of node 1 passed, whatever the log says.
     pub own_checks: Mutex<BTreeMap<EndpointId, bool>>,
     /// These nodes reach no provider and no region, for this reason.
@@ -89,6 +91,7 @@ impl Fake {
             membership_reads: AtomicUsize::default(),
             state_reads: AtomicUsize::default(),
             is_alone: AtomicBool::default(),
+            is_on_trial: AtomicBool::new(false),
             has_write_error: AtomicBool::new(true),
             own_checks: Mutex::default(),
             unreachable: Mutex::default(),
@@ -452,7 +455,7 @@ impl Cluster for Fake {
             version: Some(v1::ClusterVersion {
                 current: 1,
                 newest: 1,
-                taken: true,
+                taken: !self.is_on_trial.load(Ordering::Relaxed),
                 oldest_release: "0.3.0".into(),
                 summary: "cluster version 1 is taken: every node needs Quorate 0.3.0 or later"
                     .into(),

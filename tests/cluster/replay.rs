@@ -88,6 +88,11 @@ async fn a_recorded_outage_is_replayed_under_other_policies() {
         assert_eq!(exported["damage"], Value::Array(vec![]), "{exported}");
         assert_eq!(exported["answered_by"], id);
         tries(file, &cluster, &failover);
+        let mistaken = viewer.ctl(&node, &["history", "verify", file]).refused(8);
+        assert!(
+            mistaken["hint"].to_string().contains("history evidence"),
+            "{mistaken}"
+        );
         let refused = viewer
             .ctl(&node, &["history", "export", "--out", file])
             .refused(2);

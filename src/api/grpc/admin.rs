@@ -136,11 +136,17 @@ impl Admin {
         }))
     }
 
-    async fn change_version(&self, by: Actor, change: VersionChange) -> Reply<v1::VersionResponse> {
+    async fn change_version(
+        &self,
+        by: Actor,
+        change: VersionChange,
+        consequences: Option<v1::Consequences>,
+    ) -> Reply<v1::VersionResponse> {
         match self.cluster.change_version(by, change).await? {
             Applied::Refused(refusal) => Err(refused(refusal)),
             applied => Ok(Response::new(v1::VersionResponse {
                 version: self.cluster.membership().version,
+                consequences,
                 unchanged: applied == Applied::Unchanged,
             })),
         }
@@ -836,11 +842,26 @@ impl AdminService for Admin {
         Ok(Response::new(v1::TransferLeadershipResponse { leader: to }))
     }
 
+    async fn preview_version(
+        &self,
+        request: Request<v1::PreviewVersionRequest>,
+    ) -> Reply<v1::PreviewVersionResponse> {
+        let consistency = convert::consistency(request.into_inner().consistency);
+        let consequences =
+            consequences::of_next_version(self.cluster.as_ref(), consistency).await?;
+        Ok(Response::new(v1::PreviewVersionResponse { consequences }))
+    }
+
     async fn take_version(
         &self,
         request: Request<v1::TakeVersionRequest>,
     ) -> Reply<v1::VersionResponse> {
-        self.change_version(caller(&request)?, VersionChange::Take)
+        let by = caller(&request)?;
+        self.cluster.redirect_to_leader()?;
+        let consequences =
+            consequences::of_next_version(self.cluster.as_ref(), v1::Consistency::Linearizable)
+                .await?;
+        self.change_version(by, VersionChange::Take, consequences)
             .await
     }
 
@@ -850,7 +871,7 @@ impl AdminService for Admin {
     ) -> Reply<v1::VersionResponse> {
         let by = caller(&request)?;
         let reason = bounded(request.into_inner().reason)?;
-        self.change_version(by, VersionChange::Hold { reason })
+        self.change_version(by, VersionChange::Hold { reason }, None)
             .await
     }
 

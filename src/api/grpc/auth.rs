@@ -42,7 +42,7 @@ pub fn access(path: &str) -> Option<Access> {
         | (
             "quorate.v1.AdminService",
             "ListServices" | "ListMembers" | "ListAuditLog" | "ListProviders" | "ListRegions"
-            | "ListServers" | "ListRevocations",
+            | "ListServers" | "ListRevocations" | "PreviewVersion",
         )
         | (
             "quorate.v1.HistoryService",

@@ -11,8 +11,8 @@ use super::convert::{self, texts};
 use super::holds;
 use quorate_base::runtime::unix_time;
 use quorate_core::{
-    Action, Cause, ComingMove, Command, Intent, Position, Refusal, Response, ServiceName,
-    ServiceState, State, millis,
+    Action, Cause, ClusterVersion, ComingMove, Command, Intent, Position, Refusal, Response,
+    ServiceName, ServiceState, State, millis,
 };
 use quorate_proto::v1::{self, Consequences, Consistency};
 
@@ -40,6 +40,23 @@ pub(super) async fn foresee(
     cluster: &dyn Cluster,
     action: &Action,
 ) -> Result<Option<Consequences>, Status> {
+    foresee_with(cluster, action, Consistency::Linearizable).await
+}
+
+/// What it would do to take the cluster version of this release.
+pub(super) async fn of_next_version(
+    cluster: &dyn Cluster,
+    consistency: Consistency,
+) -> Result<Option<Consequences>, Status> {
+    let action = Action::RaiseVersion(ClusterVersion::proposed());
+    foresee_with(cluster, &action, consistency).await
+}
+
+async fn foresee_with(
+    cluster: &dyn Cluster,
+    action: &Action,
+    consistency: Consistency,
+) -> Result<Option<Consequences>, Status> {
     // An excerpt has the cluster's holds, whether or not its service exists.
     let any_name = convert::name("service", "any")?;
     let look = |state: &State| {
@@ -52,7 +69,7 @@ pub(super) async fn foresee(
             .collect();
         (of_cluster(state.excerpt(&any_name), action), names)
     };
-    let ((mut all, names), _) = cluster.read(Consistency::Linearizable, look).await?;
+    let ((mut all, names), _) = cluster.read(consistency, look).await?;
 
     // One read for each service, so that the log is applied in between.
     for name in names {
@@ -92,6 +109,7 @@ fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
             .any(|region| region.has_address(*address)),
         Action::Freeze { service: None, .. } => service.pending().is_some(),
         Action::Unfreeze { service: None } => state.why_frozen(service).is_some(),
+        Action::RaiseVersion(next) => next.number > state.version().number,
         _ => true,
     }
 }
@@ -147,6 +165,9 @@ pub(super) fn of_service(
     let ended = ended_holds(state, old, &after);
     let remaining = match after.services().get(name) {
         Some(new) if lifts_hold(action) => holds::in_force(&after, new),
+        Some(new) if matches!(action, Action::Intervene { .. }) => {
+            Vec::from_iter(holds::blocking_rule(&after, new))
+        }
         _ => vec![],
     };
 
@@ -244,12 +265,19 @@ fn timed_end(action: &Action) -> Option<(Action, Duration)> {
     }
 }
 
-fn describe(service: &ServiceName, ComingMove { cause, to, wait }: &ComingMove) -> v1::ComingMove {
+fn describe(service: &ServiceName, coming: &ComingMove) -> v1::ComingMove {
+    let ComingMove {
+        cause,
+        to,
+        added,
+        wait,
+    } = coming;
     v1::ComingMove {
         service: service.to_string(),
         cause: cause.word().to_owned(),
         active_regions: texts(to.active()),
         dropped_addresses: texts(to.dropped.values().flatten()),
+        added_addresses: texts(added),
         placement: to.to_string(),
         due_in_ms: millis(*wait),
     }

@@ -1,6 +1,8 @@
 //! The holds of a state, as lists that can be compared. A hold is what people have set up to keep traffic from moving freely.
 
-use quorate_core::{Freeze, RolloutStatus, ServiceState, State, StepHold, Window, instant};
+use quorate_core::{
+    Freeze, NextMove, RolloutStatus, ServiceState, State, StepHold, StepWait, Window, instant,
+};
 use quorate_proto::v1::Hold;
 
 /// The cluster's freeze, and all drains.
@@ -86,6 +88,20 @@ pub(super) fn in_force(state: &State, service: &ServiceState) -> Vec<Hold> {
         .into_iter()
         .chain(open.map(|each| window(state, service, each)))
         .collect()
+}
+
+/// The rule that keeps a switch with steps from its fence.
+pub(super) fn blocking_rule(state: &State, service: &ServiceState) -> Option<Hold> {
+    let (NextMove::Hold(StepHold::Rule { result, .. }) | NextMove::Wait(StepWait::Rule(result))) =
+        state.next_move(service)?
+    else {
+        return None;
+    };
+    let detail = format!("the rule {} ({})", result.rule, result.detail);
+    Some(Hold {
+        subject: Some(result.rule.to_string()),
+        ..hold("rule", Some(service), detail)
+    })
 }
 
 /// The holds of `before` that `after` lacks, or has in another form.

@@ -4,11 +4,12 @@ use clap::Args;
 
 use super::agree_on;
 use super::members::Members;
-use crate::connect::{Admin, Kind, Options};
+use crate::connect::{Admin, Kind, Options, Session};
+use crate::consequences;
 use crate::failure::{Exit, Failure};
 use crate::member::describe_version;
 use crate::output::Screen;
-use quorate_proto::v1;
+use quorate_proto::v1::{self, Consequences, Consistency};
 
 #[derive(Debug, Args)]
 #[command(
@@ -61,14 +62,18 @@ pub(super) async fn run(
     }
 
     let session = survey.upgraded_session()?;
-    let answer = if arguments.take {
+    let mut answer = if arguments.take {
         if let Some(by) = &version.held_by {
             screen.warn(format!("taking the version ends the hold of {by}: `quoratectl history audit` has its reason"));
         }
         if !version.taken && is_known {
+            let foreseen = preview(&session, Consistency::Linearizable).await?;
             let plan = format!(
-                "Cluster {} will take version {}. After that, no node can go back to Quorate {}.\n",
-                cluster.cluster, version.newest, version.oldest_release
+                "Cluster {} will take version {}. After that, no node can go back to Quorate {}.\n{}",
+                cluster.cluster,
+                version.newest,
+                version.oldest_release,
+                consequences::describe(&foreseen.unwrap_or_default())
             );
             agree_on(&plan, arguments.yes, screen)?;
         }
@@ -83,12 +88,45 @@ pub(super) async fn run(
             .call(Kind::Write, request, Admin::hold_version)
             .await?
     } else {
+        let mut consequences = None;
+        if !version.taken {
+            // The version is shown without a quorum too.
+            match preview(&session, Consistency::Stale).await {
+                Ok(foreseen) => consequences = foreseen,
+                Err(failure) => screen.warn(format!(
+                    "cannot tell whether the new version moves traffic: {}",
+                    failure.message
+                )),
+            }
+        }
         v1::VersionResponse {
+            consequences,
             version: Some(version),
             unchanged: true,
         }
     };
-    screen.answer(&answer, |answer| describe_version(answer.version.as_ref()))
+    let heading = if answer.consequences.is_some() && !arguments.take {
+        "if it is taken now:\n"
+    } else {
+        ""
+    };
+    screen.report(answer.consequences.take());
+    screen.answer(&answer, |answer| {
+        describe_version(answer.version.as_ref()) + heading
+    })
+}
+
+async fn preview(
+    session: &Session,
+    consistency: Consistency,
+) -> Result<Option<Consequences>, Failure> {
+    let request = v1::PreviewVersionRequest {
+        consistency: consistency.into(),
+    };
+    let answer = session
+        .call(Kind::Read, request, Admin::preview_version)
+        .await?;
+    Ok(answer.consequences)
 }
 
 fn not_upgraded(why: &str) -> Failure {

@@ -1,7 +1,8 @@
 //! `quoratectl history evidence` and `verify`: evidence in a file, which proves itself without a cluster.
 
 use std::fmt::Write as _;
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -14,6 +15,7 @@ use crate::output::{Screen, printable, table};
 use quorate_history::evidence::{self, Fault, Summary};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
+use quorate_stored::recording::{Decoder, Item};
 
 /// The largest file that is read, in bytes.
 const FILE_LIMIT: u64 = 64 << 20;
@@ -144,8 +146,28 @@ pub fn verify(verify: &Verify, screen: &mut Screen<'_>) -> Result<Exit, Failure>
 }
 
 fn summary_of(file: &Path) -> Result<Summary, Failure> {
-    evidence::verify(&files::read(file, FILE_LIMIT)?)
-        .map_err(|faults| wrong(&file.display().to_string(), &faults))
+    let verified = files::read(file, FILE_LIMIT).and_then(|bytes| {
+        evidence::verify(&bytes).map_err(|faults| wrong(&file.display().to_string(), &faults))
+    });
+    match verified {
+Err(failure) if is_recording(file) => Err(failure.hint(
+"this is a recording, for `history replay`: `quoratectl history evidence --out FILE` saves what can be verified",
+)),
+other => other,
+}
+}
+
+/// Looks at the beginning only: a recording can be larger than any evidence.
+fn is_recording(path: &Path) -> bool {
+    let mut bytes = vec![];
+    let read = |file: File| file.take(FILE_LIMIT).read_to_end(&mut bytes);
+    // A pipe cannot be read again.
+    if !path.is_file() || File::open(path).and_then(read).is_err() {
+        return false;
+    }
+    let mut decoder = Decoder::new();
+    decoder.push(&bytes);
+    matches!(decoder.next_item(), Some(Item::Record(_) | Item::Newer(_)))
 }
 
 pub fn wrong(what: &str, faults: &[Fault]) -> Failure {

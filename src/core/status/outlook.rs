@@ -1,5 +1,6 @@
 //! Where traffic will go if health stays as it is, and whether it could go home.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::decision::cause::Cause;
@@ -18,6 +19,8 @@ const MOST_MOVES: usize = 64;
 pub struct ComingMove {
     pub cause: Cause,
     pub to: Placement,
+    /// The servers that join a region which has traffic already.
+    pub added: Vec<IpAddr>,
     pub wait: Duration,
 }
 
@@ -35,6 +38,16 @@ impl ServiceState {
     /// The region that its file prefers.
     pub fn home(&self) -> Option<&RegionName> {
         self.config().regions.first().map(|region| &region.name)
+    }
+
+    fn added_servers(&self, to: &Placement) -> Vec<IpAddr> {
+        let Some(from) = self.placement() else {
+            return vec![];
+        };
+        to.regions()
+            .flat_map(|region| from.dropped_in(region).difference(to.dropped_in(region)))
+            .copied()
+            .collect()
     }
 }
 
@@ -85,6 +98,7 @@ impl State {
             .filter(|to| Some(to) != service.placement())?;
         Some(ComingMove {
             cause: intent.cause.clone(),
+            added: service.added_servers(&to),
             to,
             wait: self.wait_for_rules(intent)?,
         })

@@ -1,8 +1,13 @@
 //! A command names every hold that it ends, and every move that follows.
 
-use super::{World, file};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use quorate::core::{Action, ClusterVersion};
+
+use super::{EU_2, Pki, World, file};
 use crate::page::fleet;
-use crate::steering::stage::Stage;
+use crate::steering::stage::{self, Stage};
 
 async fn frozen_in_an_outage() -> World {
     let world = World::of([file("app", "")]).await;
@@ -137,4 +142,83 @@ async fn a_drain_names_the_rollout_that_its_move_ends() {
         .ctl("region drain us --reason routers --dry-run")
         .await
         .shows("app: this ends the rollout to us by ada");
+}
+
+#[tokio::test]
+async fn a_server_that_returns_is_named() {
+    let world = World::of([file("app", "")]).await;
+    world
+        .ctl(&format!("server drain {EU_2} --reason disks --wait 0s"))
+        .await
+        .ends(14);
+    fleet::lead(&world.fake);
+    world.ctl("freeze app --reason doubt").await.ends(0);
+    world.ctl(&format!("server undrain {EU_2}")).await.ends(0);
+    world
+        .ctl("unfreeze app")
+        .await
+        .shows(&format!("(addresses), which adds {EU_2}\n"));
+}
+
+#[tokio::test]
+async fn an_approval_towards_a_dead_region_names_the_rule_that_holds_it() {
+    // A failover would be withdrawn. A person's switch stays.
+    let stage = Stage::of(&stage::file("promotion = 'always-ask'"));
+    stage.switch_to("east");
+    assert!(stage.run_step(true));
+    stage.sees_down(&["east"]);
+    let world = stage.serve().await;
+    let said = world.ctl("switch approve app").await.ends(0);
+    said.shows("app: still held by the rule candidate-up");
+}
+
+#[tokio::test]
+async fn a_time_out_of_range_names_its_flag() {
+    let world = World::of([file("app", "")]).await;
+    for command in ["freeze", "region drain eu", "server drain 203.0.113.11"] {
+        let said = world
+            .ctl(&format!("{command} --reason why --for 0s"))
+            .await
+            .ends(8);
+        assert!(!said.err.contains("for_ms"), "{said:?}");
+        said.complains("error: --for: give a time above 0");
+    }
+}
+
+#[tokio::test]
+async fn the_next_cluster_version_names_the_moves_of_its_rules() {
+    let fake = fleet::of([file("app", "").replace("min_up = 1\n", "")]);
+    fake.is_on_trial.store(true, Ordering::Relaxed);
+    let pki = Pki::new("production");
+    let server = pki.serve(fake.clone()).await;
+    let world = World { fake, pki, server };
+    let calm = world.ctl("cluster version -o json").await.ends(0).json();
+    assert!(calm["consequences"].is_null(), "{calm}");
+
+    // Version 0 keeps a server that dies after the standby.
+    for dead in [&["198.51.100.20"][..], &["198.51.100.20", EU_2]] {
+        world.fake.pass(Duration::from_secs(5));
+        world.fake.report_each(|_, endpoint| {
+            let check = endpoint.probe.check.to_string();
+            !dead.iter().any(|address| check.contains(address))
+        });
+        fleet::lead(&world.fake);
+    }
+    let placement = format!("eu without {EU_2}");
+    let line = format!("app: traffic then goes to {placement} at once");
+    let plan = world.run_as("viewer-ada", &["cluster", "version"]).await;
+    plan.shows(&format!("if it is taken now:\n  {line}"));
+    let taken = world.ctl("cluster version --take --yes").await.ends(0);
+    taken.shows(&line);
+    assert!(taken.err.contains(&line), "the plan lacks it: {taken:?}");
+
+    world
+        .fake
+        .apply(Action::RaiseVersion(ClusterVersion::proposed()));
+    fleet::lead(&world.fake);
+    let state = fleet::state_of(&world.fake);
+    assert_eq!(
+        state.services()["app"].placement().unwrap().to_string(),
+        placement
+    );
 }
