@@ -3,8 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
+use aws_smithy_types::DateTime;
 use hickory_proto::op::{Message, MessageType, Query};
 use hickory_proto::rr::RecordType;
 pub use quorate::demo::region::{Health, Region};
@@ -96,6 +97,7 @@ impl Watch {
                     let mut seen = lock(&shared);
                     seen.answers += 1;
                     if seen.changes.last().is_none_or(|(_, last)| *last != answer) {
+                        println!("{} {RECORD} answers {answer:?}", log_time());
                         seen.changes.push((Instant::now(), answer));
                     }
                 }
@@ -151,6 +153,11 @@ impl Drop for Watch {
     fn drop(&mut self) {
         self.join();
     }
+}
+
+/// The time, as the logs of the nodes write it.
+pub fn log_time() -> String {
+    DateTime::from(SystemTime::now()).to_string()
 }
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use serde_json::Value;
 
-use crate::cluster::stage::{Health, Regions, Watch};
+use crate::cluster::stage::{Health, Regions, Watch, log_time};
 use crate::common::cluster::{
     Answer, Cluster, EAST, Place, RECORD, SOON, WEST, ZONE, quoratectl, until,
 };
@@ -91,8 +91,13 @@ impl Provider {
     /// Waits until its checks have these votes and results for west and east. Then it must answer `value`.
     #[track_caller]
     fn sees(&self, results: &str, value: &str) {
+        let mut last = Vec::new();
         until(&format!("PowerDNS sees {results}"), SOON, || {
             let seen = self.0.dig(&format!("seen.{ZONE}"), "TXT");
+            if seen != last {
+                println!("{} PowerDNS sees {seen:?}", log_time());
+                last.clone_from(&seen);
+            }
             (seen == [format!("\"{results}\"")]).then_some(())
         });
         assert_eq!(self.0.dig(RECORD, "A"), [value], "with {results}");
@@ -133,8 +138,14 @@ async fn powerdns_follows_the_nodes_and_keeps_the_decision_when_two_are_lost() {
     // Two of three decide. Node 3 misses the failover.
     start(&mut cluster, &[2]);
     answers(&cluster, "west", ["up", "up"]);
+    // If PowerDNS saw west die before it saw node 2, it would leave west by itself, and return for the majority.
+    provider.sees("2-alive/0-alive", WEST);
     regions.west.set(Health::Closed);
     provider.sees("0-dead/2-alive", EAST);
+
+    // A node stores that an entry is committed a moment later, at the latest with the next entry.
+    cluster.ctl(&["freeze", "app", "--reason", "an entry"]).ok();
+    cluster.ctl(&["unfreeze", "app"]).ok();
 
     // The two that know of it are lost. Neither silence nor the node that still names west sends traffic back.
     kill(&mut cluster, &[1, 2]);
