@@ -276,7 +276,7 @@ async fn a_broken_version_of_a_laravel_application_returns() {
         .expect("the provider");
         release
     };
-    let env = [("CACHE_DRIVER", "file")];
+    let env = [("CACHE_DRIVER", "file"), app::PATIENT];
     let blue = app::App::start(&deploy("blue", "'blue'"), "blue", &env);
     let green = app::App::start(&deploy("green", "abort(500)"), "green", &env);
     let (cluster, balancer) = stage([blue.address, green.address], directory.path());

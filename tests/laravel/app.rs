@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::{Signal, killpg};
@@ -10,6 +10,9 @@ use nix::unistd::Pid;
 
 use crate::common::cluster::{SOON, until};
 use crate::common::dns_server::free_port;
+
+/// For tests in which no dependency is slow. On a busy machine, the stand-in for `DynamoDB` can miss the package's time limits.
+pub const PATIENT: (&str, &str) = ("TEST_PATIENT", "1");
 
 /// Makes the application, with the package installed by Composer.
 pub fn make(directory: &Path) {
@@ -46,6 +49,7 @@ pub fn artisan(directory: &Path, command: &[&str], env: &[(&str, &str)]) {
 pub struct App {
     pub address: SocketAddr,
     server: Child,
+    log: PathBuf,
 }
 
 impl App {
@@ -72,11 +76,23 @@ impl App {
             .spawn()
             .expect("php to run");
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        let app = Self { address, server };
+        let log = directory.join("storage/logs/laravel.log");
+        let app = Self {
+            address,
+            server,
+            log,
+        };
         until("the application listens", SOON, || {
             TcpStream::connect(address).ok()
         });
         app
+    }
+
+    /// The last entries of Laravel's log, without stack traces. Regions that run in one directory share it.
+    fn log(&self) -> String {
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let entries: Vec<_> = log.lines().filter(|line| line.starts_with("[2")).collect();
+        entries[entries.len().saturating_sub(12)..].join("\n")
     }
 }
 
@@ -86,5 +102,12 @@ impl Drop for App {
             let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
         }
         let _ = self.server.wait();
+        if std::thread::panicking() {
+            eprintln!(
+                "--- the application at {}, the end of its log:\n{}",
+                self.address,
+                self.log()
+            );
+        }
     }
 }

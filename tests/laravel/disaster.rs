@@ -1,4 +1,4 @@
-//! The active application, its region of `DynamoDB` and the leader die in the same second, with the settings of the guides.
+//! The active application, its region of `DynamoDB` and the leader die in the same second, with the probes and the policy of the guides.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -104,6 +104,7 @@ async fn traffic_sessions_and_jobs_move_although_the_table_and_the_leader_die_to
     let environment: Vec<_> = environment
         .iter()
         .map(|(name, value)| (*name, value.as_str()))
+        .chain([app::PATIENT])
         .collect();
     let [gra, bhs] = REGIONS.map(|(name, ..)| App::start(&directory, name, &environment));
     let networks = [Relay::to(gra.address).await, Relay::to(bhs.address).await];

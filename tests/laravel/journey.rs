@@ -56,11 +56,11 @@ impl Visitor {
     /// Visits the page that counts, and /health, which must agree.
     pub async fn count(&mut self, app: &App) -> Option<u64> {
         let (page, body) = self.get(app, "/count").await;
-        let (health, _) = Self::default().get(app, "/health").await;
+        let (health, report) = Self::default().get(app, "/health").await;
         assert_eq!(
             page == 200,
             health == 200,
-            "the page answers {page}, /health {health}"
+            "the page answers {page}, /health {health}: {report}"
         );
         body["count"].as_u64().filter(|_| page == 200)
     }
@@ -95,7 +95,7 @@ async fn a_session_goes_on_in_the_other_region() {
         ("CACHE_DRIVER", "dynamodb"),
     ];
     app::artisan(directory.path(), &["config:cache"], &skeleton);
-    let apps = REGIONS.map(|(region, _)| App::start(directory.path(), region, &[]));
+    let apps = REGIONS.map(|(region, _)| App::start(directory.path(), region, &[app::PATIENT]));
 
     let cluster = Cluster::on(&server);
     cluster.apply(&service(&REGIONS, &apps));
@@ -134,7 +134,7 @@ async fn a_session_goes_on_in_the_other_region() {
         &["config:cache"],
         &[&skeleton[..], &[("QUORATE_AWS_APPLY", "false")]].concat(),
     );
-    let without = App::start(directory.path(), "eu-west-3", &[]);
+    let without = App::start(directory.path(), "eu-west-3", &[app::PATIENT]);
     assert_eq!(
         visitor.count(&without).await,
         None,

@@ -62,7 +62,7 @@ final class DependenciesTest extends TestCase
 
     public function test_sessions_cache_and_queue_in_redis(): void
     {
-        $this->app = new App(['SESSION_DRIVER' => 'redis', 'CACHE_DRIVER' => 'redis', 'QUEUE_CONNECTION' => 'redis'] + $this->env());
+        $this->app = new App(['SESSION_DRIVER' => 'redis', 'CACHE_DRIVER' => 'redis', 'QUEUE_CONNECTION' => 'redis'] + $this->env() + App::PATIENT);
         self::assertSame(['database' => 'UP', 'redis' => 'UP', 'session' => 'UP', 'cache' => 'UP', 'queue' => 'UP'], $this->dependencies(200));
         self::assertSame(['count' => 1, 'cached' => 1], $this->app->get('/count')['json']);
     }
@@ -77,7 +77,7 @@ final class DependenciesTest extends TestCase
     #[DataProvider('outages')]
     public function test_one_of_two_servers_fails_and_returns(string $server, string $how): void
     {
-        $this->app = new App($this->env());
+        $this->app = new App($this->env() + ($how === 'refuse' ? App::PATIENT : []));
         $this->everythingWorks();
 
         $this->relays[$server]->mode($how);
@@ -104,7 +104,7 @@ final class DependenciesTest extends TestCase
     #[DataProvider('passwords')]
     public function test_one_of_two_servers_refuses_the_password(string $server, string $variable): void
     {
-        $this->app = new App([$variable => 'guessed'] + $this->env());
+        $this->app = new App([$variable => 'guessed'] + $this->env() + App::PATIENT);
         $this->onlyFails($server);
     }
 
@@ -132,7 +132,7 @@ final class DependenciesTest extends TestCase
 
     public function test_health_keeps_no_connection_open(): void
     {
-        $open = App::artisan(['test:health', '20'], $this->env());
+        $open = App::artisan(['test:health', '20'], $this->env() + App::PATIENT);
         self::assertSame(['database' => 1, 'redis' => 1], json_decode($open, true), "only that of the command itself: $open");
     }
 
@@ -162,7 +162,7 @@ final class DependenciesTest extends TestCase
 
     public function test_sessions_and_cache_in_dynamodb(): void
     {
-        $this->app = new App($this->dynamoDb('ok'));
+        $this->app = new App($this->dynamoDb('ok') + App::PATIENT);
         self::assertSame(['session' => 'UP', 'cache' => 'UP'], $this->dependencies(200));
         foreach ($this->dynamo->requests() as $request) {
             self::assertStringContainsString('/eu-west-3/dynamodb/aws4_request', $request['authorization']);

@@ -33,6 +33,7 @@ final class HealthTest extends TestCase
 
     private function start(string $mode, array $env = []): void
     {
+        $env += $mode === 'ok' ? App::PATIENT : [];
         $this->dynamo = new FakeDynamoDb($mode);
         $this->app = new App(App::env($this->dynamo->endpoint, $env));
     }
@@ -69,7 +70,7 @@ final class HealthTest extends TestCase
         $dependencies = [];
         foreach ([$unset, $env, $empty] as $variables) {
             $this->app?->stop();
-            $this->app = new App($variables);
+            $this->app = new App($variables + App::PATIENT);
             $dependencies[] = $this->app->get('/health')['json']['dependencies'];
         }
 
@@ -94,7 +95,7 @@ final class HealthTest extends TestCase
     #[DataProvider('outages')]
     public function test_an_outage_is_reported_in_time(string $mode, bool $isLate = false): void
     {
-        $this->start($mode, $isLate ? [] : ['TEST_PATIENT' => '1']);
+        $this->start($mode, $isLate ? [] : App::PATIENT);
         $answer = $this->app->get('/health');
         self::assertSame(503, $answer['status']);
         self::assertSame(self::DOWN, $answer['body'], 'names and words, and nothing that an error said');
@@ -158,7 +159,7 @@ final class HealthTest extends TestCase
         self::assertStringContainsString('cached successfully', App::artisan(['config:cache'], $env));
         self::assertStringContainsString('cached successfully', App::artisan(['route:cache'], $env));
         // What was read when the cache was made is all there is now.
-        $this->app = new App([]);
+        $this->app = new App(App::PATIENT);
         self::assertSame(self::UP, $this->app->get('/health')['body'], $this->app->log());
     }
 
@@ -209,7 +210,7 @@ final class HealthTest extends TestCase
     {
         $file = "<?php\n\nreturn ['region' => 'eu-west-3', 'routes' => ['health' => 'up'], 'health' => [], 'aws' => []];\n";
         file_put_contents(TEST_APP.'/config/quorate.php', $file);
-        $this->start('ok');
+        $this->start('ok', ['TEST_PATIENT' => '0']);
         self::assertSame([200, self::UP], array_values(array_intersect_key($this->app->get('/up'), ['status' => 1, 'body' => 1])), $this->app->log());
         self::assertSame(200, $this->app->get('/livez')['status']);
         $this->app->stop();

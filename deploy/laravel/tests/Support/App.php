@@ -11,6 +11,9 @@ final class App
 
     public const SECRET = 'not-even-this-may-leave';
 
+    /** The environment for a test in which no dependency is slow. */
+    public const PATIENT = ['TEST_PATIENT' => '1'];
+
     private readonly Process $process;
 
     private readonly int $port;

@@ -20,6 +20,7 @@ final class ScenarioProvider extends ServiceProvider
             config([
                 'quorate.health.budget' => 20.0,
                 'quorate.health.limit' => 10.0,
+                'quorate.aws.timeout' => 10.0,
                 'quorate.dynamodb.timeout' => 10.0,
                 'quorate.jobs.timeout' => 5.0,
             ]);
