@@ -13,6 +13,8 @@ use quorate_core::{
 use quorate_leader::LeadershipLost;
 use quorate_proto::v1;
 
+const MAY_MOVE: &str = "Traffic can move then if a server is dead or degraded: `quoratectl cluster version` names the moves";
+
 impl Node {
     fn version_progress(&self) -> VersionProgress {
         self.raft.version_progress(|member| member.silent <= SILENT)
@@ -57,7 +59,7 @@ impl Node {
                 | VersionProgress::Mixed(_)
                 | VersionProgress::Held { .. } => false,
             };
-            is_news.then(|| progress.describe(state.version()))
+            is_news.then(|| format!("{}. {MAY_MOVE}", progress.describe(state.version())))
         })
     }
 
