@@ -21,7 +21,9 @@ impl ServiceState {
         let from = cause.leaving().or(self.target());
         // A failover from a live region is only a question, of a drill or of `explain`. It supposes that the whole region dies.
         let is_dead = |from: &RegionName| {
-            self.is_wholly_down(from) || cause.ends_outage() && self.is_live(from)
+            self.is_wholly_down(from)
+                || self.spares_drained(from, to)
+                || cause.ends_outage() && self.is_live(from)
         };
         may_end_outage && self.is_partly_up(to) && from.is_some_and(is_dead)
     }

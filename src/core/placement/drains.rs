@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use crate::decision::placement::Placement;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
+use crate::health::verdict::Verdict;
 use crate::model::names::RegionName;
 use crate::model::service::Region;
 use crate::placement::target::TargetName;
@@ -39,6 +40,21 @@ impl ServiceState {
             .into_iter()
             .flat_map(Region::addresses);
         servers.any(|it| self.is_server_drained(it) && self.serves(&TargetName::server(name, it)))
+    }
+
+    /// Whether a region is down, and nothing but drained servers could serve there.
+    fn has_only_drained_left(&self, name: &RegionName) -> bool {
+        let mut servers = self.address_verdicts(name);
+        self.verdict(name) == Verdict::Down
+            && self.missed_server(name).is_some()
+            && !self.serves_drained(name)
+            && servers
+                .all(|(address, it)| self.is_server_drained(address) || it.verdict == Verdict::Down)
+    }
+
+    /// Whether the few live servers of `to` are better than the drained ones of `from`.
+    pub(crate) fn spares_drained(&self, from: &RegionName, to: &RegionName) -> bool {
+        self.has_only_drained_left(from) && self.is_partly_up(to) && !self.counts_as_drained(to)
     }
 
     /// Whether traffic there goes against a drain, of the region or of its servers.

@@ -212,6 +212,7 @@ impl ServiceState {
         let mut all = self.config().regions.iter();
         !self.is_live(region)
             && self.has_traffic(region)
-            && all.any(|other| self.is_live(&other.name))
+            && all
+                .any(|other| self.is_live(&other.name) || self.spares_drained(region, &other.name))
     }
 }
