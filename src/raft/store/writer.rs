@@ -25,7 +25,8 @@ use quorate_core::StoreMark;
 const QUEUE: usize = 1024;
 /// How many jobs share one sync.
 const BATCH: usize = 256;
-/// How long a new committed index may wait for another write that includes it. Its loss only makes a restart slower.
+/// How long a new committed index may wait for another write that includes it. A node that loses it
+/// starts with an older state, as if it had died that much earlier.
 const COMMITTED_DELAY: Duration = Duration::from_millis(200);
 
 /// A task for the writer.
