@@ -15,10 +15,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::memory::Memory;
+use super::spells::Spells;
 use quorate_core::{
     ActionChecks, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Recent,
-    RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, TROUBLES_LIMIT, Tolerance,
-    Warnings, clean,
+    RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, SpellEnd, TROUBLES_LIMIT,
+    Thresholds, Timing, Tolerance, Warnings, clean, millis,
 };
 
 /// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
@@ -27,6 +28,9 @@ pub const ENDED_LIMIT: usize = 8;
 
 /// How many checks of each endpoint are kept for people to see.
 pub const RECENT_CHECKS: usize = 20;
+
+/// How long a failing endpoint keeps its failing dependencies after they have changed. Each change takes room in the log.
+const DEPENDENCIES_PAUSE: Duration = Duration::from_secs(30);
 
 /// One check of an endpoint, for people. Nothing is decided from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +48,8 @@ pub struct ReportTracker {
     blind_reason: Option<String>,
     /// When the node last became blind, or stopped being so. Probes that began before do not count.
     sight_changed_at: Option<Instant>,
+    /// When the node's sight last changed, as the last timing said it. A node without controls sees from its first report on.
+    timed_sight: Option<Instant>,
     /// The number of the last report.
     seq: u64,
     /// The last accepted report, which the next delta builds on. `None`: the next report is full.
@@ -86,9 +92,11 @@ struct Details {
 struct EndpointRuns {
     /// Up to this count each failure is urgent.
     report_threshold: u32,
+    fall: u32,
     rise: u32,
     tolerance: Option<Tolerance>,
     memory: Memory,
+    spells: Spells,
     /// The passes in a row since the node is blind, up to `rise`.
     blind_passes: u32,
     /// Whether enough failures have come since the last run of `rise` passes.
@@ -112,6 +120,26 @@ struct CurrentRun {
     reason: String,
     details: Details,
     last_observed: Instant,
+    /// When other failing dependencies were last accepted as news.
+    dependencies_changed_at: Option<Instant>,
+}
+
+impl CurrentRun {
+    /// Gives a further failure the known cause, if its dependencies change too soon again.
+    fn damp_changes(&mut self, failure: &mut Observation, now: Instant) {
+        if failure.dependencies == self.details.dependencies {
+            return;
+        }
+        if self
+            .dependencies_changed_at
+            .is_some_and(|at| now < at + DEPENDENCIES_PAUSE)
+        {
+            failure.dependencies = self.details.dependencies.clone();
+            failure.reason = self.reason.clone();
+        } else {
+            self.dependencies_changed_at = Some(now);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -135,6 +163,7 @@ impl ReportTracker {
     pub fn track(&mut self, endpoint: &Endpoint) {
         let runs = self.endpoints.entry(endpoint.id).or_default();
         (runs.report_threshold, runs.patience) = (endpoint.report_threshold, endpoint.patience());
+        runs.fall = endpoint.fall;
         runs.rise = endpoint.rise;
         runs.tolerance = endpoint.tolerance;
     }
@@ -157,7 +186,12 @@ impl ReportTracker {
     /// over.
     pub fn set_blind(&mut self, reason: Option<String>, now: Instant) {
         if reason.is_some() != self.blind_reason.is_some() {
-            self.endpoints.values_mut().for_each(EndpointRuns::clear);
+            for runs in self.endpoints.values_mut() {
+                runs.clear();
+                if reason.is_some() {
+                    runs.spells.end(SpellEnd::SightLost, now);
+                }
+            }
             self.sight_changed_at = Some(now);
             self.is_urgent = true;
         }
@@ -277,6 +311,11 @@ impl ReportTracker {
             return;
         };
         if self.blind_reason.is_none() || runs.blind_passes >= runs.rise {
+            let thresholds = Thresholds {
+                fall: runs.fall,
+                rise: runs.rise,
+            };
+            runs.spells.observe(&observation, started, thresholds);
             self.is_urgent |= runs.observe(observation, now);
             return;
         }
@@ -405,7 +444,35 @@ impl ReportTracker {
             self_check,
             waited: 0,
             store: None,
+            timing: None,
         }
+    }
+
+    /// The timing for the report that was just made, if there is news. `process` must differ between two starts of the node.
+    pub fn timing(&mut self, report: &Report, process: u64, now: Instant) -> Option<Box<Timing>> {
+        let is_full = report.base.is_none();
+        let mut room = REPORT_LIMIT.saturating_sub(report.length());
+        let mut spells = vec![];
+        for (id, runs) in &mut self.endpoints {
+            if is_full {
+                runs.spells.send_again();
+            }
+            spells.extend(runs.spells.report(*id, report.seq, now, &mut room));
+        }
+
+        let since = self.sight_changed_at.or(self.timed_sight).unwrap_or(now);
+        let has_other_sight = self.timed_sight.replace(since) != Some(since);
+        let seeing_for = self
+            .blind_reason
+            .is_none()
+            .then(|| millis(now.saturating_duration_since(since)));
+        (is_full || has_other_sight || !spells.is_empty()).then(|| {
+            Box::new(Timing {
+                process,
+                seeing_for,
+                spells,
+            })
+        })
     }
 
     /// The state accepted report `seq`. Ignored unless that one is in flight.
@@ -422,6 +489,9 @@ impl ReportTracker {
             if let Some(runs) = self.endpoints.get_mut(&id) {
                 runs.set_reported(reported);
             }
+        }
+        for runs in self.endpoints.values_mut() {
+            runs.spells.confirm(seq);
         }
         if report.self_check.is_some() {
             self.reported_self_check = report.self_check;
@@ -449,7 +519,7 @@ impl ReportTracker {
 
 impl EndpointRuns {
     /// Counts one observation and returns whether it is urgent.
-    fn observe(&mut self, observation: Observation, now: Instant) -> bool {
+    fn observe(&mut self, mut observation: Observation, now: Instant) -> bool {
         self.drop_stale_run(now);
         if let Some(run) = &self.current {
             match run.outcome {
@@ -463,6 +533,14 @@ impl EndpointRuns {
             .current
             .as_ref()
             .is_some_and(|run| run.outcome == outcome);
+        // Up to the threshold, each failure is reported anyway.
+        if goes_on
+            && outcome == Outcome::Fail
+            && let Some(run) = &mut self.current
+            && run.count >= self.report_threshold
+        {
+            run.damp_changes(&mut observation, now);
+        }
         self.memory.note(&observation, goes_on, self.tolerance);
         let details = Details {
             dependencies: observation.dependencies,
@@ -486,6 +564,7 @@ impl EndpointRuns {
             reason,
             details,
             last_observed: now,
+            dependencies_changed_at: None,
         });
         let has_changed = previous.is_some();
         if let Some(CurrentRun { outcome, count, .. }) = previous {

@@ -83,13 +83,13 @@ async fn json_bodies_as_of_the_laravel_package() {
         (
             json("200 OK", failing),
             up(),
-            r#"JSON: /status is not "UP" [db]"#,
+            r#"JSON: /status is not "UP"; failing: db [db]"#,
         ),
         (json("200 OK", failing), [].into(), "pass [db]"),
         (
             json("503 No", failing),
             up(),
-            "status 503, expected 200 [db]",
+            "status 503, expected 200; failing: db [db]",
         ),
         (
             json("200 OK", elsewhere),

@@ -2,6 +2,7 @@
 
 mod access;
 mod checks;
+mod dependencies;
 mod grey;
 mod http;
 mod irregular;

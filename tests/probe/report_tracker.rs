@@ -40,6 +40,7 @@ fn endpoint(id: u32) -> Endpoint {
         probe,
         confirm_interval,
         report_threshold: 3,
+        fall: 3,
         rise: 2,
         tolerance: None,
     }
@@ -545,8 +546,8 @@ fn a_long_report_is_split() {
                 .observe(EndpointId(id), failed.clone(), node.now, node.now)
         });
     };
-    // The first reports are full, and the later ones name changed dependencies only.
-    for first in ["0", "00", "000", "0000", "00000"] {
+    // The first reports are full, and those of the last round name changed dependencies only.
+    for first in ["0", "00", "000", "0000"] {
         observe(&mut node, first);
         let mut reported = BTreeMap::new();
         for _ in 0..20 {
@@ -572,4 +573,22 @@ fn a_long_report_is_split() {
         assert!(reported.values().all(|names| names[0] == first));
     }
     assert_eq!(summary(&node.report_accepted()), "delta =1280");
+}
+
+#[test]
+fn a_failing_endpoint_with_ever_other_dependencies_is_news_twice_a_minute() {
+    let Node { mut tracker, now } = Node::new(1);
+    let mut reported = vec![];
+    for check in 0..35 {
+        let now = now + INTERVAL * check;
+        let failure = Observation::fail("503").with_dependencies([&*format!("job-{check}")]);
+        tracker.observe(EndpointId(0), failure, now, now);
+        let report = tracker.next_report(now, false);
+        tracker.on_accepted(report.seq);
+        reported.extend(report.runs.into_iter().map(|run| run.reason));
+    }
+    assert_eq!(
+        reported,
+        [0, 1, 2, 3, 18, 33].map(|check| format!("503; failing: job-{check}"))
+    );
 }

@@ -32,6 +32,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::health::lapses::{Recent, Tolerance};
+use crate::health::timing::{ReportedSpell, Timing};
 use crate::health::warning::Warnings;
 use crate::model::names::{EndpointId, NodeId, RegionName, ServiceName};
 use crate::model::service::{Check, Probe};
@@ -80,6 +81,8 @@ pub struct Endpoint {
     pub confirm_interval: Duration,
     /// The greater of rise and fall. Up to this count every observation is reported, because it may change the opinion.
     pub report_threshold: u32,
+    /// So many failures in a row make it down.
+    pub fall: u32,
     /// So many passes in a row make it up.
     pub rise: u32,
     /// That of the policy, if it has one.
@@ -119,7 +122,8 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
     pub outcome: Outcome,
-    /// Why it failed, in words (`status 503, expected 200`), or how slow it was; else empty. It contains no secret and no body.
+    /// Why it failed, in words (`status 503, expected 200`), or how slow it was; else empty. It contains no secret, and
+    /// of a body only the names of failing dependencies.
     pub reason: String,
     /// Whether it passed, but took longer than `max_latency`.
     pub is_slow: bool,
@@ -183,12 +187,33 @@ impl Observation {
     }
 
     /// The same with these failing dependencies: sorted, without duplicates, at most [`DEPENDENCIES_LIMIT`].
+    ///
+    /// The reason of a bad observation names them too, because every output quotes it.
     #[must_use]
     pub fn with_dependencies<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
         let names: BTreeSet<String> = names.into_iter().map(clean).collect();
+        if self.is_bad() && !names.is_empty() {
+            self.reason = with_names(&self.reason, &names);
+        }
         self.dependencies = names.into_iter().take(DEPENDENCIES_LIMIT).collect();
         self
     }
+}
+
+/// `status 503, expected 200; failing: cache, database and 3 more`, within [`DETAIL_LIMIT`].
+fn with_names(reason: &str, names: &BTreeSet<String>) -> String {
+    // A long reason and long names get half of the room each.
+    let room = DETAIL_LIMIT - reason.len().min(DETAIL_LIMIT / 2);
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let list = |shown: usize| match names.len() - shown {
+        0 => format!("; failing: {}", names.join(", ")),
+        more => format!("; failing: {} and {more} more", names[..shown].join(", ")),
+    };
+    let mut longest_first = (1..=names.len().min(DEPENDENCIES_LIMIT)).rev().map(list);
+    let list = longest_first
+        .find(|list| list.len() <= room)
+        .unwrap_or_else(|| cut(&list(1), room));
+    cut(reason, DETAIL_LIMIT - list.len()) + &list
 }
 
 /// The text without control characters, cut to [`DETAIL_LIMIT`] bytes.
@@ -335,6 +360,9 @@ pub struct Report {
     /// How much the node's store contained. The leader sets this too, and only consensus reads it.
     #[serde(rename = "m", default, skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreMark>,
+    /// In a full report, and when it has news. From version 1 on.
+    #[serde(rename = "t", default, skip_serializing_if = "Option::is_none")]
+    pub timing: Option<Box<Timing>>,
 }
 
 impl Run {
@@ -374,6 +402,12 @@ impl Report {
     pub fn bounded(mut self) -> Option<Self> {
         if self.runs.len().max(self.lost.len()).max(self.overdue.len()) > ENDPOINTS_LIMIT {
             return None;
+        }
+        if let Some(timing) = &mut self.timing {
+            timing.spells.truncate(ENDPOINTS_LIMIT);
+            for spell in &mut timing.spells {
+                spell.reason = cut(&spell.reason, REASON_LIMIT);
+            }
         }
         self.blind = self.blind.map(|reason| clip(&reason, BLIND_LIMIT));
         for run in &mut self.runs {
@@ -437,9 +471,11 @@ impl Report {
         Some(self)
     }
 
-    /// About how many bytes its runs take.
+    /// About how many bytes its runs and spells take.
     pub fn length(&self) -> usize {
-        self.runs.iter().map(Run::length).sum()
+        let spells = self.timing.iter().flat_map(|timing| &timing.spells);
+        let of_runs = self.runs.iter().map(Run::length);
+        of_runs.chain(spells.map(ReportedSpell::length)).sum()
     }
 
     /// Whether the node has no run beside those that it names.

@@ -1,26 +1,13 @@
-//! Checks of an HTTP body in JSON: the expected values, the region that answers, and its failing dependencies.
+//! Checks of an HTTP body in JSON: the expected values, and the region that answers.
 
 use serde_json::Value;
 
 use super::body::Body;
-use crate::answer::{Failure, quote};
+use crate::answer::Failure;
 use quorate_core::{Bounds, HttpCheck, RegionName, Scalar};
 
 /// The deepest nesting that `serde_json` reads.
 const DEPTH_LIMIT: usize = 127;
-
-/// The statuses of a working dependency, in lower case.
-const HEALTHY: [&str; 9] = [
-    "up",
-    "ok",
-    "healthy",
-    "pass",
-    "passing",
-    "active",
-    "available",
-    "connected",
-    "true",
-];
 
 /// As in a browser, bytes that are not UTF-8 are replaced.
 pub(super) fn parse(body: &Body) -> Result<Value, Failure> {
@@ -151,90 +138,11 @@ fn wrong_region(json: &Value, other_regions: &[RegionName]) -> Option<Failure> {
     Some(Failure::WrongRegion(other.to_string()))
 }
 
-/// The dependencies that the body reports as failing.
-///
-/// `dependencies` is an object with their names as keys, or a list of objects with a `name`. Each status is a text, a bool,
-/// or an object with a `status`, `healthy` or `ok`. Anything else, such as null or a number, does not count as failing.
-pub(super) fn failing_dependencies(json: &Value) -> Vec<String> {
-    let failing = |state: &Value| is_healthy(state) == Some(false);
-    match json.get("dependencies") {
-        Some(Value::Object(by_name)) => by_name
-            .iter()
-            .filter(|(_, state)| failing(state))
-            .map(|(name, _)| quote(name))
-            .collect(),
-        Some(Value::Array(list)) => {
-            let names = list
-                .iter()
-                .filter(|state| failing(state))
-                .filter_map(|state| state.get("name")?.as_str());
-            names.map(quote).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// `None` if the value says nothing about health.
-fn is_healthy(state: &Value) -> Option<bool> {
-    match state {
-        Value::Bool(is_healthy) => Some(*is_healthy),
-        Value::String(word) => Some(HEALTHY.contains(&word.to_ascii_lowercase().as_str())),
-        Value::Object(fields) => ["status", "healthy", "ok"]
-            .iter()
-            .find_map(|key| fields.get(*key))
-            .and_then(|state| match state {
-                Value::Bool(_) | Value::String(_) => is_healthy(state),
-                _ => None,
-            }),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn failing_dependencies_in_every_shape() {
-        let cases = [
-            ("{}", vec![]),
-            (r#"{"dependencies": null}"#, vec![]),
-            (r#"{"dependencies": "DOWN"}"#, vec![]),
-            (
-                r#"{"dependencies": {"db": "UP", "cache": "ok", "queue": true}}"#,
-                vec![],
-            ),
-            (
-                r#"{"dependencies": {"db": "DOWN", "cache": false, "queue": null, "disk": 3}}"#,
-                vec!["cache", "db"],
-            ),
-            (
-                r#"{"dependencies": {"db": {"status": "DOWN"}, "cache": {"status": "Up"}, "x": {"latency": 3}}}"#,
-                vec!["db"],
-            ),
-            (
-                r#"{"dependencies": {"db": {"healthy": false}, "cache": {"ok": true}}}"#,
-                vec!["db"],
-            ),
-            (
-                r#"{"dependencies": [{"name": "db", "status": "ERROR"}, {"name": "s3", "status": "UP"}]}"#,
-                vec!["db"],
-            ),
-            (
-                r#"{"dependencies": ["db", 1, {"status": "DOWN"}, null]}"#,
-                vec![],
-            ),
-        ];
-        for (body, expected) in cases {
-            assert_eq!(
-                failing_dependencies(&serde_json::from_str(body).unwrap()),
-                expected,
-                "{body}"
-            );
-        }
-    }
 
     #[test]
     fn only_the_name_of_another_region_is_a_wrong_backend() {

@@ -6,8 +6,10 @@
 //! | `request` | what is sent, and where a redirect leads |
 //! | `http1`, `http2` | one exchange on a connection |
 //! | `response`, `body`, `json` | whether the answer is as configured |
+//! | `dependencies` | what the answer itself names as failing |
 
 pub(super) mod body;
+mod dependencies;
 pub(super) mod http1;
 pub(super) mod http2;
 mod json;

@@ -5,7 +5,7 @@
 use http::{HeaderMap, StatusCode, header};
 
 use super::body::{Body, Encoding};
-use super::json;
+use super::{dependencies, json};
 use crate::answer::{Answer, Failure, Progress, Stage};
 use crate::tcp::contains;
 use quorate_core::{HttpCheck, RegionName, WarningKind};
@@ -81,6 +81,13 @@ impl Expectation<'_> {
             answer = self.judge(body, Encoding::of(headers), reads_json);
         }
         answer.mismatch = mismatch.or(answer.mismatch);
+
+        // An answer that passes may be any data, such as a list of failed orders.
+        if let (Some(_), Some(json)) = (&answer.mismatch, &answer.json)
+            && answer.dependencies.is_empty()
+        {
+            answer.dependencies = dependencies::recognised(json);
+        }
         Ok(Reply::Answer(answer))
     }
 
@@ -113,7 +120,7 @@ impl Expectation<'_> {
         if reads_json {
             let mismatch = match json::parse(&body) {
                 Ok(json) => {
-                    answer.dependencies = json::failing_dependencies(&json);
+                    answer.dependencies = dependencies::declared(&json);
                     json::mismatch(answer.json.insert(json), self.check, self.other_regions)
                 }
                 Err(failure) => self.needs_json().then(|| unreadable(failure)),
