@@ -1,5 +1,10 @@
 //! What each type of channel sends, and what it says when that fails.
 
+mod apprise;
+mod email;
+mod mail_servers;
+mod recipes;
+
 use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 
@@ -242,7 +247,7 @@ fn mistakes_in_the_configuration_are_explained_without_the_url() {
     );
     assert!(
         problems("[notify.chat]\ntype = 'icq'\n")
-            .contains("the types are slack, pagerduty, ntfy, webhook, exec")
+            .contains("the types are slack, pagerduty, ntfy, email, webhook")
     );
     let topic =
         problems("[notify.chat]\ntype = 'exec'\nprogram = '/bin/true'\ntopics = ['down']\n");
@@ -268,6 +273,8 @@ fn summary(occasion: Occasion, topics: &[&str], earlier: &[&str]) -> Notice {
             is_routine: occasion == Occasion::Progress,
         })),
         route: None,
+        key: None,
+        repeats: None,
     }
 }
 

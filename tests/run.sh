@@ -31,7 +31,7 @@ Options:
 
 As root on a machine with apt-get, missing Debian packages (BIND, Knot and other programs that tests start) are installed
 first. Their services are not started. Python packages come from PyPI, axe-core and buf from npm, and
-grpcurl from conda-forge (if micromamba is there), into the build directory.
+grpcurl and Mailpit from conda-forge (if micromamba is there), into the build directory.
 
 Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   SIM_WORLDS, SIM_FROM              how many simulated worlds, and the first seed

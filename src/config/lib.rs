@@ -5,6 +5,7 @@
 //! the cluster's log.
 
 mod dynamodb;
+mod email;
 mod http_access;
 mod notify;
 mod outdated;

@@ -7,7 +7,7 @@ use quorate_base::settings::{Table, Value};
 use quorate_core::Topic;
 use quorate_notify::{Channel, ChannelConfig, SecretUrl, Target};
 
-const TYPES: &str = "the types are slack, pagerduty, ntfy, webhook, exec and heartbeat";
+const TYPES: &str = "the types are slack, pagerduty, ntfy, email, webhook, exec and heartbeat";
 
 /// All valid channels.
 pub(super) fn all(table: &Table<'_, '_>, environment: Environment<'_>) -> Vec<Channel> {
@@ -45,6 +45,7 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
                     base_url,
                 })
         }
+        Some("email") => super::email::mailer(table, environment).map(Target::Email),
         Some("webhook") => {
             let url = table.need("url").and_then(|value| {
                 // The paths of many services' webhooks are secrets.
@@ -57,7 +58,12 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ChannelCon
         Some("exec") => {
             let program = table.need("program").and_then(|value| absolute(&value));
             let arguments = table.texts("arguments");
-            program.map(|program| Target::Exec { program, arguments })
+            let is_for_chat = table.boolean("for_chat").unwrap_or(false);
+            program.map(|program| Target::Exec {
+                program,
+                arguments,
+                is_for_chat,
+            })
         }
         text => {
             // Without a type, any key may be right.

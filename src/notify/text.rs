@@ -12,6 +12,16 @@ pub(super) fn without_markup(text: &str) -> String {
         .replace("-&gt;", "->");
 
     // The other chats read Markdown and `@name`, and share no escape with Slack.
+    without_markdown(&text)
+}
+
+/// As [`without_markup`], for an unknown chat. That may show an escape as it is, so this uses similar characters.
+pub(super) fn without_any_markup(text: &str) -> String {
+    // Some chats decode `&lt;` and `&#64;` before they look for markup.
+    without_markdown(&text.replace('<', "＜").replace('&', "＆"))
+}
+
+fn without_markdown(text: &str) -> String {
     text.replace('@', "＠")
         .replace("](", "] (")
         .replace("://", "[:]//")

@@ -52,7 +52,7 @@ impl Daemon {
         )
     }
 
-    fn start(program: &str, package: &str, arguments: &[&str], port: u16) -> Option<Self> {
+    pub fn start(program: &str, package: &str, arguments: &[&str], port: u16) -> Option<Self> {
         if !available(program, package) {
             return None;
         }

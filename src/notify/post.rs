@@ -1,0 +1,165 @@
+//! Sends messages once, in the way that each type of channel expects.
+
+use reqwest::RequestBuilder;
+use serde_json::json;
+
+use super::{Channel, Message, SendError, TIMEOUT, Target, pagerduty};
+use quorate_base::secret::Secret;
+use quorate_base::{http, process, signature};
+use quorate_core::{ClusterId, NodeId, excerpt, printable};
+
+impl Channel {
+    /// Sends a test message. At `PagerDuty` it opens an alert and resolves it.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub async fn test(&self, cluster: &ClusterId, node: NodeId) -> Result<(), SendError> {
+        let end = Message {
+            is_unannounced: true,
+            ..Message::test(node)
+        };
+        // A notice is sent when one recipient has it. A test must reach all.
+        if let Target::Email(mailer) = &self.config().target {
+            let refusals = mailer.send(cluster, &end).await?;
+            return if refusals.is_empty() {
+                Ok(())
+            } else {
+                Err(SendError::Refused(refusals.join("; ")))
+            };
+        }
+        self.send(cluster, &[end]).await
+    }
+
+    /// Sends one batch, once, in as few posts as the channel's limit allows.
+    ///
+    /// # Errors
+    /// Why the channel did not take a post.
+    pub async fn send(&self, cluster: &ClusterId, messages: &[Message]) -> Result<(), SendError> {
+        let config = self.config();
+        // A `resolve` alone reaches nobody.
+        if let (Target::PagerDuty { .. }, [end]) = (&config.target, messages)
+            && end.is_unannounced
+        {
+            let beginning = Message {
+                is_over: false,
+                ..end.clone()
+            };
+            self.post(&config.target, cluster, &[beginning], String::new())
+                .await?;
+        }
+        for text in config.target.posts(cluster, messages) {
+            self.post(&config.target, cluster, messages, text).await?;
+        }
+        Ok(())
+    }
+
+    async fn post(
+        &self,
+        target: &Target,
+        cluster: &ClusterId,
+        messages: &[Message],
+        text: String,
+    ) -> Result<(), SendError> {
+        let Some(first) = messages.first() else {
+            return Ok(());
+        };
+        let first = &Message {
+            text: printable(&first.text),
+            ..first.clone()
+        };
+        let request = match target {
+            Target::Slack(url) => self
+                .http
+                .post(url.0.expose())
+                .json(&json!({ "text": text })),
+            Target::PagerDuty {
+                routing_key,
+                base_url,
+            } => {
+                let event = pagerduty::event(routing_key, cluster, first);
+                self.http
+                    .post(format!("{base_url}/v2/enqueue"))
+                    .json(&event)
+            }
+            Target::Ntfy { url, token } => {
+                let request = self
+                    .http
+                    .post(url.0.expose())
+                    .header("Title", format!("Quorate {cluster}"));
+                let priority = if messages
+                    .iter()
+                    .all(|message| message.is_over || message.is_planned)
+                {
+                    "default"
+                } else {
+                    "high"
+                };
+                authorise(request, token.as_ref())
+                    .map_err(SendError::Unavailable)?
+                    .header("Priority", priority)
+                    .body(text)
+            }
+            Target::Email(mailer) => {
+                for refusal in mailer.send(cluster, first).await? {
+                    tracing::warn!(
+                        channel = self.name,
+                        "a recipient misses a notice: {refusal}"
+                    );
+                }
+                return Ok(());
+            }
+            Target::Webhook { url, secret } => {
+                let body = json!({ "cluster": cluster, "notice": first }).to_string();
+                let signature = signature::signature(secret.expose(), http::now(), &body);
+                let request = self
+                    .http
+                    .post(url.to_string())
+                    .header("Quorate-Signature", signature);
+                request
+                    .header("Idempotency-Key", &first.key)
+                    .header("Content-Type", "application/json")
+                    .body(body)
+            }
+            Target::Exec {
+                program, arguments, ..
+            } => {
+                let ended = process::run(
+                    program,
+                    arguments,
+                    TIMEOUT,
+                    &format!("[{cluster}] {text}\n"),
+                )
+                .await;
+                let ended = ended.map_err(|error| SendError::Unavailable(error.to_string()))?;
+                return if ended.code == Some(0) {
+                    Ok(())
+                } else {
+                    Err(SendError::Refused(ended.describe(program)))
+                };
+            }
+            Target::Heartbeat(url) => self.http.get(url.0.expose()),
+        };
+        let answer = http::send(self.kind(), request)
+            .await
+            .map_err(|error| SendError::Unavailable(error.to_string()))?;
+        if (200..300).contains(&answer.status) {
+            return Ok(());
+        }
+
+        let body = target.redact(&String::from_utf8_lossy(&answer.body));
+        let why = format!("it answered {}: {}", answer.status, excerpt(&body));
+        Err(match answer.status {
+            408 | 429 | 502.. => SendError::Unavailable(why),
+            _ => SendError::Refused(why),
+        })
+    }
+}
+
+fn authorise(request: RequestBuilder, token: Option<&Secret>) -> Result<RequestBuilder, String> {
+    let Some(token) = token else {
+        return Ok(request);
+    };
+    let value = http::sensitive(&format!("Bearer {}", token.expose()))
+        .map_err(|error| error.to_string())?;
+    Ok(request.header(reqwest::header::AUTHORIZATION, value))
+}
