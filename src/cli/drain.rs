@@ -267,7 +267,7 @@ fn describe(target: &Target, drain: &v1::Drain) -> String {
     let mut text = match drain.remaining.len() {
         0 if drain.ttl == 0 => format!("{name} is drained: all services have left\n"),
         0 => format!(
-            "{name} is drained: all services have left, and resolvers follow within the TTL of {} s\n",
+            "{name} is drained: all services have left, and resolvers follow within {} s\n",
             drain.ttl
         ),
         left => format!(

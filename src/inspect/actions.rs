@@ -89,7 +89,10 @@ impl InspectedServices {
         let Some(to) = &request.candidate else {
             return vec![];
         };
-        let settled = self.0.iter().filter(|service| service.pending().is_none());
+        let settled = self
+            .all
+            .iter()
+            .filter(|service| service.pending().is_none());
         settled
             .flat_map(|service| service.action_checks(to))
             .collect()

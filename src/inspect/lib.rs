@@ -261,7 +261,11 @@ pub struct InspectContext {
 
 /// A copy of the services that an inspection is about.
 #[derive(Debug, Default)]
-pub struct InspectedServices(Vec<ServiceState>);
+pub struct InspectedServices {
+    all: Vec<ServiceState>,
+    /// As [`State::resolver_seconds`].
+    resolver_seconds: BTreeMap<ServiceName, u32>,
+}
 
 impl InspectedServices {
     #[must_use]
@@ -272,12 +276,30 @@ impl InspectedServices {
                 .as_ref()
                 .is_none_or(|name| *name == service.config().name)
         });
-        // Their history is of no use here, and may be large.
-        Self(requested.map(ServiceState::without_history).collect())
+        let seconds = |service: &ServiceState| {
+            (
+                service.config().name.clone(),
+                state.resolver_seconds(service),
+            )
+        };
+        Self {
+            resolver_seconds: requested.clone().map(seconds).collect(),
+            // Their history is of no use here, and may be large.
+            all: requested.map(ServiceState::without_history).collect(),
+        }
+    }
+
+    /// For how long resolvers may keep answers of the service, if that is longer than any TTL in its file. Else 0.
+    fn earlier_ttl(&self, service: &ServiceState) -> u32 {
+        let file = service.config();
+        let seconds = self.resolver_seconds.get(&file.name).copied();
+        seconds
+            .filter(|seconds| file.records.iter().all(|record| record.ttl < *seconds))
+            .unwrap_or_default()
     }
 
     fn records(&self) -> impl Iterator<Item = (&ServiceState, &Record)> {
-        self.0.iter().flat_map(|service| {
+        self.all.iter().flat_map(|service| {
             service
                 .config()
                 .records
@@ -287,7 +309,9 @@ impl InspectedServices {
     }
 
     fn regions(&self) -> impl Iterator<Item = &Region> {
-        self.0.iter().flat_map(|service| &service.config().regions)
+        self.all
+            .iter()
+            .flat_map(|service| &service.config().regions)
     }
 }
 
@@ -417,8 +441,15 @@ impl InspectContext {
                     .wait_for_room(inspector.budget(), allowance, within)
                     .await
                 {
-                    self.inspect_record(&inspector, *service, record, request.candidate.as_ref())
-                        .await
+                    let earlier_ttl = service.map_or(0, |service| services.earlier_ttl(service));
+                    self.inspect_record(
+                        &inspector,
+                        *service,
+                        record,
+                        request.candidate.as_ref(),
+                        earlier_ttl,
+                    )
+                    .await
                 } else {
                     let hint = if request.service.is_some() {
                         ASK_LATER
@@ -458,12 +489,20 @@ impl InspectContext {
         service: Option<&ServiceState>,
         record: &Record,
         candidate: Option<&RegionName>,
+        earlier_ttl: u32,
     ) -> Vec<Finding> {
         let inspector = match service {
             Some(service) => inspector.for_service(&service.config().name),
             None => inspector.clone(),
         };
-        let inspection = record::inspect(&inspector, &self.cluster, service, record, candidate);
+        let inspection = record::inspect(
+            &inspector,
+            &self.cluster,
+            service,
+            record,
+            candidate,
+            earlier_ttl,
+        );
         if let Ok(findings) = timeout(RECORD_TIMEOUT, inspection).await {
             return findings;
         }
@@ -609,7 +648,7 @@ impl InspectContext {
                     .collect(),
             ));
         }
-        let mut services = services.0.iter().map(ServiceState::config);
+        let mut services = services.all.iter().map(ServiceState::config);
         let candidate = services
             .find_map(|service| Some((service, service.region(request.candidate.as_ref()?)?)));
         if let Some((service, region)) = candidate {
@@ -639,7 +678,7 @@ impl InspectContext {
             return vec![];
         }
         let answers = services
-            .0
+            .all
             .iter()
             .filter(|service| !service.config().policy.skips_nameservers)
             .flat_map(ServiceState::wanted_answers);

@@ -20,6 +20,7 @@ pub(super) async fn inspect(
     service: Option<&ServiceState>,
     record: &Record,
     candidate: Option<&RegionName>,
+    earlier_ttl: u32,
 ) -> Vec<Finding> {
     let inspection = RecordInspection {
         inspector,
@@ -46,7 +47,7 @@ pub(super) async fn inspect(
         Ok(reading) => {
             findings.extend([
                 inspection.record(&reading),
-                inspection.ttl(&reading),
+                inspection.ttl(&reading, earlier_ttl),
                 inspection.fence(&reading),
             ]);
             findings.extend(candidate.and_then(|to| inspection.rehearse(reading, to)));
@@ -121,7 +122,7 @@ impl RecordInspection<'_> {
         }
     }
 
-    fn ttl(&self, reading: &Reading) -> Finding {
+    fn ttl(&self, reading: &Reading, earlier_ttl: u32) -> Finding {
         let asked = self.record.ttl;
         if !self.record.rtype.is_in_dns() {
             return Finding::pass(
@@ -145,7 +146,18 @@ impl RecordInspection<'_> {
                 values: [].into(),
             })
             .ttl;
-        let cached = |ttl: u32| format!("resolvers cache an old answer for up to {ttl} s");
+        let earlier_ttl = earlier_ttl.max(reading.rrset.as_ref().map_or(0, |found| found.ttl));
+        let cached = |ttl: u32| {
+            let why = if earlier_ttl > ttl {
+                ", because they may have it with a higher TTL"
+            } else {
+                ""
+            };
+            format!(
+                "resolvers cache an old answer for up to {} s{why}",
+                ttl.max(earlier_ttl)
+            )
+        };
         match &reading.rrset {
             Some(found) if found.ttl != published && self.desired().is_some() => Finding::fail(
                 subject::TTL,

@@ -364,6 +364,26 @@ async fn the_record_is_compared_with_the_state() {
 }
 
 #[tokio::test]
+async fn an_earlier_ttl_counts_until_it_has_run_out() {
+    let mut world = World::new(Grade::A, 1);
+    let version = quorate_core::ClusterVersion::proposed();
+    world
+        .cluster
+        .apply(quorate_core::Action::RaiseVersion(version));
+    for ttl in [3_600, 60] {
+        let mut app = world.cluster.service("app").config().clone();
+        app.records[0].ttl = ttl;
+        world.cluster.apply_service(&app);
+        world.cluster.settle("app");
+    }
+    for (minutes, text) in [(10, "for up to 3000 s"), (50, "for up to 60 s")] {
+        world.cluster.pass_time(Duration::from_mins(minutes));
+        let ttl = world.finding("ttl").await;
+        assert!(ttl.detail.contains(text), "{ttl:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_raised_ttl_is_a_finding_that_passes() {
     let mut world = World::new(Grade::C, 60);
     // The record is written with 60 s and read back with the same; a wish for 30 would be raised.

@@ -97,6 +97,9 @@ impl<L: Log> Leader<L> {
             readings = self.read_for_adoption(&service, lane) => readings,
         };
         let (readings, unread) = readings.unwrap_or_else(|conflict| (vec![], Some(conflict)));
+        for (record, reading) in &readings {
+            self.note_ttl(name, record, reading).await?;
+        }
         let found = Found {
             service: &service,
             cluster: &self.context.cluster,

@@ -36,6 +36,7 @@ impl<L: Log> Leader<L> {
         };
 
         self.note_fence_ahead(order, &reading).await?;
+        self.note_ttl(name, record, &reading).await?;
 
         let is_forgotten = reading.fence == FenceReading::Absent && provider.forgets();
         let is_nobodys = is_forgotten

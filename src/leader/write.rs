@@ -229,6 +229,7 @@ impl<L: Log> Leader<L> {
         };
 
         self.note_fence_ahead(order, &found).await?;
+        self.note_ttl(service, record, &found).await?;
 
         let writes_atomically = provider.writes_atomically(record);
         let is_replaceable = self.service_is(service, |service| {
@@ -257,6 +258,23 @@ impl<L: Log> Leader<L> {
                 Ok(self.send(provider, service, &change, outcomes).await)
             }
         }
+    }
+
+    /// Logs a TTL that the file does not tell. That comes before the write, because nobody can read it afterwards.
+    pub(super) async fn note_ttl(
+        &self,
+        name: &ServiceName,
+        record: &Record,
+        found: &Reading,
+    ) -> Result<(), LeadershipLost> {
+        let ttl = found.rrset.as_ref().map_or(0, |rrset| rrset.ttl);
+        if let Some(action) = self
+            .log
+            .with_state(|state| state.news_of_ttl(name, record, ttl))
+        {
+            Box::pin(self.propose(action)).await?;
+        }
+        Ok(())
     }
 
     /// Logs a fence of this cluster that is later than the decision in effect, so that a person can continue above it.

@@ -10,6 +10,8 @@ use tracing::debug;
 
 use super::Node;
 use super::certificates::{self, seconds_since_1970};
+use quorate_base::runtime::WallClock;
+use quorate_core::{State, millis};
 use quorate_leader::{ReportReply, TermClocks};
 use quorate_raft::ANSWER_TIMEOUT;
 
@@ -29,6 +31,8 @@ impl Node {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut leadership = self.raft.leadership();
         let mut is_answered = true;
+        let process = millis(WallClock::default().now());
+        let mut was_timed = false;
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
@@ -44,8 +48,19 @@ impl Node {
             // Opinions do not outlive their term, so a new leader needs all of them.
             let is_full = leadership.has_changed().unwrap_or_default();
             leadership.mark_unchanged();
+            // The first report with a timing is full too, so that it has the failures that go on.
+            let is_timed = self.raft.with_state(State::dates_outages);
+            let is_full = is_full || is_timed != was_timed;
+            was_timed = is_timed;
             let sent = Instant::now();
-            let report = self.prober.tracker().next_report(sent.into_std(), is_full);
+            let report = {
+                let mut tracker = self.prober.tracker();
+                let mut report = tracker.next_report(sent.into_std(), is_full);
+                report.timing = tracker
+                    .timing(&report, process, sent.into_std())
+                    .filter(|_| is_timed);
+                report
+            };
             let seq = report.seq;
             let mut successor = leadership.clone();
             let answer = tokio::select! {

@@ -33,6 +33,7 @@ mod report_tracker;
 mod resolver;
 mod route;
 mod schedule;
+mod spells;
 mod tcp;
 mod tls;
 

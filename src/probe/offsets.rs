@@ -81,6 +81,7 @@ mod tests {
             confirm_interval: probe.interval,
             probe,
             report_threshold: 3,
+            fall: 3,
             rise: 2,
             tolerance: None,
         }

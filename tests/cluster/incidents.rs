@@ -130,14 +130,15 @@ fn check_history(cluster: &Cluster) {
     for part in [
         "# Incident 1: outage of west",
         "**Users were affected for ",
+        "**Cause**, as the probes of ",
         "| first failed probe | 12 services |",
         "| verdict: down, by 1 of 1 sites | 12 services |",
         "| decision: failover, traffic to east | 12 services |",
         "| nameserver ",
-        "| verdict: up | 12 services |",
-        "| apply-service app-0 |",
+        "| up again | 12 services |",
+        "The audit log has no action during the outage",
         "## Possible lost writes",
-        "| 30 s | epoch 2: failover",
+        "| 30 s | failover",
     ] {
         rest = rest.split_once(part).expect(part).1;
     }

@@ -380,5 +380,6 @@ fn report(state: &State, node: NodeId, view: Option<SiteView>) -> Report {
         self_check: None,
         waited: 0,
         store: None,
+        timing: None,
     }
 }

@@ -559,6 +559,7 @@ fn reports(state: &State, outcome: impl Fn(usize) -> Outcome) -> Vec<Report> {
         self_check: None,
         waited: 0,
         store: None,
+        timing: None,
     };
     state.voters().keys().map(report).collect()
 }

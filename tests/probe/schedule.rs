@@ -34,6 +34,7 @@ fn endpoint(id: u32, server: &Server, timeout: Duration) -> Endpoint {
         probe,
         confirm_interval: INTERVAL,
         report_threshold: 3,
+        fall: 3,
         rise: 2,
         tolerance: None,
     }

@@ -86,9 +86,9 @@ pub(super) fn describe(state: &State, target: Target<'_>, drain: &Drain) -> v1::
             .services(state)
             .filter_map(|it| progress(state, it, target))
             .collect(),
-        ttl: files()
-            .flat_map(|it| &it.records)
-            .map(|record| record.ttl)
+        ttl: target
+            .services(state)
+            .map(|service| state.resolver_seconds(service))
             .max()
             .unwrap_or_default(),
         unverified: texts(files().filter(|it| !it.has_records()).map(|it| &it.name)),

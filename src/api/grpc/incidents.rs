@@ -112,27 +112,30 @@ fn overview(id: u64, incident: &Incident, now: Moment) -> v1::Incident {
         affected_ms: millis(incident.affected(now)),
         affects_users: impacts().any(|it| it.affects_users(now)),
         forgotten_services: incident.forgotten as u64,
+        dead_servers: convert::texts(incident.dead_servers()),
     }
 }
 
 fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentImpact {
+    let waves = impact.first_waves();
     v1::IncidentImpact {
         service: service.to_string(),
         first_failure_at: time(impact.first_failure),
         reason: impact.reason.clone(),
-        verdict_at: time(impact.verdict),
+        verdict_at: waves.first().and_then(|first| time(first.verdict?)),
         sites_down: impact.tally.down,
         sites: impact.tally.sites,
-        relapses: impact.relapses,
-        first_relapses: impact
-            .first_relapses
+        relapses: impact.later_waves(),
+        first_relapses: waves
             .iter()
-            .map(|it| v1::Relapse {
-                recovered_at: time(it.recovered),
-                first_failure_at: time(it.first_failure),
-                verdict_at: time(it.verdict),
+            .skip(1)
+            .map(|wave| v1::Relapse {
+                recovered_at: wave.after.and_then(time),
+                first_failure_at: time(wave.first_failure),
+                verdict_at: wave.verdict.and_then(time),
             })
             .collect(),
+        dead_servers: convert::texts(impact.dead_servers()),
         is_worked_around: impact.is_worked_around,
         ended_at: impact.ended.and_then(time),
         is_removed: impact.is_removed,

@@ -72,7 +72,7 @@ fn describe(incidents: &[v1::Incident]) -> String {
         };
         [
             incident.id.to_string(),
-            incident.region.clone(),
+            post_mortem::subject(incident),
             post_mortem::utc(incident.began_at.as_ref()),
             format!("{}{goes_on}", ms(incident.duration_ms)),
             incident.services.to_string(),

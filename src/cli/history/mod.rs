@@ -4,6 +4,7 @@ mod audit;
 pub mod evidence;
 mod export;
 mod incidents;
+mod markdown;
 mod post_mortem;
 pub mod replay;
 

@@ -1,4 +1,4 @@
-//! One incident as Markdown. What happened to several services is one line of the timeline, so its length does not grow with them.
+//! One incident as Markdown. What happened to several services is one row, so the tables do not grow with them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,15 +7,22 @@ use prost_types::Timestamp;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
+use super::markdown::{escape, table};
 use crate::output::ms;
 use crate::switch::steps::status;
-use quorate_core::printable;
 use quorate_proto::v1::{
-    AuditEntry, GetIncidentResponse, Incident, IncidentDecision, IncidentImpact, Step, SwitchStatus,
+    AuditEntry, AuditOutcome, GetIncidentResponse, Incident, IncidentDecision, IncidentImpact,
+    Step, SwitchStatus,
 };
 
 /// More services than this are counted in the timeline, and not named.
 const NAMED_LIMIT: usize = 3;
+/// Services fared alike if their times differ by no more than this, or by a tenth, in ms.
+const ALIKE_MS: u64 = 10_000;
+
+const FIRST_FAILURE: &str = "first failed probe";
+const FURTHER_FAILURE: &str = "a probe fails again";
+const RECOVERY: &str = "up again";
 
 pub(super) fn markdown(answer: &GetIncidentResponse) -> String {
     let incident = answer.incident.clone().unwrap_or_default();
@@ -23,9 +30,9 @@ pub(super) fn markdown(answer: &GetIncidentResponse) -> String {
         format!(
             "# Incident {}: outage of {}\n",
             incident.id,
-            escape(&incident.region)
+            escape(&subject(&incident))
         ),
-        overview(&incident),
+        overview(&incident) + &causes(&answer.services),
         format!(
             "## Timeline\n\n{}{}",
             timeline(&answer.services),
@@ -57,6 +64,55 @@ pub(super) fn affected(time_ms: u64, goes_on: bool) -> String {
         (0, false) => "no".to_owned(),
         (_, false) => ms(time_ms),
     }
+}
+
+/// `west`, or `192.0.2.1 in west`.
+pub(super) fn subject(incident: &Incident) -> String {
+    let region = &incident.region;
+    match incident.dead_servers.len() {
+        0 => region.clone(),
+        1..=NAMED_LIMIT => format!("{} in {region}", incident.dead_servers.join(", ")),
+        count => format!("{count} servers in {region}"),
+    }
+}
+
+fn name_or_count(services: &[&str]) -> String {
+    match services.len() {
+        ..=NAMED_LIMIT => services.join(", "),
+        count => format!("{count} services"),
+    }
+}
+
+/// Why the probe failed, without the probe's name in the last brackets.
+fn cause(impact: &IncidentImpact) -> &str {
+    let parts = impact
+        .reason
+        .strip_suffix(')')
+        .and_then(|text| text.rsplit_once(" ("));
+    parts.map_or(&impact.reason, |(cause, _)| cause)
+}
+
+/// The most frequent ones.
+fn causes(impacts: &[IncidentImpact]) -> String {
+    let mut causes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for impact in impacts.iter().filter(|impact| !impact.reason.is_empty()) {
+        causes
+            .entry(cause(impact))
+            .or_default()
+            .push(&impact.service);
+    }
+    let mut causes: Vec<_> = causes.into_iter().collect();
+    causes.sort_by_key(|(_, services)| Reverse(services.len()));
+
+    let mut text = String::new();
+    for (cause, services) in causes.into_iter().take(NAMED_LIMIT) {
+        text += &format!(
+            "* **Cause**, as the probes of {} saw it: {}.\n",
+            escape(&name_or_count(&services)),
+            escape(cause)
+        );
+    }
+    text
 }
 
 fn overview(incident: &Incident) -> String {
@@ -92,7 +148,7 @@ fn overview(incident: &Incident) -> String {
 /// What happened to a service, in the order of cause and effect. What has not happened has no time.
 fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
     let mut events = vec![
-        (impact.first_failure_at, "first failed probe".to_owned()),
+        (impact.first_failure_at, FIRST_FAILURE.to_owned()),
         (
             impact.verdict_at,
             format!(
@@ -103,8 +159,8 @@ fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
     ];
     for relapse in &impact.first_relapses {
         events.extend([
-            (relapse.recovered_at, "verdict: up".to_owned()),
-            (relapse.first_failure_at, "a probe fails again".to_owned()),
+            (relapse.recovered_at, RECOVERY.to_owned()),
+            (relapse.first_failure_at, FURTHER_FAILURE.to_owned()),
             (relapse.verdict_at, "verdict: down again".to_owned()),
         ]);
     }
@@ -131,9 +187,9 @@ fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
     let end = if impact.is_removed {
         "the region or the service is removed"
     } else if impact.is_worked_around {
-        "verdict: up, without its dead addresses"
+        "up again, without its dead addresses"
     } else {
-        "verdict: up"
+        RECOVERY
     };
     events.push((impact.ended_at, end.to_owned()));
     events
@@ -188,42 +244,72 @@ fn steps(impacts: &[IncidentImpact]) -> String {
 }
 
 fn timeline(impacts: &[IncidentImpact]) -> String {
-    #[derive(Default)]
     struct Line<'i> {
-        times: BTreeSet<String>,
-        /// Orders what happened in the same millisecond.
-        place: usize,
+        what: String,
+        first: String,
+        last: String,
         services: Vec<&'i str>,
     }
 
-    let mut lines: BTreeMap<(String, usize), Line<'_>> = BTreeMap::new();
+    let mut all = vec![];
     for impact in impacts {
-        let events = events(impact);
-        for (place, (at, what)) in events.iter().enumerate() {
-            if at.is_some() {
-                // A second failover to the same region has its own line.
-                let repeat = events[..place].iter().filter(|(_, it)| it == what).count();
-                let line = lines.entry((what.clone(), repeat)).or_default();
-                line.times.insert(utc(at.as_ref()));
-                line.place = place;
-                line.services.push(&impact.service);
+        let placed = events(impact).into_iter().enumerate();
+        all.extend(placed.filter_map(|(place, (at, what))| {
+            Some((utc(Some(&at?)), place, what, impact.service.as_str()))
+        }));
+    }
+    all.sort();
+
+    let mut lines: Vec<Line<'_>> = vec![];
+    let mut wave_begins = 0;
+    let mut failed = BTreeSet::new();
+    let mut recovered = BTreeSet::new();
+    for (at, _, what, service) in all {
+        // A failure after most services have recovered begins a new wave. No line has events of two waves.
+        if what == FIRST_FAILURE || what == FURTHER_FAILURE {
+            if recovered.len() * 2 >= failed.len() {
+                wave_begins = lines.len();
+                failed.clear();
+                recovered.clear();
             }
+            failed.insert(service);
+            recovered.remove(service);
+        } else if what.starts_with(RECOVERY) && failed.contains(service) {
+            recovered.insert(service);
+        }
+
+        // A second failover to the same region has its own line. So has all that follows the service's relapse.
+        let is_own_failure =
+            |line: &Line<'_>| line.what == FURTHER_FAILURE && line.services.contains(&service);
+        let from = lines
+            .iter()
+            .rposition(is_own_failure)
+            .unwrap_or(0)
+            .max(wave_begins);
+        match lines[from..].iter_mut().rfind(|line| line.what == what) {
+            Some(line) if !line.services.contains(&service) => {
+                line.last = at;
+                line.services.push(service);
+            }
+            _ => lines.push(Line {
+                what,
+                first: at.clone(),
+                last: at,
+                services: vec![service],
+            }),
         }
     }
 
-    let mut lines: Vec<_> = lines.into_iter().collect();
-    lines.sort_by_key(|(_, line)| (line.times.first().cloned(), line.place));
-    let rows = lines.into_iter().map(|((what, _), mut line)| {
-        let services = match line.services.len() {
-            ..=NAMED_LIMIT => line.services.join(", "),
-            count => format!("{count} services"),
-        };
-        let first = line.times.pop_first().unwrap_or_default();
+    let rows = lines.into_iter().map(|mut line| {
+        if line.last == line.first {
+            line.last.clear();
+        }
+        line.services.sort_unstable();
         [
-            first,
-            what,
-            services,
-            line.times.pop_last().unwrap_or_default(),
+            line.first,
+            line.what,
+            name_or_count(&line.services),
+            line.last,
         ]
     });
     table(["time", "event", "for", "the last of them"], rows)
@@ -270,29 +356,65 @@ fn describe(decision: &IncidentDecision) -> String {
     )
 }
 
+/// Whether an action changed something that was running, and so may have caused an outage. Setting things up does not.
+fn is_change(entry: &AuditEntry) -> bool {
+    let is_set_up = match entry.action.as_str() {
+        "apply-service" => entry.detail.is_none(),
+        action => [
+            "init-cluster",
+            "add-member",
+            "promote-member",
+            "test-provider",
+        ]
+        .contains(&action),
+    };
+    !is_set_up
+        && !matches!(
+            entry.outcome(),
+            AuditOutcome::Unchanged | AuditOutcome::Refused
+        )
+}
+
+/// Whether one person did the same to two services.
+fn is_same_action(one: &AuditEntry, other: &AuditEntry) -> bool {
+    one.service
+        .as_ref()
+        .zip(other.service.as_ref())
+        .is_some_and(|(one, other)| one != other)
+        && (&one.by, &one.action, &one.detail) == (&other.by, &other.action, &other.detail)
+        && (&one.reason, one.outcome) == (&other.reason, other.outcome)
+}
+
 fn actions(answer: &GetIncidentResponse) -> String {
-    let row = |entry: &AuditEntry| {
-        let what = [
-            Some(&entry.action),
-            entry.service.as_ref(),
-            entry.detail.as_ref(),
-        ];
-        let what: Vec<_> = what.into_iter().flatten().map(String::as_str).collect();
+    let began = utc(answer
+        .incident
+        .as_ref()
+        .and_then(|incident| incident.began_at.as_ref()));
+    let matters = |entry: &&AuditEntry| is_change(entry) || utc(entry.at.as_ref()) > began;
+    let entries: Vec<_> = answer.actions.iter().filter(matters).collect();
+
+    let row = |same: &[&AuditEntry]| {
+        let entry = same[0];
+        let services: Vec<_> = same
+            .iter()
+            .filter_map(|entry| entry.service.as_deref())
+            .collect();
+        let services = name_or_count(&services);
+        let mut what = vec![entry.action.as_str(), &services, entry.detail()];
+        what.retain(|part| !part.is_empty());
         [
             utc(entry.at.as_ref()),
             entry.by.clone(),
             what.join(" "),
-            entry.reason.clone().unwrap_or_default(),
+            entry.reason().to_owned(),
             entry.outcome().to_string(),
         ]
     };
-    let mut text = if answer.actions.is_empty() {
-        "The audit log has no entry from 15 minutes before the outage to its end.\n".to_owned()
+    let mut text = if entries.is_empty() {
+        "The audit log has no action during the outage, and no change to a running service in the 15 minutes before.\n".to_owned()
     } else {
-        table(
-            ["time", "who", "what", "reason", "outcome"],
-            answer.actions.iter().map(row),
-        )
+        let rows = entries.chunk_by(|one, other| is_same_action(one, other));
+        table(["time", "who", "what", "reason", "outcome"], rows.map(row))
     };
     if answer.may_lack_actions {
         text += "\nEntries may be missing: the audit log no longer reaches back that far.\n";
@@ -334,40 +456,77 @@ fn lost_writes(impacts: &[IncidentImpact]) -> String {
     )
 }
 
+/// One row for all that fared alike, the worst first.
 fn services(impacts: &[IncidentImpact]) -> String {
     let mut impacts: Vec<_> = impacts.iter().collect();
     impacts.sort_by_key(|impact| Reverse(impact.affected_ms));
-    let row = |impact: &IncidentImpact| {
-        let mut users = affected(impact.affected_ms, impact.affects_users);
-        if impact.is_partial && impact.affected_ms > 0 {
-            users += " (some users: the records had live addresses too)";
+
+    let mut groups: Vec<(_, Vec<&IncidentImpact>)> = vec![];
+    for impact in impacts {
+        let users = (impact.affected_ms > 0).then_some((impact.affects_users, impact.is_partial));
+        let fate = (users, impact.ttl_seconds, course(impact), cause(impact));
+        let is_near = |worst: u64| worst - impact.affected_ms <= ALIKE_MS.max(worst / 10);
+        match groups
+            .iter_mut()
+            .find(|(own, group)| *own == fate && is_near(group[0].affected_ms))
+        {
+            Some((_, group)) => group.push(impact),
+            None => groups.push((fate, vec![impact])),
         }
-        let ttl = match impact.ttl_seconds {
-            Some(ttl) => format!("{ttl} s"),
-            None => "not known, and not included".to_owned(),
-        };
-        [
-            impact.service.clone(),
-            users,
-            ttl,
-            course(impact),
-            impact.reason.clone(),
-        ]
-    };
+    }
+    let header = [
+        "service",
+        "users affected",
+        "TTL",
+        "what happened",
+        "failed probe",
+    ];
     table(
-        [
-            "service",
-            "users affected",
-            "TTL",
-            "what happened",
-            "failed probe",
-        ],
-        impacts.into_iter().map(row),
+        header,
+        groups.iter().map(|(_, group)| row_of_services(group)),
     )
+}
+
+fn row_of_services(group: &[&IncidentImpact]) -> [String; 5] {
+    let worst = group[0];
+    let mut names: Vec<_> = group.iter().map(|impact| impact.service.as_str()).collect();
+    names.sort_unstable();
+
+    let mut users = affected(worst.affected_ms, worst.affects_users);
+    let least = ms(group[group.len() - 1].affected_ms);
+    if least != ms(worst.affected_ms) {
+        users = format!("{least} to {users}");
+    }
+    if worst.is_partial && worst.affected_ms > 0 {
+        users += " (some users: the records had live addresses too)";
+    }
+    let ttl = match worst.ttl_seconds {
+        Some(ttl) => format!("{ttl} s"),
+        None => "not known, and not included".to_owned(),
+    };
+    let is_one_probe = group.iter().all(|impact| impact.reason == worst.reason);
+    let reason = if is_one_probe {
+        &worst.reason
+    } else {
+        cause(worst)
+    };
+    [
+        names.join(", "),
+        users,
+        ttl,
+        course(worst),
+        reason.to_owned(),
+    ]
 }
 
 fn course(impact: &IncidentImpact) -> String {
     let mut parts = vec![];
+    if !impact.dead_servers.is_empty() {
+        parts.push(format!("dead: {}", impact.dead_servers.join(", ")));
+    }
+    if impact.verdict_at.is_none() {
+        parts.push("too few sites reported it in time for a verdict".to_owned());
+    }
     if let Some(rule) = &impact.held_by {
         parts.push(format!("the rule \"{rule}\" held the failover"));
     }
@@ -375,7 +534,7 @@ fn course(impact: &IncidentImpact) -> String {
         parts.push("no switch".to_owned());
     }
     for decision in &impact.decisions {
-        parts.push(format!("epoch {}: {}", decision.epoch, describe(decision)));
+        parts.push(describe(decision));
         let late = decision
             .nameservers
             .iter()
@@ -390,43 +549,93 @@ fn course(impact: &IncidentImpact) -> String {
     }
     if impact.relapses > 0 {
         parts.push(format!(
-            "the region went down {} times",
+            "the outage came in {} waves",
             u64::from(impact.relapses) + 1
         ));
     }
     parts.join("; ")
 }
 
-fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    let head = format!("| {} |\n{}|\n", header.join(" | "), "|---".repeat(N));
-    let lines = rows.map(|row| format!("| {} |\n", row.map(|cell| escape(&cell)).join(" | ")));
-    std::iter::once(head).chain(lines).collect()
-}
-
-/// Others' text stays text: it ends no cell, and becomes no markup, link or mention.
-fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for c in printable(text).chars() {
-        if "\\`*_[]<>|&~$".contains(c) {
-            escaped.push('\\');
-        }
-        escaped.push(c);
-    }
-    // Issue trackers find these after they have removed the escapes.
-    escaped.replace('@', "＠").replace("://", "\\[:\\]//")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_proto::v1::LostWrites;
+    use quorate_proto::v1::{LostWrites, Relapse};
+
+    fn second(seconds: i64) -> Timestamp {
+        Timestamp { seconds, nanos: 0 }
+    }
+
+    fn outage(service: &str, began: i64, ended: i64) -> IncidentImpact {
+        IncidentImpact {
+            service: service.to_owned(),
+            reason: format!("status 503 (http://{service}/health)"),
+            first_failure_at: Some(second(began)),
+            ended_at: Some(second(ended)),
+            affected_ms: began.abs_diff(ended) * 1_000,
+            ..Default::default()
+        }
+    }
+
+    /// Two neighbouring cells of each row.
+    fn cells(table: &str, first: usize) -> Vec<String> {
+        let pair =
+            |row: &str| row[2..].split(" | ").collect::<Vec<_>>()[first..first + 2].join(": ");
+        table.lines().skip(2).map(pair).collect()
+    }
 
     #[test]
-    fn the_text_of_others_stays_in_its_cell() {
+    fn a_service_that_only_the_second_wave_hit_is_in_the_second_wave() {
+        let mut app = outage("app", 1, 40);
+        app.first_relapses.push(Relapse {
+            recovered_at: Some(second(10)),
+            first_failure_at: Some(second(30)),
+            verdict_at: None,
+        });
         assert_eq!(
-            escape("a|b\n<img> ![x](https://example.com) @all \\"),
-            r"a\|b�\<img\> !\[x\](https\[:\]//example.com) ＠all \\"
+            cells(&timeline(&[app, outage("shop", 31, 41)]), 1),
+            [
+                "first failed probe: app",
+                "up again: app",
+                "a probe fails again: app",
+                "first failed probe: shop",
+                "up again: app, shop"
+            ]
         );
+    }
+
+    #[test]
+    fn services_that_fared_alike_share_a_row() {
+        let table = services(&[
+            outage("app", 0, 20),
+            outage("shop", 0, 50),
+            outage("wiki", 0, 22),
+        ]);
+        assert_eq!(cells(&table, 0), ["shop: 50 s", "app, wiki: 20 s to 22 s"]);
+    }
+
+    #[test]
+    fn a_change_before_the_outage_is_listed_and_the_set_up_is_not() {
+        let apply = |service: &str, detail: Option<&str>| AuditEntry {
+            at: Some(second(1)),
+            by: "ada".to_owned(),
+            action: "apply-service".to_owned(),
+            service: Some(service.to_owned()),
+            detail: detail.map(str::to_owned),
+            ..Default::default()
+        };
+        let table = actions(&GetIncidentResponse {
+            incident: Some(Incident {
+                began_at: Some(second(9)),
+                ..Default::default()
+            }),
+            actions: vec![
+                apply("app", None),
+                apply("app", Some("+fall = 1")),
+                apply("shop", Some("+fall = 1")),
+            ],
+            ..Default::default()
+        });
+        assert_eq!(cells(&table, 1), ["ada: apply-service app, shop +fall = 1"]);
     }
 
     #[test]

@@ -26,6 +26,7 @@ impl State {
                 confirm_interval: policy.confirm_interval(&endpoint.probe),
                 probe: endpoint.probe.clone(),
                 report_threshold: policy.fall.max(policy.rise),
+                fall: policy.fall,
                 rise: policy.rise,
                 tolerance: policy.tolerance(),
             });

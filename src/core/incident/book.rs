@@ -1,14 +1,18 @@
 //! The incidents that the cluster keeps, and to which one an outage belongs.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::incident::clock::{Clock, Moment};
+use crate::incident::caches::Caches;
+use crate::incident::clock::{Clock, Horizon, Moment};
 use crate::incident::impact::Impact;
+use crate::incident::ledger::Ledger;
 use crate::incident::periods::Periods;
+use crate::incident::witnesses::Witnesses;
 use crate::model::names::{EndpointId, LogTime, NodeId, RegionName, ServiceName};
 
 /// How many incidents are kept. One that goes on is never dropped.
@@ -50,6 +54,15 @@ impl Incident {
         times.max().unwrap_or_default()
     }
 
+    /// The servers that died. None if the whole region did, for any service.
+    pub fn dead_servers(&self) -> BTreeSet<IpAddr> {
+        let impacts = || self.services.values();
+        if impacts().any(|impact| impact.dead_servers().next().is_none()) {
+            return BTreeSet::new();
+        }
+        impacts().flat_map(Impact::dead_servers).collect()
+    }
+
     /// The incident as one service had it, or all of it. `None` if the service was not in it.
     pub fn narrowed_to(&self, service: Option<&ServiceName>) -> Option<Cow<'_, Self>> {
         let Some(name) = service else {
@@ -72,6 +85,12 @@ pub(crate) struct Track {
     pub(crate) affected: Periods,
     /// The incident of each region that is down, was so lately, or has not got its traffic back.
     pub(crate) incidents: Vec<(RegionName, u64)>,
+    /// The figures before this time are final. This and the next exist from version 1 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) settled: Option<u64>,
+    /// Of the regions where something has failed lately.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) ledgers: BTreeMap<RegionName, Box<Ledger>>,
 }
 
 impl Track {
@@ -97,6 +116,14 @@ pub(crate) struct Incidents {
     pub(crate) clock: Clock,
     /// When all services were last looked at.
     pub(crate) swept: LogTime,
+    /// This and the rest exist from version 1 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) caches: BTreeMap<ServiceName, Caches>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) witnesses: Witnesses,
+    /// `None` until a node has dated its failures.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) horizon: Option<Horizon>,
 }
 
 impl Incidents {

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::model::names::{LogTime, millis};
 use crate::model::stamp::Stamp;
 
+/// For how long, at least, a late report can change the figures. Time without a leader does not count.
+const CORRECTION_TIME: Duration = Duration::from_mins(2);
+
 /// When something happened in an incident.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment {
@@ -21,6 +24,15 @@ pub struct Moment {
 impl Moment {
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.elapsed.saturating_sub(earlier.elapsed))
+    }
+
+    /// The moment of another elapsed time, by the same wall clock.
+    pub(crate) fn moved_to(self, elapsed: u64) -> Self {
+        let wall = self
+            .wall
+            .saturating_add(elapsed)
+            .saturating_sub(self.elapsed);
+        Self { elapsed, wall }
     }
 
     pub(crate) fn before(self, span: Duration) -> Self {
@@ -58,6 +70,24 @@ impl Clock {
         Moment {
             elapsed: at.0.saturating_add(self.leaderless),
             wall: self.last.map_or(0, wall),
+        }
+    }
+}
+
+/// How far back late reports count.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Horizon {
+    pub(crate) elapsed: u64,
+    /// Where it moves next, and the log time of that moment.
+    next: (u64, LogTime),
+}
+
+impl Horizon {
+    pub(crate) fn advance(&mut self, clock: &Clock, now: LogTime) {
+        let (elapsed, at) = self.next;
+        if now.since(at) >= CORRECTION_TIME {
+            self.elapsed = elapsed;
+            self.next = (clock.moment(now).elapsed, now);
         }
     }
 }

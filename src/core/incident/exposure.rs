@@ -2,10 +2,10 @@
 
 use crate::decision::evidence::NameserverLine;
 use crate::decision::switch::{Switch, SwitchStatus};
-use crate::delivery::record::RecordDelivery;
+use crate::delivery::record::{Progress, RecordDelivery};
 use crate::incident::clock::Clock;
-use crate::incident::impact::Impact;
-use crate::incident::periods::ENDLESS;
+use crate::incident::impact::{Impact, Move};
+use crate::incident::spans::ENDLESS;
 use crate::model::names::{LogTime, RegionName};
 use crate::sabotage::Sabotage;
 use crate::state::ServiceState;
@@ -18,16 +18,28 @@ impl ServiceState {
             if let Some(set_to) = record.change().and_then(|change| change.region.as_ref()) {
                 return set_to == region;
             }
-            // A nameserver that stays silent sends no user anywhere.
-            let lacks_only_silent = self.is_late(record, now)
-                && !record.answers().is_empty()
-                && !record.answers().iter().any(NameserverLine::contradicts);
-            is_placed || !lacks_only_silent && record.regions().any(|its| its == region)
+            is_placed
+                || !self.lacks_only_silent(record, now) && record.regions().any(|its| its == region)
         };
         match self.delivery.records() {
             [] => is_placed,
             records => records.iter().any(answers_it),
         }
+    }
+
+    /// A nameserver that stays silent sends no user anywhere.
+    fn lacks_only_silent(&self, record: &RecordDelivery, now: LogTime) -> bool {
+        self.is_late(record, now)
+            && !record.answers().is_empty()
+            && !record.answers().iter().any(NameserverLine::contradicts)
+    }
+
+    /// Whether no nameserver answers an earlier decision.
+    pub(super) fn is_published(&self, now: LogTime) -> bool {
+        let mut records = self.delivery.records().iter();
+        records.all(|record| {
+            record.progress() == Progress::Answered || self.lacks_only_silent(record, now)
+        })
     }
 
     pub(crate) fn longest_ttl(&self) -> Option<u32> {
@@ -119,6 +131,10 @@ impl Impact {
             let seen = switch.answered().map_or(now, |stamp| stamp.at);
             open.note_answers(&switch.evidence.answers, clock.moment(seen));
         }
+    }
+
+    pub(super) fn has_moves_ahead(&self, region: &RegionName) -> bool {
+        self.moves.iter().any(Move::is_open) || !self.is_removed && self.awaits_way_back(region)
     }
 
     /// Whether the region lost its traffic in the outage, and has not got it back.

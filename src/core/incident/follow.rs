@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::decision::switch::Intent;
 use crate::health::report::{Outcome, Report};
-use crate::incident::book::{FailingRun, Incident, Incidents, SAME_OUTAGE, Track};
+use crate::incident::book::{FailingRun, Incident, Incidents, Track};
 use crate::incident::clock::Moment;
-use crate::incident::impact::{Impact, Move};
+use crate::incident::impact::Impact;
 use crate::incident::periods::{Availability, Periods};
 use crate::model::names::{LogTime, RegionName, ServiceName, millis};
 use crate::model::stamp::Stamp;
@@ -64,7 +64,9 @@ impl State {
             | Action::Intervene { service, .. }
             | Action::Written { service, .. }
             | Action::Observed { service, .. }
+            | Action::TtlFound { service, .. }
             | Action::RemoveService { service } => named.extend([service]),
+            Action::RaiseVersion(_) if self.dates_outages() => named.extend(self.services.keys()),
             _ => {}
         }
         for name in named {
@@ -76,6 +78,11 @@ impl State {
 
         if stamp.at.since(book.swept) >= SWEEP_INTERVAL {
             book.swept = stamp.at;
+            self.sweep_witnesses(&mut book);
+            let now = book.clock.moment(stamp.at).elapsed;
+            book.caches.retain(|name, caches| {
+                self.services.contains_key(name) || caches.seconds_left(now) > 0
+            });
             book.failing.retain(|id, runs| {
                 runs.retain(|run| self.voters.contains_key(&run.node));
                 !runs.is_empty() && self.endpoints.contains_key(id)
@@ -103,6 +110,9 @@ impl State {
             .clock
             .moment(self.log_time)
             .before(Duration::from_millis(report.waited));
+        if self.dates_outages() {
+            self.note_timing(book, report, received.elapsed, named);
+        }
 
         for run in &report.runs {
             let Some(endpoint) = self.endpoints.get(&run.endpoint) else {
@@ -141,72 +151,28 @@ impl State {
             book.tracks.insert(name.clone(), track);
         }
 
-        let mut first_failures = BTreeMap::new();
-        for (region, verdict) in service.verdicts() {
-            if let Some(down) = verdict.down_since()
-                && book
-                    .current(name, region)
-                    .is_none_or(|(_, it)| it.ended.is_some())
-            {
-                let impact = self.new_impact(book, service, region, down);
-                first_failures.insert(region, impact.first_failure);
-                book.add(name, region, impact);
-            }
+        if self.dates_outages() {
+            self.follow_caches(book, service);
         }
-
-        let Some(track) = book.tracks.get_mut(name) else {
-            return;
-        };
-        let mut affected_from = now.elapsed;
-        let mut affected_until = 0;
-        track.incidents.retain(|(region, id)| {
-            let Some(impact) = book
-                .by_id
-                .get_mut(id)
-                .and_then(|it| it.services.get_mut(name))
-            else {
-                return false;
-            };
-            self.follow_verdict(impact, service, region, now);
-            impact.follow_switches(service, region, &book.clock, self.log_time);
-            impact.follow_users(service, region, &book.clock, self.log_time);
-
-            let from = first_failures.get(region).unwrap_or(&now).elapsed;
-            impact
+        if book.horizon.is_some() {
+            self.count_service(book, service);
+        } else {
+            self.follow_verdicts(book, service);
+        }
+        if let Some(track) = book.tracks.get_mut(name) {
+            track
                 .affected
-                .expect(from, impact.exposed_until, now.elapsed);
-            if from < impact.exposed_until {
-                affected_from = affected_from.min(from);
-                affected_until = affected_until.max(impact.exposed_until);
-            }
-
-            impact
-                .ended
-                .is_none_or(|ended| now.since(ended) < SAME_OUTAGE)
-                || impact.moves.iter().any(Move::is_open)
-                || !impact.is_removed && impact.awaits_way_back(region)
-        });
-        track
-            .affected
-            .expect(affected_from, affected_until, now.elapsed);
-        track
-            .affected
-            .forget_before(now.elapsed.saturating_sub(millis(WEEK)));
+                .forget_before(now.elapsed.saturating_sub(millis(WEEK)));
+        }
     }
 
-    fn follow_verdict(
+    pub(super) fn note_holding_rule(
         &self,
         impact: &mut Impact,
         service: &ServiceState,
         region: &RegionName,
-        now: Moment,
     ) {
         let Some(down) = service.down_since(region) else {
-            if impact.ended.is_none() {
-                impact.ended = Some(now);
-                impact.is_removed = service.config().region(region).is_none();
-                impact.is_worked_around = !service.dropped_in(region).is_empty();
-            }
             return;
         };
         let is_held = service.is_active(region)
@@ -217,27 +183,14 @@ impl State {
         }
     }
 
-    fn new_impact(
+    pub(super) fn new_impact(
         &self,
         book: &Incidents,
         service: &ServiceState,
         region: &RegionName,
-        down: LogTime,
+        first_failure: Moment,
+        verdict: Moment,
     ) -> Impact {
-        let verdict = book.clock.moment(down);
-
-        // One site, or a spare probe, may have failed for days. The outage began with the runs that completed the quorum.
-        let runs = service
-            .probes(region)
-            .filter_map(|(_, id)| book.failing.get(id));
-        let beginnings: Vec<_> = runs.flatten().map(|run| run.began).collect();
-        let last = beginnings.iter().max().copied().unwrap_or(verdict);
-        let spread = service.detection_time(region);
-        let together = beginnings
-            .into_iter()
-            .filter(|it| last.since(*it) <= spread);
-        let first_failure = together.fold(verdict, Ord::min);
-
         // A person may have been faster than the verdict.
         let is_earlier = |at| book.clock.moment(at).elapsed <= first_failure.elapsed;
         // A switch that was still pending belongs to the outage, which its fence may even have caused.
@@ -276,6 +229,7 @@ impl State {
             exposed_until: service.cached_until(region, &book.clock),
             affected: Periods::default(),
             epoch: before.map_or(service.epoch(), |switch| switch.epoch),
+            waves: None,
         }
     }
 }
@@ -283,16 +237,16 @@ impl State {
 /// Ends the outages of a service that was removed.
 fn forget_service(book: &mut Incidents, name: &ServiceName, at: LogTime) {
     let now = book.clock.moment(at);
+    if let Some(caches) = book.caches.get_mut(name) {
+        caches.run_out(now.elapsed);
+    }
     for (_, id) in book.tracks.remove(name).unwrap_or_default().incidents {
         if let Some(impact) = book
             .by_id
             .get_mut(&id)
             .and_then(|it| it.services.get_mut(name))
-            && impact.ended.is_none()
         {
-            impact.ended = Some(now);
-            impact.is_removed = true;
-            impact.affected.expect(now.elapsed, 0, now.elapsed);
+            impact.end_by_removal(now);
         }
     }
 }

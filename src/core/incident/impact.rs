@@ -1,6 +1,7 @@
 //! What an incident keeps of one service. It has its own copy of each switch, because a service forgets its old ones.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,9 @@ use crate::decision::switch::{Switch, SwitchStatus};
 use crate::health::verdict::Tally;
 use crate::incident::clock::Moment;
 use crate::incident::periods::Periods;
-use crate::model::names::Epoch;
+use crate::incident::spans::ENDLESS;
+use crate::incident::waves::{Wave, Waves};
+use crate::model::names::{Epoch, LogTime};
 use crate::steps::procedure::Procedure;
 
 /// How many decisions are kept: the first ones, and the newest.
@@ -28,12 +31,12 @@ pub struct Impact {
     pub first_failure: Moment,
     /// Why a probe failed.
     pub reason: String,
-    /// The first verdict "down".
+    /// When the cluster learnt of it. That is the first verdict "down", if there was one in time.
     pub verdict: Moment,
     pub tally: Tally,
-    /// How often the region went down again.
+    /// How often the verdict on the region became "down" again.
     pub relapses: u32,
-    /// The first of those times.
+    /// The first of those times, in cluster version 0.
     pub first_relapses: Vec<Relapse>,
     /// When the region was up again, or removed.
     pub ended: Option<Moment>,
@@ -55,6 +58,9 @@ pub struct Impact {
     pub(crate) affected: Periods,
     /// The newest decision that was looked at.
     pub(crate) epoch: Epoch,
+    /// From version 1 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waves: Option<Box<Waves>>,
 }
 
 /// The region was up, and failed again.
@@ -106,8 +112,79 @@ impl Impact {
         self.affected.goes_on(now.elapsed)
     }
 
+    /// The first waves. There is one at least.
+    pub fn first_waves(&self) -> Vec<Wave> {
+        if let Some(waves) = self.waves.as_ref().filter(|waves| waves.count() > 0) {
+            return waves.list(self.verdict);
+        }
+        let has_verdict = self
+            .waves
+            .as_ref()
+            .is_none_or(|waves| !waves.verdicts.is_empty());
+        let first = Wave {
+            after: None,
+            first_failure: self.first_failure,
+            verdict: has_verdict.then_some(self.verdict),
+        };
+        let later = self.first_relapses.iter().map(|relapse| Wave {
+            after: Some(relapse.recovered),
+            first_failure: relapse.first_failure,
+            verdict: Some(relapse.verdict),
+        });
+        std::iter::once(first).chain(later).collect()
+    }
+
+    /// How many waves came after the first.
+    pub fn later_waves(&self) -> u32 {
+        self.waves
+            .as_ref()
+            .map_or(self.relapses, |waves| waves.count().saturating_sub(1))
+    }
+
+    /// The servers that died. None if the whole region did.
+    pub fn dead_servers(&self) -> impl Iterator<Item = IpAddr> {
+        let partial = self.waves.iter().filter(|waves| !waves.is_whole);
+        partial.flat_map(|waves| waves.servers.iter().copied())
+    }
+
+    /// Takes its waves out. One from cluster version 0 gets them from its verdicts, of which `down_since` is the present one.
+    pub(crate) fn take_waves(&mut self, down_since: Option<LogTime>) -> Waves {
+        if let Some(waves) = self.waves.take() {
+            return *waves;
+        }
+        let known = self.first_waves();
+        let ends = known
+            .iter()
+            .skip(1)
+            .map(|next| next.after)
+            .chain([self.ended]);
+        let span = |(wave, end): (&Wave, Option<Moment>)| {
+            wave.first_failure.elapsed..end.map_or(ENDLESS, |end| end.elapsed)
+        };
+        let mut waves = Waves {
+            spans: known.iter().zip(ends).map(span).collect(),
+            verdicts: known.iter().filter_map(|wave| wave.verdict).collect(),
+            down_since: Some(down_since.unwrap_or_default()),
+            is_whole: true,
+            ..Waves::default()
+        };
+        waves.omitted = self
+            .relapses
+            .saturating_add(1)
+            .saturating_sub(waves.count());
+        waves
+    }
+
     /// Goes on with a further outage.
     pub(crate) fn relapse(&mut self, next: &Self) {
+        self.is_removed = false;
+        self.is_worked_around = false;
+        if next.waves.is_some() {
+            self.waves = Some(Box::new(self.take_waves(None)));
+            self.ended = None;
+            return;
+        }
+
         if let Some(recovered) = self.ended.take()
             && self.first_relapses.len() < RELAPSES_LIMIT
         {
@@ -118,9 +195,19 @@ impl Impact {
             });
         }
         self.relapses = self.relapses.saturating_add(1);
-        self.is_removed = false;
-        self.is_worked_around = false;
         self.exposed_until = next.exposed_until;
+    }
+
+    /// A person has removed the region or the service.
+    pub(crate) fn end_by_removal(&mut self, now: Moment) {
+        if self.ended.is_none() {
+            self.ended = Some(now);
+            self.is_removed = true;
+            self.affected.expect(now.elapsed, 0, now.elapsed);
+            if let Some(waves) = &mut self.waves {
+                waves.spans.end_at(now.elapsed);
+            }
+        }
     }
 
     pub(crate) fn add_move(&mut self, switch: &Switch, decided: Moment) {

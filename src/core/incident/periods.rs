@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::incident::spans::Spans;
+
 /// How many periods are kept apart. Further ones are joined, which keeps their sum.
 const PERIODS_LIMIT: usize = 32;
-/// The end of a period that goes on.
-pub(crate) const ENDLESS: u64 = u64::MAX;
 
 /// How a service did for its users in some span of time.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +63,27 @@ impl Periods {
         }
     }
 
+    /// Replaces everything from `from` on. What lies before it is final, and only that is ever joined.
+    pub(crate) fn replace_since(&mut self, from: u64, spans: &Spans) {
+        self.0.retain_mut(|period| {
+            period.until = period.until.min(from);
+            period.from < period.until
+        });
+        while self.0.len() > PERIODS_LIMIT {
+            self.join_nearest();
+        }
+        for span in spans.since(from).iter() {
+            match self.0.last_mut() {
+                Some(last) if last.until == span.start && last.gaps == 0 => last.until = span.end,
+                _ => self.0.push(Period {
+                    from: span.start,
+                    until: span.end,
+                    gaps: 0,
+                }),
+            }
+        }
+    }
+
     fn join_nearest(&mut self) {
         let length = |second: &usize| {
             self.0[*second]
@@ -80,6 +101,14 @@ impl Periods {
 
     pub(crate) fn forget_before(&mut self, oldest: u64) {
         self.0.retain(|period| period.until >= oldest);
+    }
+
+    /// With the gaps of joined periods.
+    pub(crate) fn spans(&self) -> Spans {
+        self.0
+            .iter()
+            .map(|period| period.from..period.until)
+            .collect()
     }
 
     pub(crate) fn goes_on(&self, now: u64) -> bool {

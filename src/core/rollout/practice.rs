@@ -105,7 +105,7 @@ impl ServiceState {
 
     /// How long users would have waited for a switch like this one in an outage: until the verdict, until DNS answers, and until
     /// resolvers forget the old answer.
-    pub(crate) fn outage_of(&self, switch: &Switch, observed: LogTime) -> Duration {
+    pub(crate) fn outage_of(&self, switch: &Switch, observed: LogTime, ttl: u32) -> Duration {
         let policy = &self.config().policy;
         let probes = self
             .config()
@@ -115,9 +115,8 @@ impl ServiceState {
         let detection = probes
             .map(|probe| policy.confirm_interval(probe) * policy.fall + probe.timeout)
             .max();
-        let ttl = self.config().records.iter().map(|record| record.ttl).max();
         detection.unwrap_or_default()
             + observed.since(switch.authorised.at)
-            + Duration::from_secs(ttl.unwrap_or_default().into())
+            + Duration::from_secs(ttl.into())
     }
 }

@@ -255,6 +255,12 @@ pub enum Action {
     },
     /// Ends the drain of a server.
     UndrainServer { address: IpAddr },
+    /// The leader has read a TTL that the file does not tell; `None` once the file does. From version 1 on.
+    TtlFound {
+        service: ServiceName,
+        record: Record,
+        ttl: Option<u32>,
+    },
 }
 
 impl Action {

@@ -1,18 +1,26 @@
 //! An incident's figures against the truth: users suffer from a server's death until the last cached answer with it expires.
 //!
 //! At some times Quorate cannot know whether a region is dead, or what DNS answers. It may count those or not, so the truth is a range.
+//! Beyond that, each outage may be wrong by one interval and timeout.
 
 use std::ops::Range;
 
+use quorate::proto::v1 as pb;
+
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::scene::RECONNECTION;
 use crate::simulation::clients::seen::News;
 use crate::simulation::clock::time_of;
-use crate::simulation::script::{Fault, Region, Seat, Servers, ServiceFile};
+use crate::simulation::script::{Command, Fault, Region, Seat, Servers, ServiceFile};
 use crate::simulation::world::records::Version;
 use crate::simulation::world::servers::Health;
 
 const STEP: u64 = 100;
+/// A node that starts, or gets its network back, is blind until its controls have passed. It notices their failure as slowly.
+const CONTROLS_DELAY: u64 = 5_000;
+/// For how long a node that was cut off from a working cluster can correct the figures.
+const CORRECTION_TIME: u64 = 120_000;
 
 /// Times at which the manual lets Quorate be wrong, and why.
 #[derive(Default)]
@@ -57,20 +65,23 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
                 let stated = impacts.iter().map(|impact| impact.affected_ms).sum();
                 judge_sum(case, region, stated, court);
             }
-            for impact in impacts {
-                judge_beginning(case, region, time_of(impact.first_failure_at), court);
-            }
+            judge_times(case, region, &impacts, court);
         }
     }
 }
 
-/// An outage too short for a verdict counts nothing, and each other one lasts until the verdict "up".
 fn error_of_one(case: &Case<'_>) -> u64 {
-    case.file.detection().max(case.file.recovery()) + 4_000
+    case.file.interval + case.file.timeout
+}
+
+/// The longest time until a node has an opinion on a change.
+fn time_to_notice(case: &Case<'_>) -> u64 {
+    case.file.detection().max(case.file.recovery())
 }
 
 fn is_comparable(case: &Case<'_>) -> Result<(), Excuse> {
     unless(case.is_reborn(), "the service had an earlier life")?;
+    case.had_version(0)?;
     case.has_right_clocks()
 }
 
@@ -105,27 +116,54 @@ fn judge_sum(case: &Case<'_>, region: Region, stated: u64, court: &mut Court) {
     }
 }
 
-fn judge_beginning(case: &Case<'_>, region: Region, began: u64, court: &mut Court) {
+fn judge_times(
+    case: &Case<'_>,
+    region: Region,
+    impacts: &[&pb::IncidentImpact],
+    court: &mut Court,
+) {
+    let own = case.file.of(region);
     let error = error_of_one(case);
-    let around = began.saturating_sub(error)..began + error;
-    let is_real = is_comparable(case).and_then(|()| {
-        let mut healths = case.deployment.during(around);
-        if healths.any(|health| health.dead.meets(case.file.of(region))) {
-            return Ok(true);
-        }
-        let doubts = doubts_of_health(case, region);
+    let doubts = doubts_of_health(case, region);
+    let verdict = |holds: bool, at: u64| {
+        is_comparable(case)?;
         doubts
-            .at(began)
-            .or(doubts.at(began + error))
-            .map_or(Ok(false), Err)
-    });
-    court.judge("incidents/real", is_real, || {
-        format!("{region} was alive when its incident began")
-    });
+            .at(at)
+            .or(doubts.at(at + error))
+            .filter(|_| !holds)
+            .map_or(Ok(holds), Err)
+    };
+
+    let ends = impacts
+        .iter()
+        .flat_map(|impact| [impact.first_failure_at, impact.ended_at]);
+    for at in ends.filter(Option::is_some).map(time_of) {
+        let mut healths = case.deployment.during(at.saturating_sub(error)..at + error);
+        let was_dead = healths.any(|health| health.dead.meets(own));
+        court.judge("incidents/real", verdict(was_dead, at), || {
+            format!("{region} was alive at {at} ms, when its incident began or ended")
+        });
+    }
+
+    // This holds for a region without users too.
+    for (dead, time) in outages(case, region) {
+        if dead != own || time.end <= time.start + 2 * error {
+            continue;
+        }
+        for at in [time.start + error, time.end - error] {
+            let is_covered = impacts.iter().any(|impact| {
+                time_of(impact.first_failure_at) <= at
+                    && (impact.ended_at.is_none() || at <= time_of(impact.ended_at))
+            });
+            court.judge("incidents/complete", verdict(is_covered, at), || {
+                format!("{region} was dead at {at} ms, and no incident has that time")
+            });
+        }
+    }
 }
 
 /// Which servers were dead, and when.
-pub fn outages(case: &Case<'_>, region: Region) -> Vec<(Servers, Range<u64>)> {
+fn outages(case: &Case<'_>, region: Region) -> Vec<(Servers, Range<u64>)> {
     spells(case, |health| health.dead & case.file.of(region))
 }
 
@@ -145,6 +183,7 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
     let own = case.file.of(region);
     let outages = outages(case, region);
     let answers = cached_answers(case);
+    let unconfirmed = unconfirmed_answers(case);
     let of_health = doubts_of_health(case, region);
     let of_dns = doubts_of_dns(case);
 
@@ -156,21 +195,23 @@ fn truth(case: &Case<'_>, region: Region) -> Truth {
         };
         let dead = at_moment(&outages);
         let cached = at_moment(&answers);
-        let may_be_dead = !dead.is_empty() || of_health.at(moment).is_some();
-        let may_have_users = cached.meets(own) || of_dns.at(moment).is_some();
-        if !may_be_dead || !may_have_users {
+        let may_be_dead = of_health.at(moment).map_or(dead, |_| own);
+        let may_have_users = of_dns
+            .at(moment)
+            .map_or(cached | at_moment(&unconfirmed), |_| own);
+        if !may_be_dead.meets(may_have_users) {
             continue;
         }
 
         truth.most += STEP;
         match of_health.at(moment).or(of_dns.at(moment)) {
             Some(doubt) => truth.doubt = Some(doubt),
+            None if !cached.meets(dead) => truth.doubt = Some("a write is not confirmed"),
             None if dead == own => {
                 truth.least += STEP;
                 truth.least_of_region += STEP;
             }
-            None if cached.meets(dead) => truth.least += STEP,
-            None => {}
+            None => truth.least += STEP,
         }
     }
     truth
@@ -193,7 +234,127 @@ fn cached_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
     cached
 }
 
-/// When the verdict on a region may differ from its life.
+/// The same for a leader that cannot tell when its write arrives: new servers count from the decision, and old ones until it has seen
+/// the nameservers' answers.
+fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
+    let seen_by = |at: u64| {
+        let is_disturbed = |time: &Range<u64>| {
+            time.start < at + 2_000 && at < time.end.saturating_add(RECONNECTION)
+        };
+        let may_lack_leader = case
+            .world
+            .faults
+            .times(Fault::disturbs_consensus)
+            .any(is_disturbed)
+            || case
+                .seen
+                .commands_since(at.saturating_sub(5_000))
+                .any(|command| command.changes_members() || matches!(command, Command::Lead(_)));
+        if may_lack_leader {
+            logged_by(case, at).unwrap_or(case.now)
+        } else {
+            at + 500
+        }
+    };
+
+    let mut answers = vec![];
+    for decision in case
+        .service
+        .switches
+        .keys()
+        .filter_map(|epoch| case.decision(*epoch))
+    {
+        if decision.switch.without_effect {
+            continue;
+        }
+        for (_, record) in case.records() {
+            let is_its_write = |version: &&Version| {
+                version
+                    .fence
+                    .as_ref()
+                    .is_some_and(|fence| fence.epoch.0 >= decision.switch.epoch)
+            };
+            let write = record.versions.iter().find(is_its_write);
+            let seen = write
+                .and_then(|write| write.published[1])
+                .map_or(case.now, seen_by);
+            let ttl = record
+                .held_at(decision.at)
+                .into_iter()
+                .chain(write)
+                .map(|version| version.rrset.ttl)
+                .max();
+            let expired = seen + u64::from(ttl.unwrap_or(0)) * 1_000;
+            answers.push((
+                decision.before.servers | decision.after.servers,
+                decision.at..expired,
+            ));
+        }
+    }
+    answers
+}
+
+/// When the cluster has first had a leader for five seconds on end since then.
+fn logged_by(case: &Case<'_>, then: u64) -> Option<u64> {
+    let polls = &case.service.polls;
+    let mut series = polls[polls.partition_point(|poll| poll.asked < then)..].windows(11);
+    let steady = series.find(|polls| {
+        polls[0].term == polls[10].term && polls[10].answered < polls[0].asked + 7_000
+    })?;
+    Some(steady[10].answered)
+}
+
+/// Whether some node probed from then on for long enough, and kept its power until it could report.
+fn is_witnessed(case: &Case<'_>, at: u64) -> bool {
+    let faults = &case.world.faults;
+    let noticed = at + time_to_notice(case);
+    let spares = |until: u64, is_meant: &dyn Fn(&Fault) -> bool| {
+        faults.times(is_meant).all(|time| {
+            until < time.start
+                || time
+                    .end
+                    .saturating_add(CONTROLS_DELAY + time_to_notice(case))
+                    < at
+        })
+    };
+    let is_witness = |seat: Seat| {
+        let hinders = |fault: &Fault| {
+            let mut others = (0..Seat::COUNT).map(Seat);
+            fault.slows_log()
+                || *fault == Fault::Pause(seat)
+                || others.any(|other| fault.drops(seat, other) || fault.drops(other, seat))
+        };
+        let mut linked = noticed;
+        for time in faults.times(hinders) {
+            if time.start < logged_by(case, linked).unwrap_or(u64::MAX) {
+                linked = linked.max(time.end.saturating_add(RECONNECTION));
+            }
+        }
+        logged_by(case, linked).is_some_and(|logged| {
+            Some(logged.saturating_sub(CORRECTION_TIME)) < logged_by(case, at)
+                && spares(logged, &|fault| {
+                    [Fault::PowerOff(seat), Fault::Blackout].contains(fault)
+                })
+                && spares(noticed + CONTROLS_DELAY, &|fault| {
+                    [Fault::Blind(seat), Fault::NoControls(seat)].contains(fault)
+                })
+        })
+    };
+
+    let first_voters = case.world.cluster.value("voters").unwrap_or(3);
+    let may_join_later = case
+        .seen
+        .commands_since(at.saturating_sub(time_to_notice(case)))
+        .any(Command::changes_members);
+    let mut voters = case
+        .seen
+        .voters
+        .iter()
+        .filter(|id| **id <= first_voters || !may_join_later);
+    voters.any(|id| is_witness(case.world.nodes[id].seat))
+}
+
+/// When the probes cannot tell whether the servers of a region live.
 fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
     let own = case.file.of(region);
     let error = error_of_one(case);
@@ -203,22 +364,45 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
         doubts.0.push((time.start..time.end + error, why));
     }
 
-    // A verdict "down" stays until a quorum sees the region again.
-    let blinds = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::Blind(_) | Fault::NoControls(_) | Fault::Blackout
-        ) || case.world.nodes.len() == 1 && *fault == Fault::PowerOff(Seat(0))
-    };
-    let troubles = spells(case, |health| health.troubled & own);
-    for blind in case.world.faults.times(blinds) {
-        let sees_again = blind.end.saturating_add(5_000 + error);
-        for (_, trouble) in &troubles {
-            if blind.start < trouble.end + 15_000 && trouble.start < sees_again {
-                let time = trouble.start..trouble.end.max(sees_again);
-                doubts.0.push((time, "too few sites can see"));
+    for server in own.each() {
+        let history = case.deployment.history.iter();
+        let mut changes: Vec<_> = history
+            .map(|(at, health)| {
+                (
+                    *at,
+                    health.dead.meets(server),
+                    health.troubled.meets(server),
+                )
+            })
+            .collect();
+        changes.dedup_by_key(|(_, is_dead, is_troubled)| (*is_dead, *is_troubled));
+        for (place, (at, is_dead, _)) in changes.iter().copied().enumerate().skip(1) {
+            let next = changes.get(place + 1).map_or(case.now, |(next, ..)| *next);
+            let needed = if is_dead {
+                case.file.detection()
+            } else {
+                case.file.recovery()
+            };
+            let witnessed = (at..next.saturating_sub(needed))
+                .step_by(500)
+                .find(|at| is_witnessed(case, *at));
+            if next <= at + needed {
+                doubts
+                    .0
+                    .push((at..next + error, "it was too short for `fall` or `rise`"));
+            } else if witnessed != Some(at) {
+                doubts.0.push((
+                    at..witnessed.unwrap_or(next) + error,
+                    "no node could both see and report it",
+                ));
             }
         }
+    }
+    if let Some(restored) = case.world.restored_at {
+        let until = logged_by(case, restored).unwrap_or(case.now) + time_to_notice(case);
+        doubts
+            .0
+            .push((0..until, "a restore loses what came after the backup"));
     }
 
     let probes = |file: &ServiceFile| (file.region_text(region), file.fall);

@@ -12,7 +12,7 @@ use crate::simulation::world::providers::SentWrite;
 use crate::simulation::world::{Machine, World};
 
 /// Nodes notice a dead connection by their keep-alive, and turmoil never repeats what a partition has dropped.
-const RECONNECTION: u64 = 12_000;
+pub const RECONNECTION: u64 = 12_000;
 
 pub struct Scene<'a> {
     pub now: u64,

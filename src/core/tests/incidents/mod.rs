@@ -1,5 +1,6 @@
 //! Outages from the first failed probe to the way back, second by second.
 
+mod dated;
 mod figures;
 mod messages;
-mod world;
+pub mod world;

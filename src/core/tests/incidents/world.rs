@@ -25,7 +25,15 @@ pub struct World {
     position: Position,
     dead: BTreeSet<(ServiceName, RegionName)>,
     runs: BTreeMap<EndpointId, Run>,
+    /// The last of each endpoint.
+    spells: BTreeMap<EndpointId, Spell>,
     first_seen: BTreeMap<Topic, u64>,
+}
+
+struct Spell {
+    number: u32,
+    began: u64,
+    ended: Option<u64>,
 }
 
 impl World {
@@ -39,6 +47,7 @@ impl World {
             position: Position { term: 1, index: 1 },
             dead: BTreeSet::new(),
             runs: BTreeMap::new(),
+            spells: BTreeMap::new(),
             first_seen: BTreeMap::new(),
         };
         for name in (0..services).map(name) {
@@ -168,7 +177,45 @@ impl World {
                 run.reason = if is_dead { "timeout" } else { "" }.into();
             }
             run.count += 1;
+
+            let began = self.second - u64::from(run.count - 1) * 2;
+            if is_dead && run.count == 3 {
+                self.spells.insert(
+                    *id,
+                    Spell {
+                        number: run.number,
+                        began,
+                        ended: None,
+                    },
+                );
+            } else if !is_dead
+                && run.count == 2
+                && let Some(spell) = self.spells.get_mut(id)
+            {
+                spell.ended.get_or_insert(began);
+            }
         }
+    }
+
+    fn timing(&self) -> Timing {
+        let age = |second| (self.second - second) * 1_000;
+        let spells = self.spells.iter().map(|(id, spell)| ReportedSpell {
+            endpoint: *id,
+            number: spell.number,
+            began_ago: age(spell.began),
+            end: spell.ended.map(|ended| (SpellEnd::Passed, age(ended))),
+            reason: "timeout".into(),
+        });
+        Timing {
+            process: 1,
+            seeing_for: Some(age(0)),
+            spells: spells.collect(),
+        }
+    }
+
+    pub fn take_version(&mut self) {
+        self.apply(Action::RaiseVersion(ClusterVersion::proposed()));
+        self.run(10);
     }
 
     fn report(&mut self) {
@@ -191,6 +238,7 @@ impl World {
                     }),
                     ..SelfCheck::default()
                 }),
+                timing: self.state.dates_outages().then(|| Box::new(self.timing())),
                 ..Report::default()
             }
         };

@@ -47,6 +47,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
             probe: probe.clone(),
             confirm_interval: probe.interval,
             report_threshold: 3,
+            fall: 3,
             rise: 2,
             tolerance: None,
         });

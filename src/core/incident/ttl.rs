@@ -1,0 +1,59 @@
+//! How long resolvers need to follow a change. Every output that names this time takes it from here.
+
+use crate::incident::book::Incidents;
+use crate::incident::caches::Caches;
+use crate::model::names::ServiceName;
+use crate::model::record::Record;
+use crate::model::version::Version;
+use crate::sabotage::Sabotage;
+use crate::state::command::Action;
+use crate::state::{ServiceState, State};
+
+impl State {
+    /// Whether nodes date their failures, and earlier TTLs are remembered.
+    pub fn dates_outages(&self) -> bool {
+        self.version.number >= Version::V1 && !Sabotage::UndatedOutages.active()
+    }
+
+    /// For how many seconds resolvers may keep what nameservers have answered until now. That is the TTL, or what is left of an
+    /// earlier, higher one.
+    pub fn resolver_seconds(&self, service: &ServiceState) -> u32 {
+        let caches = self.incidents.caches.get(&service.config().name);
+        let left = caches.map(|caches| caches.seconds_left(self.moment().elapsed));
+        left.max(service.longest_ttl()).unwrap_or_default()
+    }
+
+    /// What the leader logs after it has read this TTL in a record. `None` if the state knows enough.
+    pub fn news_of_ttl(&self, name: &ServiceName, record: &Record, ttl: u32) -> Option<Action> {
+        let caches = self.incidents.caches.get(name)?;
+        let is_of_others = self.services.get(name)?.config().observe_only && ttl > 0;
+        let ttl = (ttl > record.ttl || is_of_others).then_some(ttl);
+        (ttl != caches.found_ttl(record)).then(|| Action::TtlFound {
+            service: name.clone(),
+            record: record.clone(),
+            ttl,
+        })
+    }
+
+    /// Returns whether the service is known.
+    pub(crate) fn note_ttl(
+        &mut self,
+        name: &ServiceName,
+        record: &Record,
+        ttl: Option<u32>,
+    ) -> bool {
+        let Some(caches) = self.incidents.caches.get_mut(name) else {
+            return false;
+        };
+        caches.set_found_ttl(record, ttl);
+        true
+    }
+
+    pub(super) fn follow_caches(&self, book: &mut Incidents, service: &ServiceState) {
+        let now = book.clock.moment(self.log_time).elapsed;
+        book.caches
+            .entry(service.config().name.clone())
+            .or_insert_with(|| Caches::new(service, &book.clock, now))
+            .follow(service, self.log_time, now);
+    }
+}

@@ -1,0 +1,58 @@
+//! When each node was probing, and when it saw an endpoint fail. Unlike an opinion, this outlasts an election.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::health::timing::SpellEnd;
+use crate::incident::spans::Spans;
+use crate::model::names::{EndpointId, NodeId, Site};
+
+pub(crate) type Witnesses = BTreeMap<NodeId, Witness>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Witness {
+    pub site: Site,
+    pub process: u64,
+    /// Its first report as a voter. The state has ignored what it reported before.
+    pub joined: u64,
+    /// Its last report.
+    pub heard: u64,
+    pub is_seeing: bool,
+    /// When it ran, and was not blind.
+    pub sight: Spans,
+}
+
+/// What a probe tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Tested {
+    Server(IpAddr),
+    Region,
+    Database,
+}
+
+/// A [reported spell](crate::ReportedSpell) in the time of incidents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Spell {
+    pub node: NodeId,
+    pub process: u64,
+    pub endpoint: EndpointId,
+    pub number: u32,
+    pub tested: Tested,
+    /// False if it says nothing of the region, as with a probe that has never passed.
+    pub counts: bool,
+    pub began: u64,
+    /// When the state learnt of it.
+    pub reported: u64,
+    pub end: Option<(SpellEnd, u64)>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
+impl Spell {
+    pub fn is_same(&self, other: &Self) -> bool {
+        let key = |spell: &Self| (spell.node, spell.process, spell.endpoint, spell.number);
+        key(self) == key(other)
+    }
+}

@@ -1,0 +1,118 @@
+//! Keeps the times in which an endpoint was down for this node until the state has them, however long there is no leader.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use quorate_core::{EndpointId, Observation, Outcome, ReportedSpell, SpellEnd, Thresholds, millis};
+
+/// How many spells of one endpoint wait for a leader. Older ones are dropped.
+const SPELLS_LIMIT: usize = 32;
+
+#[derive(Debug, Default)]
+pub(super) struct Spells {
+    /// The results in a row that would begin or end a spell: when the first was asked for, and how many there are.
+    turning: Option<(Instant, u32)>,
+    number: u32,
+    kept: VecDeque<Spell>,
+}
+
+#[derive(Debug)]
+struct Spell {
+    number: u32,
+    began: Instant,
+    end: Option<(SpellEnd, Instant)>,
+    /// Empty once the state has heard of the spell, because its run had the reason then.
+    reason: String,
+    /// The last report that had it as it is now.
+    sent_in: Option<u64>,
+}
+
+impl Spells {
+    pub fn observe(&mut self, observation: &Observation, started: Instant, thresholds: Thresholds) {
+        let has_failed = observation.outcome == Outcome::Fail;
+        if has_failed == self.kept.back().is_some_and(|last| last.end.is_none()) {
+            self.turning = None;
+            return;
+        }
+        let (since, count) = self
+            .turning
+            .take()
+            .map_or((started, 1), |(since, count)| (since, count + 1));
+        if has_failed && count >= thresholds.fall {
+            self.begin(since, &observation.reason);
+        } else if !has_failed && count >= thresholds.rise {
+            self.end(SpellEnd::Passed, since);
+        } else {
+            self.turning = Some((since, count));
+        }
+    }
+
+    fn begin(&mut self, began: Instant, reason: &str) {
+        if self.kept.len() == SPELLS_LIMIT {
+            // The state may know the first as going on, so it must hear of that end.
+            self.kept.remove(1);
+        }
+        self.number = self.number.wrapping_add(1);
+        self.kept.push_back(Spell {
+            number: self.number,
+            began,
+            end: None,
+            reason: reason.to_owned(),
+            sent_in: None,
+        });
+    }
+
+    pub fn end(&mut self, how: SpellEnd, at: Instant) {
+        self.turning = None;
+        if let Some(open) = self.kept.back_mut().filter(|last| last.end.is_none()) {
+            open.end = Some((how, at));
+            open.sent_in = None;
+        }
+    }
+
+    /// The state has accepted this report.
+    pub fn confirm(&mut self, seq: u64) {
+        self.kept.retain_mut(|spell| {
+            let is_known = spell.sent_in == Some(seq);
+            if is_known {
+                spell.reason = String::new();
+            }
+            !is_known || spell.end.is_none()
+        });
+    }
+
+    /// A full report follows.
+    pub fn send_again(&mut self) {
+        for spell in &mut self.kept {
+            spell.sent_in = None;
+        }
+    }
+
+    /// The news for report `seq`, as far as `room` has bytes left.
+    pub fn report(
+        &mut self,
+        endpoint: EndpointId,
+        seq: u64,
+        now: Instant,
+        room: &mut usize,
+    ) -> Vec<ReportedSpell> {
+        let age = |at| millis(now.saturating_duration_since(at));
+        let mut news = vec![];
+        for spell in self.kept.iter_mut().filter(|spell| spell.sent_in.is_none()) {
+            let reported = ReportedSpell {
+                endpoint,
+                number: spell.number,
+                began_ago: age(spell.began),
+                end: spell.end.map(|(how, at)| (how, age(at))),
+                reason: spell.end.map(|_| spell.reason.clone()).unwrap_or_default(),
+            };
+            let Some(left) = room.checked_sub(reported.length()) else {
+                break;
+            };
+            *room = left;
+            spell.sent_in = Some(seq);
+            news.push(reported);
+        }
+        news
+    }
+}
