@@ -20,6 +20,24 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: regions or servers die in turn as they get traffic"
           action: "quoratectl verdict get {{ $labels.service }}"
+      - alert: QuorateUrgent
+        # Any urgent finding without an alert of its own, such as a dead region that a stuck record still answers.
+        expr: |
+          max by (service) (quorate_finding{severity="urgent",service!="",kind!~"stuck|drift"})
+          unless on (service) (
+            (
+              quorate_service_observe_only > 0
+              or quorate_service_blocked > 0
+              or quorate_service_overload > 0
+              or quorate_service_no_writes > 0
+              or quorate_service_switch_held > 0
+            ) and on (instance) quorate_state_age_seconds <= 30
+          )
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.service }}: an urgent finding has lasted for two minutes"
+          action: "quoratectl status"
       - alert: QuorateNotProtected
         # One node that calls the service protected is enough. The states after `unless` are intended, or have their own alert.
         expr: |
@@ -37,7 +55,9 @@ groups:
               or quorate_service_switch_open > 0
             ) and on (instance) quorate_state_age_seconds <= 30
           )
-          # People have drained every standby, and shut one down. QuorateRegionDown warns of that.
+          # The reason lies in a region that people have drained. QuorateRegionDown warns if that is down.
+          unless on (service) quorate_finding{kind="not-protected",planned="true"}
+          # The same for nodes of Quorate 0.2.0, which have no findings: every standby is drained, and one is down.
           unless on (service) (
             quorate_region_verdict < 0 and on (instance, region) quorate_region_drained > 0
             and on (instance, service) count by (instance, service) (quorate_region_verdict and on (instance, region) quorate_region_drained == 0) == 1

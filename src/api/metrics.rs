@@ -10,10 +10,12 @@ use metrics::{
 };
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
 
-use crate::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo};
+use crate::findings;
+use crate::grpc::{self, Cluster, MAX_STATE_AGE, ReadInfo, Standing};
 use crate::http::Answers;
 use quorate_core::{
-    Cause, DrainProgress, FLAPPING, FailoverStatus, Phase, ServiceState, State, Verdict,
+    Cause, Condition, DrainProgress, FailoverStatus, Finding, FindingKind, Phase, Sabotage,
+    ServiceState, State, Verdict,
 };
 use quorate_proto::v1::{MemberHealth, MemberStatus};
 use quorate_stored::upgrade::names::metrics::publish_earlier_name;
@@ -31,11 +33,13 @@ pub struct NodeAnswers {
     counters: PrometheusHandle,
 }
 
-/// Starts counting. Call it once in a process.
+/// Starts counting. A process has one recorder: if it has one already, these counters stay empty.
 pub fn install() -> Result<PrometheusHandle, BuildError> {
-    let counters = PrometheusBuilder::new()
+    let recorder = PrometheusBuilder::new()
         .set_buckets(&BUCKETS)?
-        .install_recorder()?;
+        .build_recorder();
+    let counters = recorder.handle();
+    let _ = metrics::set_global_recorder(recorder);
     describe_counter!(
         "quorate_switches_total",
         "Switches that this node wrote as the leader"
@@ -111,21 +115,26 @@ impl Answers for NodeAnswers {
         self.counters.run_upkeep();
         let recorder = PrometheusBuilder::new().build_recorder();
         with_local_recorder(&recorder, || {
-            let is_retired = matches!(self.cluster.standing(), grpc::Standing::Retired(_));
+            let standing = self.cluster.standing();
+            let members = self.cluster.membership();
+            let has_quorum = standing == Standing::Current && members.leader.is_some();
+            let is_retired = matches!(standing, Standing::Retired(_));
             describe_gauge!(
                 "quorate_node_retired",
                 "1 once this node knows that it was removed or superseded"
             );
             gauge!("quorate_node_retired").set(flag(is_retired));
-            if !is_retired {
-                self.cluster
-                    .with_state(&mut |state, read| gauges(state, read));
-            }
-            self.cluster
-                .membership()
-                .members
-                .iter()
-                .for_each(member_gauges);
+            describe_gauge!(
+                "quorate_finding",
+                "1 for each finding of a service or of the cluster; else absent"
+            );
+            self.cluster.with_state(&mut |state, read| {
+                finding_gauges(&findings::of_cluster(state, &members, &standing));
+                if !is_retired {
+                    gauges(state, read, has_quorum);
+                }
+            });
+            members.members.iter().for_each(member_gauges);
         });
         format!("{}{}", self.counters.render(), recorder.handle().render())
     }
@@ -143,7 +152,21 @@ fn flag(set: bool) -> f64 {
     f64::from(u8::from(set))
 }
 
-fn gauges(state: &State, read: ReadInfo) {
+fn finding_gauges(findings: &[Finding]) {
+    for finding in findings {
+        let service = finding.service.as_ref().map(ToString::to_string);
+        let labels = [
+            ("service", service.unwrap_or_default()),
+            ("kind", finding.kind.word().to_owned()),
+            ("subject", finding.subject.clone()),
+            ("severity", finding.severity().word().to_owned()),
+            ("planned", finding.is_planned.to_string()),
+        ];
+        gauge!("quorate_finding", &labels).set(1.0);
+    }
+}
+
+fn gauges(state: &State, read: ReadInfo, has_quorum: bool) {
     describe_gauge!(
         "quorate_applied_index",
         "The last log entry in this node's state"
@@ -249,7 +272,10 @@ fn gauges(state: &State, read: ReadInfo) {
         .age_ms
         .is_some_and(|age| Duration::from_millis(age) <= MAX_STATE_AGE);
     for service in state.services().values() {
-        service_gauges(state, service, has_leader);
+        let findings = service_gauges(state, service, has_leader);
+        if has_quorum {
+            finding_gauges(&findings);
+        }
     }
     placement_gauges(state);
     step_gauges(state);
@@ -329,8 +355,6 @@ fn placement_gauges(state: &State) {
         gauge!("quorate_server_drain_remaining", &labels).set(count(remaining.count() as u64));
     }
     for (name, service) in state.services() {
-        gauge!("quorate_service_overload", "service" => name.to_string())
-            .set(flag(state.overload(service).is_some()));
         for region in service.config().regions.iter().map(|region| &region.name) {
             let labels = [
                 ("service", name.to_string()),
@@ -381,20 +405,21 @@ fn member_gauges(member: &MemberStatus) {
     }
 }
 
-fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
+/// Returns the findings that the flags come from.
+fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) -> Vec<Finding> {
     let name = service.config().name.to_string();
     gauge!("quorate_service_epoch", "service" => name.clone()).set(count(service.epoch().0));
     let status = state.status(service);
+    let mut findings = state.findings_with(service, &status);
+    if Sabotage::MetricsIgnoreServers.active() {
+        findings.retain(|finding| finding.condition != Condition::DeadServer);
+    }
+    let has = |kind| findings.iter().any(|finding| finding.kind == kind);
+
     // An alert must not end because an election has made the verdict unknown.
-    let is_blocked = matches!(
-        status.failover,
-        FailoverStatus::Blocked(_) | FailoverStatus::Unknown
-    );
+    let is_blocked = has(FindingKind::Blocked) || status.failover == FailoverStatus::Unknown;
     for (metric, set) in [
-        (
-            "quorate_service_switch_open",
-            matches!(status.phase, Phase::Authorised | Phase::Written),
-        ),
+        ("quorate_service_switch_open", has(FindingKind::Switch)),
         ("quorate_service_frozen", status.frozen.is_some()),
         ("quorate_service_blocked", has_leader && is_blocked),
         (
@@ -403,25 +428,22 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         ),
         (
             "quorate_service_at_risk",
-            has_leader && !status.readiness.risks.is_empty(),
+            has_leader && has(FindingKind::AtRisk),
         ),
         ("quorate_service_in_window", state.is_in_window(service)),
-        ("quorate_service_drift", status.drift.is_some()),
-        ("quorate_service_stalled", status.stalled.is_some()),
-        ("quorate_service_no_writes", status.no_writes.is_some()),
+        ("quorate_service_drift", has(FindingKind::Drift)),
+        ("quorate_service_overload", has(FindingKind::Overload)),
+        ("quorate_service_stalled", has(FindingKind::Stuck)),
+        ("quorate_service_no_writes", has(FindingKind::NoWrites)),
         (
             "quorate_service_watchdog_warning",
             !state.watchdog_warnings(service).is_empty(),
         ),
         (
             "quorate_service_protected",
-            has_leader && status.readiness.defects.is_empty(),
+            has_leader && !has(FindingKind::NotProtected),
         ),
-        (
-            "quorate_service_flapping",
-            service.recent().in_last_hour(state.log_time()) >= FLAPPING
-                || !state.flapping_servers(service).is_empty(),
-        ),
+        ("quorate_service_flapping", has(FindingKind::Flapping)),
     ] {
         gauge!(metric, "service" => name.clone()).set(flag(set));
         publish_earlier_name(metric, &name, flag(set));
@@ -430,6 +452,12 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
         .away_since()
         .map_or(0.0, |since| state.log_time().since(since).as_secs_f64());
     gauge!("quorate_service_away_seconds", "service" => name.clone()).set(away);
+    region_gauges(state, service, &findings, has_leader);
+    findings
+}
+
+fn region_gauges(state: &State, service: &ServiceState, findings: &[Finding], has_leader: bool) {
+    let name = service.config().name.to_string();
     for region in &service.config().regions {
         let labels = [
             ("service", name.clone()),
@@ -442,7 +470,10 @@ fn service_gauges(state: &State, service: &ServiceState, has_leader: bool) {
             Verdict::Down => -1.0,
         };
         gauge!("quorate_region_verdict", &labels).set(verdict);
-        let is_degraded = has_leader && state.degradation(service, region).is_some();
+        let is_degraded = has_leader
+            && findings.iter().any(|finding| {
+                finding.kind == FindingKind::Degraded && finding.subject == region.name.as_str()
+            });
         gauge!("quorate_region_degraded", &labels).set(flag(is_degraded));
         for kind in state.warnings(service, &region.name).into_keys() {
             let [service, region] = labels.clone();

@@ -6,6 +6,7 @@ use clap::Args;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::connect::{Kind, Session, Verdicts};
+use super::earlier_nodes;
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
@@ -16,14 +17,17 @@ use quorate_proto::v1::{self, ExplainResponse, RuleResult};
 /// What to explain.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  quoratectl explain app\n  quoratectl explain app --to us-east-1 -o json"
+    after_help = "Examples:\n  quoratectl explain app\n  quoratectl explain app --to us-east-1\n  quoratectl explain app --to eu-west-3 --automatic"
 )]
 pub struct Arguments {
     /// The service
     service: String,
-    /// The region to switch to [default: the first by preference that is up]
+    /// Judge your own switch to this region, as `switch start` would
     #[arg(long, value_name = "REGION")]
     to: Option<String>,
+    /// Judge an automatic failover or failback to that region instead
+    #[arg(long, requires = "to")]
+    automatic: bool,
 }
 
 pub async fn run(
@@ -31,29 +35,52 @@ pub async fn run(
     session: &Session,
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
-    let Arguments { service, to } = arguments;
+    let Arguments {
+        service,
+        to,
+        automatic,
+    } = arguments;
+    let is_manual = to.is_some() && !automatic;
     let request = v1::ExplainRequest {
         service,
         to: to.unwrap_or_default(),
         consistency: session.consistency(),
         outage: false,
     };
-    let answer = session.call(Kind::Read, request, Verdicts::explain).await?;
+    let mut answer = session.call(Kind::Read, request, Verdicts::explain).await?;
+    if !is_manual {
+        answer.manual_switch = None;
+    } else if answer
+        .verdict
+        .as_ref()
+        .is_some_and(earlier_nodes::is_author_of)
+    {
+        screen.progress(
+            "This node runs an earlier release, which explains only an automatic switch.",
+        )?;
+    }
     screen.answer(&answer, describe)
 }
 
 fn describe(answer: &ExplainResponse) -> String {
     let verdict = answer.verdict.clone().unwrap_or_default();
+    let manual = answer.manual_switch.as_ref();
     let mut parts = vec![
         format!(
             "{}{}\n",
             without_leader(answer.read),
-            printable(&answer.conclusion)
+            printable(manual.map_or(&answer.conclusion, |manual| &manual.conclusion))
         ),
         headline(&verdict),
         opinions(&verdict.regions),
     ];
-    if let Some(candidate) = answer
+    if let Some(manual) = manual {
+        parts.push(format!(
+            "rules for your switch to {}\n{}",
+            printable(&manual.placement),
+            rules(&manual.rules)
+        ));
+    } else if let Some(candidate) = answer
         .candidate
         .as_ref()
         .filter(|_| !answer.rules.is_empty())

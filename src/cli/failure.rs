@@ -39,7 +39,7 @@ pub enum Exit {
     Forbidden = 7,
     /// `INVALID_ARGUMENT`.
     Invalid = 8,
-    /// `verdict get --exit-code`: down.
+    /// `verdict get --exit-code`: users suffer.
     Down = 10,
     /// `verdict get --exit-code`: users may get a region that is up, or not.
     Undecided = 11,

@@ -13,9 +13,11 @@ pub mod context;
 pub mod documents;
 mod drain;
 mod dynamodb;
+mod earlier_nodes;
 mod explain;
 pub mod failure;
 pub mod files;
+mod findings;
 mod freeze;
 #[cfg(feature = "testing")]
 #[path = "../../tests/fuzz/targets/cli.rs"]
@@ -39,6 +41,7 @@ mod rollout;
 mod server;
 mod service;
 pub mod setup;
+mod status;
 mod switch;
 pub mod terminal;
 mod verdict;
@@ -52,6 +55,7 @@ use futures::future::LocalBoxFuture;
 pub use failure::Exit;
 use failure::Failure;
 use output::{Output, Screen};
+pub use verdict::exit_code_of;
 
 use quorate_stored::upgrade::names::commands::{self, Translation};
 
@@ -60,6 +64,7 @@ const HELP: &str = "\
 Asks and changes a Quorate cluster
 Usage: quoratectl [OPTIONS] COMMAND
 Everyday:
+  status       What is wrong, why, and what to type next
   verdict      Which regions are up, and which one is active (list, get, watch)
   explain      Why a service does or does not switch
   switch       Moves traffic now (list, show, start, home, abort, approve, retry, skip, drill)
@@ -84,7 +89,6 @@ More:
   history      Outages and past changes (incidents, audit, evidence, verify, export, replay)
   completions  Prints a completion script for a shell
   help         `help COMMAND` for its options, `help options` for connection, output and exit codes
-
 Examples:
   quoratectl switch start app --to us-east-1 --reason 'move before the upgrade' --wait
 ";
@@ -118,6 +122,9 @@ struct Global {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// What is wrong, why, and what to type next: nodes and services on one screen
+    #[command(after_help = "Examples:\n  quoratectl status\n  quoratectl status -o json")]
+    Status,
     /// Which regions are up, and which one is active
     #[command(subcommand)]
     Verdict(verdict::Command),
@@ -207,7 +214,7 @@ enum Command {
         "  6   the outcome is unknown: read the state before you try again\n",
         "  7   no permission, or a certificate was not accepted\n",
         "  8   invalid input, or evidence that does not verify\n",
-        "  10  `verdict get --exit-code`: the active region is down, or its database takes no writes\n",
+        "  10  `verdict get --exit-code`: users get a dead region or server, an overload, or no writes\n",
         "  11  `verdict get --exit-code`: undecided, no active region yet, or DNS might point elsewhere\n",
         "  12  `rollout start --wait`: traffic returned to the old region\n",
         "  13  `service apply --dry-run --exit-code`: something would change\n",
@@ -285,6 +292,7 @@ impl Cli {
         } = self;
         // A command opens its session itself, because some of them work without a cluster.
         match command {
+            Command::Status => Box::pin(status::run(&connection.session()?, screen)).await,
             Command::Verdict(command) => {
                 verdict::run(command, &connection.session()?, screen).await
             }

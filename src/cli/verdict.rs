@@ -9,7 +9,8 @@ use super::connect::{Kind, Session, Verdicts};
 use super::failure::{Exit, Failure};
 use super::output::{Screen, ms, printable, table};
 use super::switch::steps;
-use quorate_core::{FLAPPING, Rule};
+use super::{earlier_nodes, findings};
+use quorate_core::FindingKind;
 use quorate_proto::MAX_STATE_AGE;
 use quorate_proto::v1::{
     self, Phase, ReadInfo, RegionVerdict, RolloutStatus, ServiceVerdict, Verdict,
@@ -31,7 +32,7 @@ pub enum Command {
     Get {
         /// The service
         service: String,
-        /// Exit with 10 when the active region is down, with 11 when that is undecided or DNS might point elsewhere
+        /// Exit with 10 when users suffer, with 11 when the active region is undecided or DNS might point elsewhere
         #[arg(long)]
         exit_code: bool,
     },
@@ -66,13 +67,10 @@ pub async fn run(
             screen.answer(&answer, |_| {
                 format!("{no_leader}{}{}", details(&verdict), age(answer.read))
             })?;
-            Ok(match active_verdict(&verdict) {
-                _ if !exit_code => Exit::Done,
-                _ if !no_leader.is_empty() => Exit::Undecided,
-                _ if verdict.no_writes.is_some() => Exit::Down,
-                Verdict::Up => Exit::Done,
-                Verdict::Down => Exit::Down,
-                Verdict::Undecided | Verdict::Unspecified => Exit::Undecided,
+            Ok(if exit_code {
+                exit_code_of(&verdict, answer.read)
+            } else {
+                Exit::Done
             })
         }
         Command::List => {
@@ -90,6 +88,17 @@ pub async fn run(
             })
         }
         Command::Watch { services } => watch(services, session, screen).await,
+    }
+}
+
+/// What `verdict get --exit-code` ends with.
+pub fn exit_code_of(verdict: &ServiceVerdict, read: Option<ReadInfo>) -> Exit {
+    match active_verdict(verdict) {
+        _ if !without_leader(read).is_empty() => Exit::Undecided,
+        _ if findings::harm(&verdict.findings).is_some() => Exit::Down,
+        Verdict::Up => Exit::Done,
+        Verdict::Down => Exit::Down,
+        Verdict::Undecided | Verdict::Unspecified => Exit::Undecided,
     }
 }
 
@@ -192,25 +201,47 @@ fn pending(service: &ServiceVerdict) -> Option<&v1::Switch> {
         .as_ref()
 }
 
-/// What an operator must not miss.
+/// The findings, and the circumstances that they do not name.
 fn notes(service: &ServiceVerdict) -> Vec<String> {
-    let mut notes = vec![];
+    let found = if earlier_nodes::is_author_of(service) {
+        &earlier_nodes::findings(service)
+    } else {
+        &service.findings
+    };
+    let mut notes: Vec<_> = findings::harm(found)
+        .map(str::to_owned)
+        .into_iter()
+        .collect();
+    notes.extend(
+        findings::unexplained(found, &[])
+            .into_iter()
+            .map(findings::describe),
+    );
+
+    // A freeze of all services and a drain are findings of the cluster, which a verdict does not carry.
+    if found
+        .iter()
+        .all(|finding| finding.kind != FindingKind::Frozen.word())
+    {
+        notes.extend(service.frozen.iter().map(|why| format!("frozen: {why}")));
+    }
+    for region in &service.regions {
+        for drain in region.drained.iter().chain(region.drained_servers.values()) {
+            if !notes.iter().any(|note| note.contains(drain)) {
+                notes.push(drain.clone());
+            }
+        }
+    }
+
     if let Some(v1::Switch { epoch, to, .. }) = pending(service) {
-        notes.push(format!(
-            "pending: epoch {epoch} goes to {to} after its steps"
-        ));
+        notes.push(format!("pending: epoch {epoch} goes to {to}"));
     }
-    if let Some(progress) = &service.step_progress {
-        if progress.is_fenced {
-            notes.push("no region gets a lease".to_owned());
-        }
-        // A hold has the note "stalled".
-        if progress.held_by.is_none() {
-            notes.extend(progress.next.clone());
-        }
-    }
-    if service.phase() == Phase::Observing {
-        notes.push("observe: nothing is written".to_owned());
+    if service
+        .step_progress
+        .as_ref()
+        .is_some_and(|progress| progress.is_fenced)
+    {
+        notes.push("no region gets a lease".to_owned());
     }
     if service.phase() == Phase::Answering {
         notes.push("no records: Quorate does not see what DNS answers".to_owned());
@@ -223,63 +254,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
             rollout.percent, rollout.to
         ));
     }
-    notes.extend(service.no_writes.iter().map(|_| "NO WRITES".to_owned()));
-    notes.extend(service.watchdog_warnings.iter().cloned());
-    for (what, why) in [
-        ("OVERLOAD", &service.overload),
-        ("frozen", &service.frozen),
-        ("drift", &service.drift),
-        ("stalled", &service.stalled),
-        ("not protected", &service.not_protected),
-        ("at risk", &service.at_risk),
-    ] {
-        notes.extend(why.as_ref().map(|why| format!("{what}: {why}")));
-    }
-    for region in &service.regions {
-        let name = &region.region;
-        notes.extend(region.drained.clone());
-        notes.extend(region.drained_servers.values().cloned());
-        if !region.dropped_addresses.is_empty() {
-            notes.push(format!(
-                "{name} serves without {}",
-                region.dropped_addresses.join(", ")
-            ));
-        }
-        notes.extend(
-            region
-                .degraded
-                .iter()
-                .map(|why| format!("{name} is degraded: {why}")),
-        );
-        notes.extend(
-            region
-                .warnings
-                .iter()
-                .map(|it| format!("warning about {name}: {}", it.text)),
-        );
-    }
-    notes.extend(service.flapping_servers.iter().cloned());
-    match &service.blocked_by {
-        Some(rule) if has_only_live_regions(service) => {
-            notes.push(format!("the rule {rule} keeps a dead server in DNS"))
-        }
-        // A freeze has its note already.
-        Some(rule) if rule != Rule::Frozen.as_str() => {
-            notes.push(format!("failover blocked by {rule}"))
-        }
-        _ => {}
-    }
-    if service.recent_automatic_switches >= FLAPPING {
-        notes.push(format!(
-            "{} automatic switches in the last hour",
-            service.recent_automatic_switches
-        ));
-    }
     notes
-}
-
-fn has_only_live_regions(service: &ServiceVerdict) -> bool {
-    active_regions(service).all(|region| region.verdict() == Verdict::Up)
 }
 
 /// Name, state and notes of a service.
@@ -384,8 +359,15 @@ fn details(service: &ServiceVerdict) -> String {
         .as_ref()
         .map(|it| steps::describe_progress(it) + "\n")
         .unwrap_or_default();
+    let this_command = format!("quoratectl verdict get {}", service.service);
+    let shown = findings::unexplained(&service.findings, &[]).into_iter();
+    let next = shown
+        .filter_map(|finding| finding.command.as_ref())
+        .find(|command| **command != this_command)
+        .map(|command| format!("next: {}\n", printable(command)))
+        .unwrap_or_default();
     format!(
-        "{}\n{steps}{regions}\n{}",
+        "{}{next}\n{steps}{regions}\n{}",
         headline(service),
         opinions(&service.regions)
     )

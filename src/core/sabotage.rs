@@ -104,8 +104,12 @@ sabotages! {
     IgnoreServerDrains = "ignore-server-drains",
     /// An incident does not count the time for which resolvers keep an answer.
     IgnoreCaches = "ignore-caches",
+    /// Incidents know only the verdicts on regions, and the TTL in the file.
+    UndatedOutages = "undated-outages",
     /// No notice ends.
     EndlessNotices = "endless-notices",
+    /// The metrics know nothing of dead single servers.
+    MetricsIgnoreServers = "metrics-ignore-servers",
     /// The plan of a drain ignores the rules that hold a switch.
     HopefulPlans = "hopeful-plans",
     /// A promotion does not wait for the promises of the new region.

@@ -116,6 +116,23 @@ impl v1::ApplyServiceRequest {
     }
 }
 
+impl v1::ListMembersResponse {
+    /// The members as `GetStatus` has them.
+    pub fn summaries(&self) -> Vec<v1::NodeSummary> {
+        let summary = |member: &v1::MemberStatus| v1::NodeSummary {
+            id: member.id,
+            site: member.site.clone(),
+            role: if self.leader == Some(member.id) {
+                "leader".to_owned()
+            } else {
+                member.role().to_string()
+            },
+            health: member.health().to_string(),
+        };
+        self.members.iter().map(summary).collect()
+    }
+}
+
 impl v1::Consequences {
     /// Adds those for another service.
     pub fn append(&mut self, other: Self) {

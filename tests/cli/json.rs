@@ -95,6 +95,7 @@ async fn json_is_as_documented() {
     compare_command("dynamodb-lag", &["dynamodb", "lag"]).await;
     compare_command("freeze", &["freeze", "app", "--reason", "storm"]).await;
     compare_command("verdict-get", &["verdict", "get", "app"]).await;
+    compare_command("status", &["status"]).await;
     compare("v1-verdicts", grpc::verdicts_json(&*world.fake));
     compare_command("unfreeze", &["unfreeze", "app"]).await;
     let overrides = [

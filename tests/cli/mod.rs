@@ -16,6 +16,7 @@ mod maintenance;
 mod pipeline;
 mod revocation;
 mod saved_files;
+mod status;
 mod tables;
 pub(crate) mod texts;
 mod watch;

@@ -10,6 +10,8 @@ use crate::cli::World;
 /// No leader measures the table of the fake cluster.
 const UNMEASURED: &str = "not protected: gate:dynamodb-replica would hold a failover to us-east-1: sessions in us-east-1 is not \
                           known: not read yet";
+const BLOCKED: &str = "users are sent to a dead region; the rule gate:dynamodb-replica blocks the failover; region eu-west-3 is down \
+                       (2 of 3 sites report it down): status 503, expected 200";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn verdicts() {
@@ -22,15 +24,18 @@ async fn verdicts() {
         said.out,
         format!(
             "SERVICE  ACTIVE     EPOCH  PHASE    VERDICTS                      NOTES\n\
-         app      eu-west-3  1      serving  eu-west-3 down, us-east-1 up  {UNMEASURED}; failover blocked by gate:dynamodb-replica\n"
+         app      eu-west-3  1      serving  eu-west-3 down, us-east-1 up  {BLOCKED}; {UNMEASURED}\n"
         )
     );
     let said = world.run(&["verdict", "get", "app"]).await.ends(0);
     assert_eq!(
         said.out.replacen(UNMEASURED, "UNMEASURED", 1),
         "app: eu-west-3 is active, epoch 1, serving\n\
+         users are sent to a dead region\n\
+         the rule gate:dynamodb-replica blocks the failover\n\
+         region eu-west-3 is down (2 of 3 sites report it down): status 503, expected 200\n\
          UNMEASURED\n\
-         failover blocked by gate:dynamodb-replica\n\
+         next: quoratectl explain app\n\
          \n\
          REGION     VERDICT  FOR   SITES UP  SITES DOWN  NEEDED  FAILING DEPENDENCIES\n\
          eu-west-3  down     0 ms  1 of 3    2 of 3      2       -\n\
@@ -147,11 +152,10 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
             .to_owned()
     };
     assert_eq!(notes().await, UNMEASURED, "no failover is due");
-    world.fake.report(|_, region| region != "eu-west-3");
-    assert_eq!(
-        notes().await,
-        format!("{UNMEASURED}; failover blocked by gate:dynamodb-replica")
-    );
+    world
+        .fake
+        .report(|node, region| region != "eu-west-3" || node == 3);
+    assert_eq!(notes().await, format!("{BLOCKED}; {UNMEASURED}"));
     // A freeze has its own note, with the reason.
     let freeze = Freeze {
         by: "ada".into(),
@@ -165,12 +169,8 @@ async fn a_due_failover_that_a_rule_blocks_is_noted() {
     assert_eq!(
         notes().await,
         format!(
-            "frozen: cluster frozen by ada: migration; {}",
-            UNMEASURED.replacen(
-                ": ",
-                ": the cluster is frozen: `quoratectl unfreeze` ends that; ",
-                1
-            )
+            "{}; {UNMEASURED}; frozen: cluster frozen by ada: migration",
+            BLOCKED.replace("gate:dynamodb-replica", "frozen")
         )
     );
     let json = world.run(&["verdict", "list", "-o", "json"]).await.json();
@@ -206,7 +206,7 @@ async fn explain() {
     );
     for line in [
         "app: eu-west-3 is active, epoch 1, serving",
-        "frozen: service frozen by ada: migration",
+        "frozen: automatic switches are stopped by ada: migration",
         "eu-west-3  oslo   down     3 of 3 failures: status 503, expected 200",
         "rules for a switch to us-east-1",
     ] {

@@ -32,7 +32,7 @@ async fn compare(name: &str, world: &World, commands: &[&str]) -> String {
     text
 }
 
-const LOOK: [&str; 3] = ["verdict list", "verdict get app", "explain app"];
+const LOOK: [&str; 4] = ["status", "verdict list", "verdict get app", "explain app"];
 
 /// A service without tables, whose regions have been up for a while.
 async fn calm_world() -> World {
@@ -82,6 +82,7 @@ async fn the_active_region_is_down() {
     let commands = [
         "freeze app --reason storm",
         "explain app",
+        "explain app --to us-east-1",
         "unfreeze app",
         "switch start app --to us-east-1 --reason outage",
         "switch list app",
@@ -98,7 +99,14 @@ async fn every_region_is_down() {
     let text = compare(
         "all-down",
         &world,
-        &[&LOOK[..], &["switch start app --to us-east-1"]].concat(),
+        &[
+            &LOOK[..],
+            &[
+                "explain app --to us-east-1",
+                "switch start app --to us-east-1",
+            ],
+        ]
+        .concat(),
     )
     .await;
     assert!(text.contains("No switch: no other region is up") && !text.contains("earliest"));

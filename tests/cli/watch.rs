@@ -93,3 +93,19 @@ async fn one_who_does_not_listen_is_cut_off_and_nothing_piles_up() {
     let last = messages.last().unwrap().as_ref().unwrap_err();
     assert_eq!(last.code(), Code::ResourceExhausted, "{last:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn findings_send_no_message_for_time_alone() {
+    let fake = crate::page::fleet::outage(2);
+    let server = Verdicts::new(fake.clone(), CancellationToken::new(), Exports::default());
+    let watch = server.watch_verdicts(Request::new(WatchVerdictsRequest::default()));
+    let mut messages = watch.await.unwrap().into_inner();
+    for _ in 0..2 {
+        let verdict = messages.next().await.unwrap().unwrap().verdict.unwrap();
+        assert!(!verdict.findings.is_empty());
+    }
+
+    fake.pass(Duration::from_secs(1));
+    let further = timeout(SOON, messages.next()).await;
+    assert!(further.is_err(), "{further:?}");
+}

@@ -126,8 +126,11 @@ async fn a_node_says_that_it_has_no_quorum_and_a_removed_one_knows_nothing() {
     for other in &others {
         cluster.node(*other).stop();
     }
+    let status = cluster.at(id, &["status"]).ok();
+    assert_eq!(status["findings"][0]["kind"], "no-leader", "{status}");
     let stale: Value = serde_json::from_str(&json.shows(r#""stale":true"#)).unwrap();
     assert_eq!(stale["verdict"]["regions"][0]["verdict"], "undecided");
+    assert_eq!(stale["verdict"]["findings"][0]["key"], "no-verdict/app");
     println!("stale after {} ms", stale["read"]["age_ms"]);
     table.shows("STALE");
     reaches(&mut health, ServingStatus::NotServing).await;
@@ -163,6 +166,8 @@ async fn a_node_says_that_it_has_no_quorum_and_a_removed_one_knows_nothing() {
         metrics.contains("quorate_node_retired 1\n") && !metrics.contains("quorate_region_active{"),
         "{metrics}"
     );
+    let status = cluster.at(id, &["status"]).ok();
+    assert_eq!(status["findings"][0]["kind"], "retired", "{status}");
     let list = ["--timeout=1s", "--consistency=stale", "verdict", "list"];
     let error = cluster.at(id, &list).refused(5);
     assert!(error.to_string().contains("was removed"), "{error}");

@@ -84,7 +84,7 @@ fn a_new_user_tries_creates_and_keeps_a_cluster() {
     let quickstart = guide("quickstart.md");
     let protected = quickstart
         .iter()
-        .position(|block| block.until.contains("No switch is planned"))
+        .position(|block| block.until.contains("is up and protected"))
         .unwrap();
     assert!(quickstart[..=protected].iter().map(commands).sum::<usize>() <= 6);
     let create = format!("{} --yes", quickstart[1].script.trim());

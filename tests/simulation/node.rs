@@ -22,6 +22,15 @@ use super::world::providers::Client;
 use super::world::{SharedWorld, World};
 
 const PORT: u16 = 7700;
+pub const HTTP_PORT: u16 = 7701;
+pub const PAGE_PASSWORD: &str = "simulated";
+
+/// All nodes would share the counters of this process, so they get none. Their gauges are their own.
+pub fn prepare_metrics() {
+    let _ = metrics::set_global_recorder(metrics::NoopRecorder);
+    // The first recorder calibrates a clock against the system's, which stands still here.
+    super::clock::hurry(|| drop(quorate::api::metrics::install()));
+}
 
 pub fn cluster_id() -> ClusterId {
     "sim".parse().unwrap()
@@ -137,7 +146,7 @@ fn config(id: u64, world: &World, certificates: &Path) -> Config {
                 host: ip(id).to_string(),
                 port: PORT,
             },
-            http: None,
+            http: Some(([0, 0, 0, 0], HTTP_PORT).into()),
             has_https: false,
             public_http: None,
             has_probe_metrics: false,
@@ -158,7 +167,10 @@ fn config(id: u64, world: &World, certificates: &Path) -> Config {
         log: LogSection::default(),
         dynamodb: DynamodbSection::default(),
         history: None,
-        http_access: HttpAccess::default(),
+        http_access: HttpAccess {
+            password: Some(Secret::new(PAGE_PASSWORD)),
+            ..HttpAccess::default()
+        },
         channels: channels(),
         actions: quorate::actions::Definitions::default(),
     }

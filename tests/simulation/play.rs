@@ -57,6 +57,7 @@ struct Run {
 /// A process must not play a second one: tokio numbers all its tasks with one counter, and the numbers affect a run.
 pub fn play(script: &Script, is_traced: bool) -> Outcome {
     Sabotage::set(script.broken);
+    super::node::prepare_metrics();
     let world = SharedWorld::new(script);
     let mut cluster = Cluster::new(script.seed, &world);
     for seat in 0..script.voters() {

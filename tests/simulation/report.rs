@@ -26,7 +26,7 @@ pub struct Report {
 pub fn subjects() -> impl Iterator<Item = String> {
     (1..=26)
         .map(|number| number.to_string())
-        .chain(["incidents", "notices", "previews"].map(str::to_owned))
+        .chain(["agreement", "incidents", "notices", "previews"].map(str::to_owned))
 }
 
 fn subject_of(check: &str) -> &str {

@@ -36,8 +36,8 @@ pub fn access(path: &str) -> Option<Access> {
     let roles: &[Role] = match (service, method) {
         (
             "quorate.v1.VerdictService",
-            "GetVerdict" | "ListVerdicts" | "WatchVerdicts" | "Explain" | "ListSwitches"
-            | "GetEvidence" | "ExportEvidence" | "ListReplication",
+            "GetStatus" | "GetVerdict" | "ListVerdicts" | "WatchVerdicts" | "Explain"
+            | "ListSwitches" | "GetEvidence" | "ExportEvidence" | "ListReplication",
         )
         | (
             "quorate.v1.AdminService",

@@ -6,10 +6,10 @@ use super::errors::invalid_field;
 use super::steps;
 use quorate_base::tls::is_person;
 use quorate_core::{
-    Epoch, Explanation, Holder, LagBound, LogTime, NodeId, Opinion, Outcome, Phase, Region,
-    RegionEvidence, RegionName, Revocation, Rollout, RolloutStatus, RuleForecast, RuleOutcome,
-    RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site, State, Switch,
-    SwitchStatus, Verdict, Vote, is_host_and_port, millis as ms,
+    Condition, Epoch, Explanation, Finding, Holder, LagBound, LogTime, NodeId, Opinion, Outcome,
+    Phase, Region, RegionEvidence, RegionName, Revocation, Rollout, RolloutStatus, RuleForecast,
+    RuleOutcome, RuleResult, RunEvidence, SelfCheckEvidence, ServiceName, ServiceState, Site,
+    State, Switch, SwitchStatus, Verdict, Vote, is_host_and_port, millis as ms,
 };
 use quorate_proto::v1;
 
@@ -112,9 +112,34 @@ fn region_verdict(state: &State, service: &ServiceState, region: &Region) -> v1:
     }
 }
 
+pub(super) fn findings(findings: Vec<Finding>) -> Vec<v1::StatusFinding> {
+    let convert = |finding: Finding| v1::StatusFinding {
+        key: finding.key(),
+        kind: finding.kind.word().to_owned(),
+        severity: finding.severity().word().to_owned(),
+        condition: finding.condition.word().to_owned(),
+        harm: finding.harm().map(str::to_owned),
+        is_planned: finding.is_planned,
+        explained_by: finding.explained_by.map(|kind| kind.word().to_owned()),
+        subject: finding.subject,
+        text: finding.text,
+        cause: finding.cause,
+        command: finding.command,
+    };
+    findings.into_iter().map(convert).collect()
+}
+
+/// The condition of a service with these findings.
+pub(super) fn condition(findings: &[Finding]) -> Condition {
+    findings
+        .first()
+        .map_or(Condition::Fine, |worst| worst.condition)
+}
+
 /// A service as the cluster sees it.
 pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerdict {
     let status = state.status(service);
+    let found = state.findings_with(service, &status);
     let phase = match status.phase {
         Phase::Adopting => v1::Phase::Adopting,
         Phase::Authorised => v1::Phase::Authorised,
@@ -148,6 +173,8 @@ pub fn service_verdict(state: &State, service: &ServiceState) -> v1::ServiceVerd
         watchdog_warnings: state.watchdog_warnings(service),
         overload: state.overload(service).map(|why| why.to_string()),
         flapping_servers: texts(state.flapping_servers(service)),
+        condition: condition(&found).word().to_owned(),
+        findings: findings(found),
     }
 }
 
@@ -259,7 +286,7 @@ fn explained(now: LogTime, explained: RuleForecast) -> v1::RuleResult {
     }
 }
 
-/// Why a switch is or is not due. The caller sets `step_plan` and `read`.
+/// Why a switch is or is not due. The caller sets `step_plan`, `manual_switch` and `read`.
 pub fn explanation(
     state: &State,
     service: &ServiceState,
@@ -285,8 +312,41 @@ pub fn explanation(
         blocked_by: explanation.blocked_by.map(|rule| rule.to_string()),
         conclusion: explanation.conclusion,
         step_plan: None,
+        manual_switch: None,
         read: None,
     }
+}
+
+/// What `StartSwitch` would answer.
+pub(super) fn manual_switch(
+    state: &State,
+    service: &ServiceState,
+    to: &RegionName,
+    is_outage: bool,
+) -> Option<v1::ManualSwitch> {
+    let explanation = state.explain_manual(service, to, is_outage)?;
+    let placement = state.place(service, explanation.intent.as_ref()?);
+    let rules = explanation.rules.into_iter();
+    let mut answer = v1::ManualSwitch {
+        conclusion: explanation.conclusion,
+        is_allowed: explanation.due,
+        blocked_by: explanation.blocked_by.map(|rule| rule.to_string()),
+        rules: rules
+            .map(|rule| explained(state.log_time(), rule))
+            .collect(),
+        placement: placement.map_or_else(|_| to.to_string(), |placement| placement.to_string()),
+    };
+    // The forecast supposes that the region recovers in this moment, and nothing says so.
+    if service.verdict(to) == Verdict::Down {
+        for rule in &mut answer.rules {
+            rule.earliest_in_ms = None;
+        }
+    }
+    if let Err(refusal) = steps::check_start(state, &service.config().name, to, is_outage) {
+        answer.is_allowed = false;
+        answer.conclusion = format!("A switch to {to} would be refused: {}.", refusal.message());
+    }
+    Some(answer)
 }
 
 pub(super) fn texts(items: impl IntoIterator<Item: ToString>) -> Vec<String> {

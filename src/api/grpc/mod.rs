@@ -38,6 +38,7 @@ mod replication;
 mod servers;
 mod signs;
 mod standing;
+mod status;
 pub(super) mod steps;
 pub mod verdict;
 mod watchdogs;

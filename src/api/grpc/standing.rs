@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use super::convert;
+use quorate_core::{Finding, FindingKind, ServiceName};
 use quorate_proto::v1;
+
+const NO_QUORUM: &str = "no quorum confirms what this node knows";
 
 /// How often a stream asks for the node's standing, which changes with time alone.
 pub const STANDING_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,9 +38,9 @@ pub enum Retirement {
 
 impl Standing {
     /// Takes from a verdict what this node cannot know. So a program that does not look at the standing is not misled either.
-    pub(super) fn limit(&self, verdict: &mut v1::ServiceVerdict) {
+    pub(crate) fn limit(&self, verdict: &mut v1::ServiceVerdict) {
         match self {
-            Self::Current => {}
+            Self::Current => return,
             Self::Stale => forget_health(verdict),
             Self::Retired(why) => {
                 forget_health(verdict);
@@ -48,11 +52,26 @@ impl Standing {
                 };
             }
         }
+        let findings = vec![self.lack_of_verdict(verdict.service.parse().ok().as_ref())];
+        convert::condition(&findings)
+            .word()
+            .clone_into(&mut verdict.condition);
+        verdict.findings = convert::findings(findings);
+    }
+
+    /// The only finding of a service at a node that has no quorum.
+    fn lack_of_verdict(&self, service: Option<&ServiceName>) -> Finding {
+        let mut finding = Finding::new(FindingKind::NoVerdict, service, "", NO_QUORUM);
+        finding.explained_by = Some(match self {
+            Self::Retired(_) => FindingKind::Retired,
+            Self::Current | Self::Stale => FindingKind::NoLeader,
+        });
+        finding.with_command("status")
     }
 }
 
 fn forget_health(verdict: &mut v1::ServiceVerdict) {
-    verdict.not_protected = Some("no quorum confirms what this node knows".to_owned());
+    verdict.not_protected = Some(NO_QUORUM.to_owned());
     for region in &mut verdict.regions {
         region.set_verdict(v1::Verdict::Undecided);
         region.since_ms = 0;

@@ -108,6 +108,16 @@ impl Verdicts {
 
 #[tonic::async_trait]
 impl VerdictService for Verdicts {
+    async fn get_status(
+        &self,
+        request: Request<v1::GetStatusRequest>,
+    ) -> Reply<v1::GetStatusResponse> {
+        let consistency = convert::consistency(request.into_inner().consistency);
+        Ok(Response::new(
+            super::status::get(&*self.cluster, consistency).await,
+        ))
+    }
+
     async fn get_verdict(
         &self,
         request: Request<v1::GetVerdictRequest>,
@@ -205,6 +215,9 @@ impl VerdictService for Verdicts {
                 step_plan: to
                     .as_ref()
                     .and_then(|to| steps::plan(state, service, to, outage)),
+                manual_switch: to
+                    .as_ref()
+                    .and_then(|to| convert::manual_switch(state, service, to, outage)),
                 ..convert::explanation(state, service, explanation)
             })
         };
@@ -560,6 +573,10 @@ fn without_details(verdict: &v1::ServiceVerdict) -> v1::ServiceVerdict {
             gate.detail.clear();
             gate.clears_in_ms = None;
         }
+    }
+    for finding in &mut verdict.findings {
+        finding.text.clear();
+        finding.cause = None;
     }
     for region in &mut verdict.regions {
         region.since_ms = 0;

@@ -357,7 +357,9 @@ async fn follow(
 fn describe_failback(service: &str, v1::Failback { to, due_in_ms }: &v1::Failback) -> String {
     let when = match due_in_ms {
         Some(wait) => format!("{} after this switch", ms(*wait)),
-        None => format!("once `quoratectl explain {service} --to {to}` shows no obstacle"),
+        None => {
+            format!("once `quoratectl explain {service} --to {to} --automatic` shows no obstacle")
+        }
     };
     format!(
         "{service}: automatic failback returns to {to} {when}; `quoratectl region drain {to}` keeps all services away\n"

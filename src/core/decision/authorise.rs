@@ -70,7 +70,7 @@ impl State {
     }
 
     /// The switch that an intent asks for, unless something forbids it.
-    fn check_intent(&self, stamp: Stamp, intent: &Intent) -> Result<Switch, Refusal> {
+    pub(crate) fn check_intent(&self, stamp: Stamp, intent: &Intent) -> Result<Switch, Refusal> {
         let service = self.known_service(&intent.service)?;
         let author = intent.cause.powers().author;
         if service.config().observe_only && !matches!(author, Author::Policy | Author::Records) {

@@ -12,6 +12,7 @@ use crate::health::verdict::Verdict;
 use crate::model::names::{LogTime, RegionName, ServiceName};
 use crate::model::text::{earliest, human_duration, join};
 use crate::rollout::plan::Excursion;
+use crate::state::refusal::Refusal;
 use crate::state::{ServiceState, State};
 use crate::status::drain::DrainProgress;
 use crate::status::forecast::{all_pass_at, blocked_by};
@@ -61,7 +62,9 @@ impl State {
         if let Some(pending) = service.pending()
             && to.is_none_or(|to| *to == pending.to)
         {
-            return without_switch(self.describe_pending(service, active, pending));
+            return without_switch(
+                self.describe_pending(service, active, pending) + &self.describe_cause(service),
+            );
         }
         if to == Some(active) && !service.is_standby(active) {
             return without_switch(service.refuse_target(active).to_string());
@@ -87,6 +90,7 @@ impl State {
             Some(conclusion) => conclusion,
             None => self.conclude(service, active, &explanation),
         };
+        explanation.conclusion += &self.describe_cause(service);
         explanation.conclusion += &self.describe_placement(service);
         if service.is_only_observed() {
             explanation
@@ -136,14 +140,113 @@ impl State {
         // During an outage or a switch, the sentences above say what matters.
         let is_at_rest = service.dead_active_region().is_none() && service.open().is_none();
         if is_at_rest || service.fence_ahead().is_some() {
-            let readiness = self.readiness(service);
-            if let Some(why) = readiness.hidden_defects() {
-                explanation.conclusion += &format!(" Not protected: {why}.");
-            } else if let Some(why) = readiness.at_risk() {
-                explanation.conclusion += &format!(" At risk: {why}.");
-            }
+            explanation.conclusion += &self.describe_protection(service, active);
         }
         Some(explanation)
+    }
+
+    /// Explains a person's switch without overrides. It is `due` if the cluster would accept it.
+    ///
+    /// `None` if the traffic is in that region, or on its way there.
+    pub fn explain_manual(
+        &self,
+        service: &ServiceState,
+        to: &RegionName,
+        is_outage: bool,
+    ) -> Option<Explanation> {
+        let is_needless = match service.pending() {
+            Some(pending) => pending.to == *to,
+            None => {
+                service.target() == Some(to)
+                    && !service.is_standby(to)
+                    && !service.has_drift()
+                    && !service.is_unconfirmed()
+            }
+        };
+        if is_needless {
+            return None;
+        }
+
+        let intent = service.next_intent(to, by_a_person(is_outage));
+        let refusal = self.check_intent(self.present_stamp(), &intent).err();
+        let command = self.command_for(service, &intent);
+        let (blocked_by, conclusion) = match &refusal {
+            None => {
+                let command = command
+                    .map(|command| format!(": `{command}`"))
+                    .unwrap_or_default();
+                (None, format!("You can switch to {to} now{command}."))
+            }
+            Some(Refusal::Rule { rule, detail }) => {
+                let advice = match command {
+                    Some(command) => format!(" To switch anyway: `{command}`."),
+                    None => self.describe_failure(service, to),
+                };
+                (
+                    Some(*rule),
+                    format!("A switch to {to} is blocked by {rule}: {detail}.{advice}"),
+                )
+            }
+            Some(other) => (None, format!("A switch to {to} would be refused: {other}.")),
+        };
+        let results = self.check_rules(&intent).into_iter();
+        Some(Explanation {
+            rules: results
+                .map(|result| self.forecast_rule(service, &intent, result))
+                .collect(),
+            intent: Some(intent),
+            due: refusal.is_none(),
+            blocked_by,
+            conclusion,
+            ..Explanation::default()
+        })
+    }
+
+    /// Why an active region is down, or else one that traffic has left.
+    fn describe_cause(&self, service: &ServiceState) -> String {
+        let is_lost = |region: &&RegionName| {
+            let is_wanted = service.prefers(region) || service.config().is_active_active();
+            is_wanted && !service.is_live(region) && !service.counts_as_drained(region)
+        };
+        let dead = service
+            .dead_active_region()
+            .or_else(|| service.others().find(is_lost));
+        dead.map(|dead| self.describe_failure(service, dead))
+            .unwrap_or_default()
+    }
+
+    fn describe_failure(&self, service: &ServiceState, region: &RegionName) -> String {
+        let cause = self.cause_of_failure(service, region);
+        cause
+            .map(|cause| format!(" Why {region} is down: {cause}."))
+            .unwrap_or_default()
+    }
+
+    fn describe_protection(&self, service: &ServiceState, active: &RegionName) -> String {
+        let readiness = self.readiness(service);
+        if let Some(why) = readiness.hidden_defects() {
+            return format!(" Not protected: {why}.");
+        }
+        if let Some(why) = readiness.at_risk() {
+            return format!(" At risk: {why}.");
+        }
+
+        // While an outage may be beginning, nothing should sound like an all-clear.
+        let is_failing = self
+            .failing_probes(service, active)
+            .iter()
+            .any(|run| run.is_proven);
+        let is_in_doubt = is_failing && service.dropped_in(active).is_empty()
+            || service.dead_server_with_traffic().is_some();
+        if is_in_doubt || !readiness.defects.is_empty() {
+            return String::new();
+        }
+        let mut standbys = service.others().filter(|region| service.is_live(region));
+        if standbys.all(|region| service.counts_as_drained(region)) {
+            " Only a drained region could take over.".to_owned()
+        } else {
+            " The service is protected.".to_owned()
+        }
     }
 
     fn describe_pending(
@@ -453,24 +556,39 @@ impl State {
 
     /// What an operator types to switch to a region now, whatever blocks the cluster. `None` if that region is down.
     pub fn switch_command(&self, service: &ServiceState, to: &RegionName) -> Option<String> {
-        let name = &service.config().name;
-        let cause = Cause::Manual {
-            by: String::new(),
-            reason: String::new(),
-            overrides: BTreeSet::new(),
-            is_outage: false,
-        };
-        if service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, &cause) {
+        self.command_for(service, &service.next_intent(to, by_a_person(false)))
+    }
+
+    fn command_for(&self, service: &ServiceState, intent: &Intent) -> Option<String> {
+        let Intent {
+            service: name,
+            to,
+            cause,
+            ..
+        } = intent;
+        if service.verdict(to) == Verdict::Down && !service.takes_over_in_part(to, cause) {
             return None;
         }
         let mut command = format!("quoratectl switch start {name} --to {to}");
+        if cause.declares_outage() {
+            command.push_str(" --outage");
+        }
         for result in self
-            .check_rules(&service.next_intent(to, cause))
+            .check_rules(intent)
             .iter()
             .filter(|result| !result.permits())
         {
             command.push_str(&format!(" --override {}", result.rule));
         }
         Some(command)
+    }
+}
+
+fn by_a_person(is_outage: bool) -> Cause {
+    Cause::Manual {
+        by: String::new(),
+        reason: String::new(),
+        overrides: BTreeSet::new(),
+        is_outage,
     }
 }

@@ -75,7 +75,8 @@ fn a_forming_verdict_has_a_forecast() {
     let mut cluster = app(0);
     let quiet = explain(&cluster);
     assert!(
-        quiet.conclusion == "west is up at 3 of 3 sites. No switch is planned.",
+        quiet.conclusion
+            == "west is up at 3 of 3 sites. No switch is planned. The service is protected.",
         "{}",
         quiet.conclusion
     );

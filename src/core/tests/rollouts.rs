@@ -472,7 +472,7 @@ fn practice_moves_traffic_there_and_back_once_a_window() {
         "traffic still returns"
     );
     assert!(
-        conclusion.ends_with("This is practice: traffic returns to eu after a minute."),
+        conclusion.contains("This is practice: traffic returns to eu after a minute."),
         "{conclusion}"
     );
     cluster.pass_time(MINUTE);

@@ -425,7 +425,7 @@ fn a_stalled_switch_is_explained_by_what_users_get() {
     assert_eq!(
         conclusion(&cluster),
         "DNS still answers eu, which is down. us is up at 3 of 3 sites. Epoch 2 is under way to us, but it is stalled: the DNS \
-         server refuses the key."
+         server refuses the key. Why eu is down: timeout."
     );
     for node in [1, 2] {
         cluster.sees(node, EU, Pass, 3);
@@ -468,7 +468,7 @@ fn a_failback_waits_until_the_region_is_up_for_long() {
     assert_eq!(
         conclusion(&cluster),
         "us is up at 3 of 3 sites. A switch to eu is due in 1 s. Blocked by steady: 1 s left until eu is up long enough \
-         (1 automatic switch in the last hour)."
+         (1 automatic switch in the last hour). The service is protected."
     );
     cluster.pass_time(Duration::from_secs(1));
     assert_eq!(cluster.step(), [Response::Authorised(Epoch(3))]);

@@ -66,7 +66,7 @@ async fn a_drained_server_is_shown_everywhere_and_the_last_one_stays() {
         .await
         .shows("is drained by ada: disks");
     let row = expect(&world.fake, "warning", "app has a warning.").await;
-    assert!(row["note"].as_str().unwrap().contains("disks"), "{row}");
+    assert_eq!(row["note"], format!("eu serves without {EU_2}"));
 
     let last = world.ctl(&drain(EU_1)).await.ends(14);
     last.shows("cannot move: app");
@@ -81,9 +81,15 @@ async fn a_dead_server_that_a_freeze_holds_is_urgent_and_no_failover() {
         .fake
         .report_each(|_, endpoint| !endpoint.probe.check.to_string().contains(EU_2));
     world
-        .ctl("verdict get app")
+        .ctl("verdict get app --exit-code")
         .await
+        .ends(10)
         .shows("the rule frozen keeps a dead server in DNS");
+    assert_metric(&world, "quorate_service_blocked{service=\"app\"} 1");
+    assert_metric(
+        &world,
+        r#"quorate_finding{service="app",kind="dead-server",subject="eu",severity="urgent",planned="false"} 1"#,
+    );
     expect(&world.fake, "urgent", "app sends users to a dead server.").await;
 }
 

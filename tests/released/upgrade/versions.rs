@@ -57,6 +57,9 @@ async fn a_mixed_cluster_keeps_equal_hashes_whichever_release_leads() {
     else {
         return;
     };
+    let status = stage.cluster.ctl(&["status"]).ok();
+    assert_eq!(status["services"][0]["service"], "app", "{status}");
+
     let [first, old, leader] = leader_last(&stage);
     fail_over_during(&mut stage, upgrade, first);
     fail_over_during(&mut stage, upgrade, leader);

@@ -1,8 +1,9 @@
-//! The people and programs that use the cluster. They have nothing but its gRPC API.
+//! The people and programs that use the cluster. They have nothing but its gRPC API and its HTTP port.
 
 mod leases;
 mod observer;
 pub mod operator;
+pub mod outputs;
 pub mod seen;
 mod watchdogs;
 
@@ -68,6 +69,7 @@ impl Clients {
     pub async fn run(self: Rc<Self>, mut jobs: mpsc::UnboundedReceiver<Job>) -> turmoil::Result {
         spawn_local(self.clone().watch_services());
         spawn_local(self.clone().watch_nodes());
+        spawn_local(self.clone().compare_outputs());
         self.start_workers();
         while let Some(job) = jobs.recv().await {
             let clients = self.clone();

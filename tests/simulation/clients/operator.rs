@@ -355,6 +355,7 @@ impl Attempt<'_> {
         let question = pb::ExplainRequest {
             service: app.to_string(),
             to: to.to_string(),
+            outage,
             ..Default::default()
         };
         let explained = VerdictServiceClient::new(self.channel)
@@ -373,7 +374,10 @@ impl Attempt<'_> {
             epoch,
             blocked_by: explained
                 .ok()
-                .and_then(|answer| answer.into_inner().blocked_by),
+                .and_then(|answer| answer.into_inner().manual_switch)
+                .filter(|manual| !manual.is_allowed)
+                .map(|manual| manual.blocked_by.unwrap_or(manual.conclusion))
+                .filter(|rule| !rules.split(',').any(|overridden| overridden == rule)),
         })
     }
 

@@ -79,7 +79,7 @@ pub struct Call {
 pub enum Answer {
     Done,
     Applied(pb::PreviewServiceResponse),
-    /// With the rule by which `explain` had called it blocked.
+    /// With the rule by which `explain` had called it blocked, or its other reason.
     Switched {
         epoch: u64,
         blocked_by: Option<String>,
@@ -104,6 +104,8 @@ pub enum News {
     },
     Members(pb::ListMembersResponse),
     Lease(Lease),
+    /// The looks at one node, until its outputs agreed or the person gave up.
+    Outputs(Vec<super::outputs::Outputs>),
     Export(Vec<u8>),
     Incidents(Vec<pb::GetIncidentResponse>),
 }

@@ -3,6 +3,7 @@
 //! They see the world (servers and their access logs, records, the providers' logs, databases, notices) and the answers of the API.
 //! Each check is named after its invariant or subject, such as `12/dead-region`.
 
+pub mod agreement;
 mod alarms;
 mod availability;
 mod case;
@@ -89,6 +90,7 @@ impl Panel {
             steps::look,
             promotions::look,
             alarms::look,
+            agreement::look_at_service,
             notices::look_at_service,
             incidents::look,
         ] {
@@ -203,6 +205,7 @@ impl Bench {
         let judged = court.violations.len();
         self.consensus.look(scene, court);
         notices::look(scene, court);
+        agreement::look(scene, court);
         known::recognise(&mut court.violations[judged..], scene, None);
 
         for (app, service) in &seen.services {

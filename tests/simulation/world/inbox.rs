@@ -13,6 +13,8 @@ pub struct Notice {
     pub subject: String,
     pub is_over: bool,
     pub topic: String,
+    /// The key of its finding. A page has none.
+    pub finding: String,
     pub app: Option<App>,
     pub text: String,
 }
@@ -47,6 +49,7 @@ impl Inbox {
             subject: either("/dedup_key", "/notice/subject"),
             is_over: body["event_action"] == "resolve" || body["notice"]["is_over"] == true,
             topic: either("/payload/class", "/notice/topic"),
+            finding: text("/notice/finding"),
             app: either("/payload/component", "/notice/service").parse().ok(),
             text: either("/payload/summary", "/notice/text"),
         };

@@ -1,0 +1,119 @@
+//! `GetStatus`: the findings of the cluster and of all services. People need it most when there is no quorum.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::{Cluster, Consistency, STANDING_INTERVAL, Standing, convert};
+use crate::page::{self, vantage::Vantage};
+use crate::reads::compute;
+use quorate_core::{Finding, ServiceName};
+use quorate_proto::v1;
+
+/// A node that waits so long for its quorum knows by then that it has none.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many services are read at a time. No log entry is applied meanwhile.
+const BATCH: usize = 50;
+
+struct Surveyed {
+    name: ServiceName,
+    active_regions: Vec<String>,
+    findings: Vec<Finding>,
+}
+
+pub(super) async fn get(cluster: &dyn Cluster, consistency: Consistency) -> v1::GetStatusResponse {
+    let is_confirmed = consistency != Consistency::Stale
+        && timeout(CONFIRMATION_TIMEOUT, confirm(cluster)).await == Ok(true);
+    let mut answer = compute(|| read(cluster)).await;
+    if is_confirmed
+        && answer.has_quorum
+        && let Some(read) = &mut answer.read
+    {
+        read.age_ms = None;
+    }
+    answer
+}
+
+/// Just after a leader's death, the node must first learn whether another one follows.
+async fn confirm(cluster: &dyn Cluster) -> bool {
+    while cluster.standing() == Standing::Current {
+        if cluster.catch_up(Consistency::Linearizable).await.is_ok() {
+            return true;
+        }
+        sleep(STANDING_INTERVAL).await;
+    }
+    false
+}
+
+fn read(cluster: &dyn Cluster) -> v1::GetStatusResponse {
+    let vantage = Vantage::read(cluster);
+    let is_retired = matches!(cluster.standing(), Standing::Retired(_));
+    let mut names = vec![];
+    let mut read = None;
+    cluster.with_state(&mut |state, info| {
+        read = Some(info);
+        if !is_retired {
+            names.extend(state.services().keys().cloned());
+        }
+    });
+
+    let mut services = Vec::with_capacity(names.len());
+    for batch in names.chunks(BATCH) {
+        cluster.with_state(&mut |state, _| {
+            let present = batch
+                .iter()
+                .filter_map(|name| state.services().get_key_value(name));
+            services.extend(present.map(|(name, service)| Surveyed {
+                name: name.clone(),
+                active_regions: convert::texts(service.active_regions()),
+                findings: vantage.of_service(state, service),
+            }));
+        });
+    }
+    services.sort_by_key(|service| {
+        (
+            convert::condition(&service.findings),
+            service.findings.is_empty(),
+        )
+    });
+
+    let (severity, sentence) = page::headline(cluster);
+    v1::GetStatusResponse {
+        sentence,
+        severity: severity.word().to_owned(),
+        command: next_command(&vantage.findings, &services),
+        has_quorum: vantage.has_quorum(),
+        nodes: vantage.members.summaries(),
+        cluster: vantage.members.cluster,
+        findings: convert::findings(vantage.findings),
+        services: services.into_iter().map(summarise).collect(),
+        read,
+    }
+}
+
+/// Of equally severe findings, a reason comes before its consequences, and a fault before what people have asked for.
+fn next_command(of_cluster: &[Finding], services: &[Surveyed]) -> Option<String> {
+    let all = of_cluster
+        .iter()
+        .chain(services.iter().flat_map(|service| &service.findings));
+    all.filter(|finding| finding.command.is_some())
+        .min_by_key(|finding| {
+            (
+                finding.severity(),
+                finding.explained_by.is_some(),
+                finding.is_planned,
+                finding.condition,
+            )
+        })?
+        .command
+        .clone()
+}
+
+fn summarise(service: Surveyed) -> v1::ServiceSummary {
+    v1::ServiceSummary {
+        service: service.name.to_string(),
+        condition: convert::condition(&service.findings).word().to_owned(),
+        active_regions: service.active_regions,
+        findings: convert::findings(service.findings),
+    }
+}

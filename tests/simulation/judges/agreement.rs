@@ -1,0 +1,285 @@
+//! Commands, page, metrics and notices say the same, each after the delay that its guide names.
+
+use std::collections::BTreeSet;
+
+use quorate::cli::{Exit, exit_code_of};
+use quorate::proto::v1 as pb;
+
+use super::case::Case;
+use super::court::{Court, Excuse, unless};
+use super::scene::Scene;
+use crate::simulation::clients::outputs::Outputs;
+use crate::simulation::clients::seen::News;
+use crate::simulation::script::Fault;
+
+/// The conditions in which users suffer.
+const HARMFUL: [&str; 4] = ["overload", "down", "dead-server", "no-writes"];
+/// The gauges `quorate_service_…` that have this value exactly while the service has a finding of this kind.
+const FLAGS: [(&str, u8, &str); 8] = [
+    ("switch_open", 1, "switch"),
+    ("drift", 1, "drift"),
+    ("stalled", 1, "stuck"),
+    ("no_writes", 1, "no-writes"),
+    ("overload", 1, "overload"),
+    ("flapping", 1, "flapping"),
+    ("at_risk", 1, "at-risk"),
+    ("protected", 0, "not-protected"),
+];
+/// The kinds that always get a notice, and after how many seconds.
+const NOTICE_DELAYS: [(&str, u64); 10] = [
+    ("region-down", 0),
+    ("overload", 0),
+    ("frozen", 0),
+    ("no-writes", 2),
+    ("blocked", 10),
+    ("stuck", 10),
+    ("drift", 10),
+    ("degraded", 10),
+    ("rollout", 30),
+    ("watchdog", 60),
+];
+/// The leader looks for news every two seconds: once to see a finding, and once when its delay is over.
+const LEADER_LOOKS: u64 = 5_000;
+/// A channel that has failed is tried again within this time, and a restore has settled.
+const RECOVERY: u64 = 45_000;
+
+type Statements = BTreeSet<String>;
+/// What an output should say according to `quoratectl status`, and what it says.
+type Comparison = fn(&Outputs) -> [Statements; 2];
+
+const COMPARISONS: [(&str, Comparison); 4] = [
+    ("agreement/page", compare_page),
+    ("agreement/metrics", compare_metrics),
+    ("agreement/flags", compare_flags),
+    ("agreement/exit-code", compare_exit_codes),
+];
+
+fn compare_page(Outputs { status, page, .. }: &Outputs) -> [Statements; 2] {
+    let mut wanted = Statements::from([format!("{:?}: {:?}", status.severity, status.sentence)]);
+    let mut said = Statements::from([format!(
+        "{}: {}",
+        page["summary"]["level"], page["summary"]["sentence"]
+    )]);
+    wanted.extend(
+        status
+            .services
+            .iter()
+            .map(|service| format!("{:?} is {:?}", service.service, service.condition)),
+    );
+    let rows = page["grid"]["rows"].as_array().into_iter().flatten();
+    said.extend(rows.map(|row| format!("{} is {}", row["name"], row["condition"])));
+    [wanted, said]
+}
+
+/// Without a quorum, a node has the gauge only for the cluster.
+fn confirmed(status: &pb::GetStatusResponse) -> &[pb::ServiceSummary] {
+    if status.has_quorum {
+        &status.services
+    } else {
+        &[]
+    }
+}
+
+fn compare_metrics(
+    Outputs {
+        status, metrics, ..
+    }: &Outputs,
+) -> [Statements; 2] {
+    let of_services = confirmed(status)
+        .iter()
+        .map(|service| (service.service.as_str(), &service.findings));
+    let mut wanted = Statements::new();
+    for (service, findings) in of_services.chain([("", &status.findings)]) {
+        for pb::StatusFinding {
+            kind,
+            subject,
+            severity,
+            is_planned,
+            ..
+        } in findings
+        {
+            wanted.insert(format!(
+                "quorate_finding{{service={service:?},kind={kind:?},subject={subject:?},severity={severity:?},planned=\"{is_planned}\"}} 1"
+            ));
+        }
+    }
+    let said = metrics
+        .lines()
+        .filter(|line| line.starts_with("quorate_finding{"));
+    [wanted, said.map(str::to_owned).collect()]
+}
+
+fn compare_flags(
+    Outputs {
+        status, metrics, ..
+    }: &Outputs,
+) -> [Statements; 2] {
+    let mut wanted = Statements::new();
+    for pb::ServiceSummary {
+        service, findings, ..
+    } in confirmed(status)
+    {
+        let has = |kind| findings.iter().any(|finding| finding.kind == kind);
+        // `blocked` is also 1 while the sites do not agree.
+        for (flag, value, kind) in FLAGS
+            .into_iter()
+            .chain(has("blocked").then_some(("blocked", 1, "blocked")))
+        {
+            let value = if has(kind) { value } else { 1 - value };
+            wanted.insert(format!(
+                "quorate_service_{flag}{{service={service:?}}} {value}"
+            ));
+        }
+    }
+    let said = metrics
+        .lines()
+        .filter(|line| wanted.contains(*line))
+        .map(str::to_owned)
+        .collect();
+    [wanted, said]
+}
+
+fn is_harmful(finding: &pb::StatusFinding) -> bool {
+    HARMFUL.contains(&finding.condition.as_str())
+}
+
+fn compare_exit_codes(
+    Outputs {
+        status, verdicts, ..
+    }: &Outputs,
+) -> [Statements; 2] {
+    let suffering = confirmed(status)
+        .iter()
+        .filter(|service| service.findings.iter().any(is_harmful));
+    let down = verdicts
+        .verdicts
+        .iter()
+        .filter(|verdict| status.has_quorum && exit_code_of(verdict, verdicts.read) == Exit::Down);
+    [
+        suffering
+            .map(|service| format!("10 for {}", service.service))
+            .collect(),
+        down.map(|verdict| format!("10 for {}", verdict.service))
+            .collect(),
+    ]
+}
+
+fn difference(outputs: &Outputs, compare: Comparison) -> Option<String> {
+    let [wanted, said] = compare(outputs);
+    (wanted != said).then(|| {
+        let node = outputs.status.read.unwrap_or_default().answered_by;
+        format!(
+            "beside its status, node {node} lacks {:?}, and adds {:?}",
+            &wanted - &said,
+            &said - &wanted
+        )
+    })
+}
+
+pub fn is_agreed(outputs: &Outputs) -> bool {
+    COMPARISONS
+        .iter()
+        .all(|(_, compare)| difference(outputs, *compare).is_none())
+}
+
+pub(super) fn look(scene: &Scene<'_>, court: &mut Court) {
+    for news in &scene.seen.news {
+        let News::Outputs(looks) = news else { continue };
+        let last = looks.last().expect("there is a first look");
+        for (check, compare) in COMPARISONS {
+            let found = difference(last, compare);
+            let is_changing =
+                found.is_some() && looks.iter().any(|look| difference(look, compare) != found);
+            let holds = unless(is_changing, "the state changes between the answers")
+                .map(|()| found.is_none());
+            court.judge(check, holds, || found.unwrap_or_default());
+        }
+        judge_holds(scene, &last.status, court);
+    }
+}
+
+/// The freeze and the drains of the whole cluster have open notices.
+fn judge_holds(scene: &Scene<'_>, status: &pb::GetStatusResponse, court: &mut Court) {
+    let holds = status
+        .findings
+        .iter()
+        .filter(|finding| ["frozen", "drain"].contains(&finding.kind.as_str()));
+    for pb::StatusFinding { key, .. } in holds {
+        let is_settled = time_to_tell(scene).and_then(|time| {
+            let since = scene.ago(time);
+            let is_new = scene.seen.commands_since(since).next().is_some()
+                || scene
+                    .world
+                    .inbox
+                    .all
+                    .iter()
+                    .any(|notice| notice.at > since && notice.finding == *key);
+            unless(
+                is_new || !status.has_quorum || scene.was_shaken(scene.ago(RECOVERY).max(1)),
+                "it may have just changed",
+            )
+        });
+        court.judge(
+            "agreement/holds",
+            is_settled.map(|()| is_open(scene, key)),
+            || format!("{key} has no open notice"),
+        );
+    }
+}
+
+fn is_open(scene: &Scene<'_>, key: &str) -> bool {
+    scene.world.inbox.open().any(|notice| notice.finding == key)
+}
+
+/// How long a notice may take that is due.
+fn time_to_tell(scene: &Scene<'_>) -> Result<u64, Excuse> {
+    unless(
+        scene.seen.read_at < scene.ago(2_000),
+        "the API does not answer",
+    )?;
+    unless(
+        scene.had_fault(RECOVERY, |fault| matches!(fault, Fault::Blind(_))),
+        "a node cannot reach the channel",
+    )?;
+    Ok(scene.time_to_log()? + LEADER_LOOKS)
+}
+
+pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
+    let findings = &case.service.verdict.findings;
+    // A finding may have paused between two reads, and a new leader begins each delay again.
+    let era = (
+        case.poll.term,
+        case.service.switches.len(),
+        case.seen.calls.len(),
+        case.deployment.changed_at(),
+    );
+
+    for pb::StatusFinding { key, kind, .. } in findings {
+        if let Some((_, delay)) = NOTICE_DELAYS.iter().find(|(known, _)| known == kind)
+            && !is_open(case, key)
+        {
+            let limit = time_to_tell(case).map(|time| time + delay * 1_000);
+            court.owe("agreement/notice", (key, era), limit, || {
+                format!("{key} has no open notice")
+            });
+        }
+    }
+
+    let open = case.world.inbox.open();
+    for notice in open.filter(|notice| !notice.is_page && notice.app == Some(case.app)) {
+        let key = &notice.finding;
+        // The other notices stay open while their condition is only unknown, or hidden by a worse one.
+        let is_over = match notice.topic.as_str() {
+            "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected" => {
+                findings.iter().all(|finding| finding.key != *key)
+            }
+            "blocked" => !findings.iter().any(is_harmful),
+            _ => false,
+        };
+        if is_over {
+            court.owe("agreement/end", (key, era), time_to_tell(case), || {
+                format!("the notice of {key} is open, and there is no such finding")
+            });
+        }
+    }
+}
