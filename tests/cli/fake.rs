@@ -50,6 +50,8 @@ pub struct Fake {
     pub is_alone: AtomicBool,
     /// Node 3 cannot write a record.
     pub has_write_error: AtomicBool,
+    /// The certificate of node 2 expires soon.
+    pub has_expiring_certificate: AtomicBool,
     /// The list of members says that the cluster version is not taken.
     pub is_on_trial: AtomicBool,
     /// Whether the last probes of node 1 passed, whatever the log says.
@@ -93,6 +95,7 @@ impl Fake {
             is_alone: AtomicBool::default(),
             is_on_trial: AtomicBool::new(false),
             has_write_error: AtomicBool::new(true),
+            has_expiring_certificate: AtomicBool::new(true),
             own_checks: Mutex::default(),
             unreachable: Mutex::default(),
             new_record: Mutex::new(Ok(NewRecord {
@@ -378,14 +381,17 @@ impl Cluster for Fake {
             passed: passes || i < 15,
             took_ms: 20 + i * 7 % 30,
         };
-        let checks = |(endpoint, run): (&EndpointId, &LoggedRun)| EndpointChecks {
-            endpoint: endpoint.0,
-            checks: (0..20)
-                .map(|i| check(run.outcome == Outcome::Pass, i))
-                .collect(),
+        let own = self.own_checks();
+        let checks = |(endpoint, run): (&EndpointId, &LoggedRun)| {
+            let passes = run.outcome == Outcome::Pass && own.get(endpoint) != Some(&false);
+            EndpointChecks {
+                endpoint: endpoint.0,
+                checks: (0..20).map(|i| check(passes, i)).collect(),
+            }
         };
         let nodes = state.observations().iter();
         nodes
+            .filter(|(node, _)| **node == 1 || !self.is_alone.load(Ordering::Relaxed))
             .map(|(node, observations)| (*node, observations.runs.iter().map(checks).collect()))
             .collect()
     }
@@ -413,6 +419,7 @@ impl Cluster for Fake {
             self.is_alone.load(Ordering::Relaxed),
         );
         let silent = |id| is_alone && id != 1;
+        let expires = |id| id == 2 && self.has_expiring_certificate.load(Ordering::Relaxed);
         let status = |(id, site, address): &(NodeId, Site, String)| v1::MemberStatus {
             id: *id,
             site: site.to_string(),
@@ -427,7 +434,7 @@ impl Cluster for Fake {
             applied_index: Some(7),
             matched_index: Some(8),
             silent_ms: Some(40),
-            certificate_expires: (*id == 2).then_some(prost_types::Timestamp {
+            certificate_expires: expires(*id).then_some(prost_types::Timestamp {
                 seconds: 1_796_000_000,
                 nanos: 0,
             }),

@@ -1,4 +1,4 @@
-// Opens pages in Chromium: makes screenshots, and looks for mistakes of accessibility and layout.
+// Opens the details of services in Chromium: makes screenshots, and looks for mistakes of content, accessibility and layout.
 //
 // usage: node browser.mjs TOOLS SCREENSHOTS NAME=URL…
 // TOOLS has the npm packages. Each mistake is one line on standard output. The line `stop the node` asks for just that.
@@ -8,32 +8,99 @@ import { launch, report } from './chromium.mjs';
 const [tools, screenshots, ...pages] = process.argv.slice(2);
 const { browser, audit } = await launch(tools);
 const STOP = 'stop the node';
-const SIZES = { desktop: { width: 1280, height: 1000 }, phone: { width: 360, height: 740 } };
+const DEVICES = {
+  desktop: { size: { width: 1280, height: 720 }, unfoldedIn: 'light' },
+  phone: { size: { width: 360, height: 740 }, unfoldedIn: 'dark' },
+};
+
+// What a reader sees `once` without a click, what `never` even after one, and which command a button `copies`.
+const SCENES = {
+  calm: { fitsOneScreen: true, once: ['traffic moves to us-east-1'] },
+  blocked: {
+    once: ['blocks the failover', 'database migration', 'status 503', '3 of 3 sites report it down', 'quoratectl unfreeze', 'switch start', 'for 5 m'],
+    copies: 'quoratectl unfreeze checkout-1',
+  },
+  draining: { once: ['new switches', 'every nameserver', 'region list'] },
+  'no-quorum': { once: ['no quorum', 'reaches 1 of 3', 'probes of eu-west-3 fail'], never: ['of 3 sites'] },
+  blind: { once: ['<b>run</b>'], neverCopies: 'quoratectl service remove api-1' },
+  steps: { once: ['Lost writes'], copies: 'quoratectl switch retry app --expected-epoch 2 --wait' },
+};
+
+// Opens or closes what the page has folded at first.
+const unfold = (tab, isOpen) => tab.evaluate((open) => {
+  window.folded ??= document.querySelectorAll('details:not([open])');
+  for (const fold of window.folded) fold.open = open;
+}, isOpen);
+
+// Runs in the page.
+function cutOffElements() {
+  const isCutOff = (it) => it.getBoundingClientRect().right > innerWidth || it.scrollWidth > it.clientWidth + 1;
+  const boxes = [...document.querySelectorAll('main *')].filter((it) => it.clientWidth > 0 && it.checkVisibility());
+  return boxes.filter(isCutOff).map((it) => it.outerHTML.slice(0, 100));
+}
+
+async function checkWords(tab, name, { once = [], never = [] }) {
+  const expectCount = async (texts, wanted) => {
+    const shown = await tab.innerText('main');
+    for (const text of texts) {
+      const count = shown.split(text).length - 1;
+      if (count !== wanted) report(name, `"${text}" stands ${count} times`);
+    }
+  };
+  await expectCount(once, 1);
+  await unfold(tab, true);
+  await expectCount([...never, '`', 'undefined', 'NaN'], 0);
+  await unfold(tab, false);
+}
+
+async function checkButtons(tab, name, { copies, neverCopies }) {
+  const button = (text) => tab.getByRole('button', { name: `Copy: ${text}`, exact: true });
+  if (neverCopies && await button(neverCopies).count() > 0) report(name, 'the text of an outsider has a button');
+  if (!copies) return;
+  await button(copies).click();
+  const copied = await tab.evaluate(() => navigator.clipboard.readText());
+  if (copied !== copies) report(name, `the button copies "${copied}"`);
+}
+
+async function checkLayout(tab, place, { size, unfoldedIn }, { fitsOneScreen }) {
+  await tab.setViewportSize(size);
+  await tab.emulateMedia({ colorScheme: 'light' });
+  await tab.screenshot({ path: `${screenshots}/${place}.png`, fullPage: true });
+  const height = await tab.evaluate(() => document.documentElement.scrollHeight);
+  if (fitsOneScreen && height > size.height) report(place, `the page is ${height} px high, and does not fit one screen`);
+
+  await unfold(tab, true);
+  await tab.emulateMedia({ colorScheme: unfoldedIn });
+  await tab.screenshot({ path: `${screenshots}/${place}-unfolded.png`, fullPage: true });
+  for (const html of await tab.evaluate(cutOffElements)) report(place, `cut off: ${html}`);
+  await audit(tab, place);
+  await unfold(tab, false);
+}
 
 for (const page of pages) {
   const [name, url] = page.split(/=(.*)/);
-  const tab = await browser.newPage({ reducedMotion: 'reduce' });
-  let place = name;
-  tab.on('console', (message) => place && message.type() === 'error' && report(place, message.text()));
-  tab.on('pageerror', (error) => report(place, error.stack));
+  const scene = SCENES[name] ?? {};
+  const tab = await browser.newPage({ reducedMotion: 'reduce', permissions: ['clipboard-read'] });
+  let hasNode = true;
+  tab.on('console', (message) => hasNode && message.type() === 'error' && report(name, message.text()));
+  tab.on('pageerror', (error) => report(name, error.stack));
+  // On a busy machine an event may be late, and the page would say that it has lost its node.
+  await tab.addInitScript(() => { performance.now = () => 0; });
   await tab.goto(url);
-  await tab.waitForSelector('#sites svg');
-  for (const [device, size] of Object.entries(SIZES)) {
-    await tab.setViewportSize(size);
-    for (const colorScheme of ['light', 'dark']) {
-      place = `${name}-${device}-${colorScheme}`;
-      await tab.emulateMedia({ colorScheme });
-      await tab.screenshot({ path: `${screenshots}/${place}.png`, fullPage: true });
-      await audit(tab, place);
-    }
-  }
+  await tab.waitForSelector('#sites .passed');
+
+  await checkWords(tab, name, scene);
+  for (const [kind, device] of Object.entries(DEVICES)) await checkLayout(tab, `${name}-${kind}`, device, scene);
+  await checkButtons(tab, name, scene);
   if (page !== pages.at(-1)) {
     await tab.close();
     continue;
   }
+
   // The test then stops the node, and the page must say so.
+  hasNode = false;
   console.log(STOP);
-  place = null;
+  await tab.evaluate(() => delete performance.now);
   const isLost = tab.getByText('This page has lost its node').waitFor({ timeout: 30000 });
   await isLost.catch(() => report(name, 'the page does not say that it has lost its node'));
   await tab.screenshot({ path: `${screenshots}/lost.png` });

@@ -12,6 +12,8 @@ const SIZES = { desktop: { width: 1280, height: 720 }, phone: { width: 360, heig
 const SIGNS = { calm: '✓', note: '→', warning: '!', urgent: '✗' };
 const BYTES_LIMIT = 100000;
 const ROWS = '#grid tbody tr';
+// A single service has its details in place of a row.
+const TITLE = '#service .title';
 
 // Runs in the page: notes the size of the first event.
 function measureEvents() {
@@ -33,7 +35,7 @@ async function checkTab(tab, { name, level }) {
   const title = await tab.title();
   if (!title.startsWith(SIGNS[level])) report(name, `the title is ${title}`);
   const icon = await tab.getAttribute('#icon', 'href');
-  if (icon !== await tab.getAttribute('.banner img', 'src')) report(name, `the icon is ${icon}`);
+  if (icon !== await tab.getAttribute('#sentence img', 'src')) report(name, `the icon is ${icon}`);
 }
 
 async function checkScreen(tab, { name, level, first }, device) {
@@ -41,7 +43,9 @@ async function checkScreen(tab, { name, level, first }, device) {
   const { width, height } = SIZES[device];
   await tab.setViewportSize({ width, height });
   await tab.screenshot({ path: `${screenshots}/${place}.png` });
-  for (const selector of [`.banner.is-${level}`, `${ROWS}.is-${level}:first-child:has(a:text-is("${first}"))`]) {
+  const row = `${ROWS}.is-${level}:first-child:has(a:text-is("${first}"))`;
+  const title = `${TITLE}:has(h2:text-is("${first}")):has(.pill.is-${level})`;
+  for (const selector of [`.banner.is-${level}`, `${row}, ${title}`]) {
     const found = tab.locator(selector);
     const box = await found.count() > 0 && await found.boundingBox();
     const isInside = box && box.x >= 0 && box.y >= 0 && box.x + box.width <= width && box.y + box.height <= height;
@@ -57,7 +61,7 @@ async function checkNavigation(tab, { name, first }) {
   await audit(tab, name);
   await tab.click(onlyRow);
   await tab.reload();
-  await tab.getByText(`What each site sees of ${first}`).waitFor();
+  await tab.waitForSelector(`${TITLE} h2:text-is("${first}")`);
   await tab.getByText('All services').click();
   await tab.waitForSelector(`${ROWS}:nth-child(2)`);
 }
@@ -70,7 +74,7 @@ for (const scene of scenes.map((text) => JSON.parse(text))) {
   // On a busy machine an event may be late, and the page would say that it has lost its node.
   await tab.addInitScript(() => { performance.now = () => 0; });
   await tab.goto(scene.url);
-  await tab.waitForSelector(ROWS);
+  await tab.waitForSelector(`${ROWS}, ${TITLE}`);
   await checkSize(tab, scene);
   await checkTab(tab, scene);
   for (const device of Object.keys(SIZES)) await checkScreen(tab, scene, device);

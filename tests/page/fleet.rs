@@ -38,6 +38,8 @@ pub fn state_of(fake: &Fake) -> State {
 fn holding(state: State) -> Arc<Fake> {
     let fake = Fake::holding("production", state);
     fake.has_write_error.store(false, Ordering::Relaxed);
+    fake.has_expiring_certificate
+        .store(false, Ordering::Relaxed);
     fake
 }
 

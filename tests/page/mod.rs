@@ -1,6 +1,8 @@
-//! The status page in seven situations: what it says, what the browser may load, and how it looks in Chromium.
+//! The status page: what it says, what the browser may load, and how it looks in Chromium.
 
 mod browser;
+mod details;
+mod findings;
 pub(crate) mod fleet;
 pub(crate) mod overview;
 mod placements;
@@ -18,7 +20,7 @@ use http_body_util::BodyExt;
 use quorate::api::http;
 use quorate::api::metrics::NodeAnswers;
 use quorate::api::page::{self, Access};
-use quorate::core::{Action, Actor, Cause, Epoch, Freeze, Intent, Response};
+use quorate::core::{Action, Actor, Freeze, Response};
 use quorate::runtime::Listener;
 use quorate::secret::Secret;
 use serde_json::{Value, json};
@@ -200,7 +202,7 @@ async fn viewers_get_everything_first_and_then_what_changes() {
         app["problems"][0]["text"]
             .as_str()
             .unwrap()
-            .contains("frozen by ada: database migration"),
+            .contains("stopped by ada: database migration"),
         "{app}"
     );
     // A later viewer gets everything too.
@@ -269,14 +271,6 @@ fn freeze(fake: &Fake, service: &str) {
     );
 }
 
-/// A region goes down at every site.
-fn outage(fake: &Fake) {
-    fake.report(|_, region| region != "eu-west-3");
-}
-
-/// Its name, and how it comes about.
-type Situation = (&'static str, fn(&Fake));
-
 #[tokio::test(start_paused = true)]
 async fn all_viewers_share_one_update_a_second_and_without_viewers_there_is_none() {
     let fake = cluster();
@@ -307,60 +301,4 @@ async fn all_viewers_share_one_update_a_second_and_without_viewers_there_is_none
         fake.membership_reads.load(Ordering::Relaxed) <= updates + 1,
         "nobody watches"
     );
-}
-
-/// The situations that the page must explain.
-const SITUATIONS: [Situation; 7] = [
-    ("normal", |_| {}),
-    ("outage", outage),
-    ("switch", |fake| {
-        outage(fake);
-        let (service, to) = ("app".parse().unwrap(), "us-east-1".parse().unwrap());
-        let intent = Intent {
-            service,
-            epoch: Epoch(2),
-            to,
-            cause: Cause::Failover,
-            found: None,
-        };
-        assert_eq!(
-            fake.apply(Action::Authorise(intent)),
-            Response::Authorised(Epoch(2))
-        );
-    }),
-    ("blind", |fake| {
-        fake.report_blind(3, "2 of 3 controls fail: tcp 1.1.1.1:53, tcp 8.8.8.8:53")
-    }),
-    ("frozen", |fake| freeze(fake, "app")),
-    ("unprotected", |fake| {
-        fake.report(|_, region| region != "us-east-1")
-    }),
-    ("no-quorum", |fake| {
-        fake.is_alone.store(true, Ordering::Relaxed)
-    }),
-];
-
-/// Makes screenshots, and fails if the browser or axe-core complains.
-async fn check(situations: &[Situation]) {
-    let (mut pages, mut urls) = (vec![], vec![]);
-    for (name, arrange) in situations {
-        let fake = cluster();
-        arrange(&fake);
-        let page = Page::serve(fake, Access::Local).await;
-        urls.push(format!("{name}=http://{}/#service=app", page.address));
-        pages.push(page);
-    }
-    let mistakes = browser::check("browser.mjs", &urls, || drop(pages));
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outage_looks_right_in_a_browser() {
-    check(&SITUATIONS[1..2]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: tests/run.sh --long runs it"]
-async fn every_situation_looks_right_in_a_browser() {
-    check(&SITUATIONS).await;
 }

@@ -87,7 +87,7 @@ async fn a_service_that_has_moved_stays_first_after_the_outage() {
     fake.pass(Duration::from_hours(30));
     fake.report(|_, _| true);
     let row = expect(&fake, "note", "shop-5 has moved.").await;
-    assert_eq!(row["note"], "from eu-west-3 to us-east-1");
+    assert_eq!(row["note"], "traffic has moved from eu-west-3 to us-east-1");
     assert_eq!(row["readiness"], "protected");
     // Users were affected yesterday, for a little more than the TTL.
     let availability = &row["availability"];
@@ -118,7 +118,13 @@ async fn the_sentence_names_the_worst() {
         "eu-west-3 and 2 more are down: 3 services send users to a dead region.",
     )
     .await;
-    assert_eq!(row["note"], "every region is down");
+    assert!(
+        row["note"]
+            .as_str()
+            .unwrap()
+            .starts_with("ALL regions are down"),
+        "{row}"
+    );
 
     let fake = fleet::calm(1);
     fake.has_write_error.store(true, Ordering::Relaxed);

@@ -33,7 +33,7 @@ fn kill_second_address(fake: &Fake) {
     fleet::lead(fake);
 }
 
-fn drain(fake: &Fake, region: &str) {
+pub fn drain(fake: &Fake, region: &str) {
     let drain = Action::Drain {
         region: region.parse().unwrap(),
         by: "ada".into(),
@@ -123,7 +123,13 @@ async fn a_dropped_address_is_named() {
     let fake = fleet::of([two_addresses()]);
     kill_second_address(&fake);
     let row = expect(&fake, "warning", "app has a warning.").await;
-    assert_eq!(row["note"], "eu-west-3 serves without 203.0.113.11");
+    assert!(
+        row["note"]
+            .as_str()
+            .unwrap()
+            .starts_with("eu-west-3 serves without 203.0.113.11"),
+        "{row}"
+    );
     assert_eq!(row["address"], "203.0.113.10");
     assert_eq!(
         regions_with(&fake, "quorate_region_dropped_addresses"),

@@ -10,7 +10,11 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{INTERVAL, event_stream, snapshot};
+use super::checks::{self, AllChecks};
+use super::cluster::ClusterPart;
+use super::details::ServicePart;
+use super::vantage::Vantage;
+use super::{INTERVAL, clock, event_stream, json, timeline};
 use crate::{grpc::Cluster, reads::compute};
 use quorate_core::printable;
 
@@ -84,7 +88,7 @@ async fn update(
             viewer_arrived.notified().await;
             continue;
         }
-        let events = compute(|| snapshot::events(&*cluster, &checks)).await;
+        let events = compute(|| parts(&*cluster, &checks)).await;
         number += 1;
         let is_news = |(name, data): &(&String, &String)| before.get(*name) != Some(*data);
         let (changes, everything) = (encode(events.iter().filter(is_news)), encode(events.iter()));
@@ -101,6 +105,36 @@ async fn update(
         }
         next.await;
     }
+}
+
+/// The parts of `/events` by name. A part is the same text as long as nothing in it changes.
+fn parts(cluster: &dyn Cluster, checks: &AllChecks) -> BTreeMap<String, String> {
+    let changes = cluster.verdict_changes();
+    let vantage = Vantage::read(cluster);
+    let by_endpoint = checks::by_endpoint(checks);
+    let mut parts = BTreeMap::new();
+    cluster.with_state(&mut |state, read| {
+        parts.insert("now".to_owned(), json(&clock::now(state, read)));
+        parts.insert(
+            "cluster".to_owned(),
+            json(&ClusterPart::new(state, &vantage)),
+        );
+        parts.insert(
+            "timeline".to_owned(),
+            json(&timeline::events(state, &changes, None, timeline::LONGEST)),
+        );
+        for (name, service) in state.services() {
+            parts.insert(
+                format!("service/{name}"),
+                json(&ServicePart::new(state, service, &vantage)),
+            );
+            parts.insert(
+                format!("checks/{name}"),
+                json(&checks::of_service(state, service, &by_endpoint)),
+            );
+        }
+    });
+    parts
 }
 
 /// Server-sent events, each with a name and its data. JSON has no line breaks, so one line is enough.

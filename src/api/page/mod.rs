@@ -1,22 +1,29 @@
 //! The status page: what a person wants to know at 3 a.m., read-only, from any node.
 //!
 //! ```text
-//! state ─▶ a row for each service ─▶ overview and summary, shared ─▶ one screen of it ─▶ /overview of a viewer ─▶ page.js
-//!       └▶ snapshot: the details of a service ─┬─ of the one that is open ─────────────────▲
-//!                                              └─ of all ─▶ feed ─▶ /events
+//! findings ─▶ vantage ─┬▶ a row for each service ─▶ overview and summary, shared ─▶ /overview of a viewer ─▶ page.js
+//!                      └▶ details ─┬─ of the service that is open ──────────────────────▲
+//!                                  └─ of all ─▶ feed ─▶ /events
 //! ```
+//! The core decides what is wrong. This module words it, and the browser arranges it.
 //! The page is three plain files in the binary. It loads nothing from elsewhere, and the browser runs no other script on it.
 
 mod access;
-mod condition;
+mod checks;
+mod clock;
+mod cluster;
+mod commands;
+mod details;
 mod feed;
 mod overview;
+mod placement;
 mod query;
 mod row;
-mod snapshot;
 mod summary;
 mod timeline;
+pub(crate) mod vantage;
 mod viewer;
+mod wording;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -29,10 +36,12 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
+use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 pub use access::Access;
+pub(crate) use overview::headline;
 
 use super::{grpc::Cluster, http::LIFETIME};
 
@@ -93,6 +102,10 @@ async fn guard(
             .insert(name, header::HeaderValue::from_static(value));
     }
     response
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("these types have names as keys")
 }
 
 /// Answers with server-sent events.

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::cluster::ClusterPart;
 use super::query::Query;
-use super::row::{OwnChecks, Row};
-use super::snapshot::{self, json};
-use super::summary::{Nodes, Summary};
-use super::timeline;
-use crate::grpc::{Cluster, Standing};
-use quorate_core::ServiceName;
+use super::row::Row;
+use super::summary::Summary;
+use super::vantage::Vantage;
+use super::{json, timeline};
+use crate::grpc::Cluster;
+use quorate_core::{ServiceName, Severity};
 
 /// How many rows a viewer gets at most, and how many bytes of them.
 const ROWS: usize = 50;
@@ -24,7 +25,7 @@ const SERVICES_A_SECOND: u64 = 300;
 const LONGEST_USE_SECONDS: u64 = 5;
 
 pub(super) struct Overview {
-    pub has_quorum: bool,
+    pub vantage: Vantage,
     /// These three are JSON.
     pub cluster: String,
     pub summary: String,
@@ -43,32 +44,21 @@ pub(super) struct Grid<'r> {
 
 impl Overview {
     pub fn read(cluster: &dyn Cluster) -> Self {
-        let standing = cluster.standing();
-        let members = snapshot::members(cluster, &standing);
+        let vantage = Vantage::read(cluster);
         let changes = cluster.verdict_changes();
-        let has_quorum = members.leader.is_some();
 
-        let mut part = snapshot::ClusterPart::default();
+        let mut part = ClusterPart::default();
         let mut events = vec![];
         cluster.with_state(&mut |state, _| {
-            part = snapshot::cluster_part(state, &members, &standing);
+            part = ClusterPart::new(state, &vantage);
             events = timeline::events(state, &changes, None, EVENTS);
         });
-        let names = part.take_long_lists();
-        let own = (!has_quorum).then(|| cluster.own_checks());
-        let rows = read_rows(cluster, &names, own.as_ref());
-
-        let nodes = match standing {
-            Standing::Retired(_) => Nodes::Retired,
-            _ if !has_quorum => Nodes::NoQuorum,
-            _ if part.has_unwell_node() => Nodes::Unwell,
-            _ => Nodes::Well,
-        };
+        let rows = read_rows(cluster, &part.take_long_lists(), &vantage);
         Self {
-            has_quorum,
             cluster: json(&part),
-            summary: json(&Summary::new(&rows, nodes)),
+            summary: json(&Summary::new(&rows, &vantage.findings)),
             timeline: json(&events),
+            vantage,
             rows,
         }
     }
@@ -123,12 +113,19 @@ impl Overview {
     }
 }
 
-fn read_rows(cluster: &dyn Cluster, names: &[ServiceName], own: Option<&OwnChecks>) -> Vec<Row> {
+/// The level and the sentence at the top of the page.
+pub(crate) fn headline(cluster: &dyn Cluster) -> (Severity, String) {
+    let Overview { vantage, rows, .. } = Overview::read(cluster);
+    let summary = Summary::new(&rows, &vantage.findings);
+    (summary.level, summary.sentence)
+}
+
+fn read_rows(cluster: &dyn Cluster, names: &[ServiceName], vantage: &Vantage) -> Vec<Row> {
     let mut rows = Vec::with_capacity(names.len());
     for batch in names.chunks(BATCH) {
         cluster.with_state(&mut |state, _| {
             let services = batch.iter().filter_map(|name| state.services().get(name));
-            rows.extend(services.map(|service| Row::new(state, service, own)));
+            rows.extend(services.map(|service| Row::new(state, service, vantage)));
         });
     }
     rows.sort_by_key(|row| row.condition);

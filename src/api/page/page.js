@@ -63,8 +63,7 @@ function clock(wallMs) {
 // --- Elements. Data becomes text, never markup. ---
 
 function element(tag, attributes, ...children) {
-  const isDrawing = tag === 'svg' || tag === 'rect';
-  const made = isDrawing ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
+  const made = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (value !== null && value !== undefined && value !== false) made.setAttribute(name, value);
   }
@@ -97,30 +96,38 @@ function updateChildren(parent, fresh) {
   old.slice(fresh.length).forEach((child) => child.remove());
 }
 
-// Shows these children in a section of the page.
+// Shows these children in a section of the page. Without any, it is hidden.
 function show(id, ...children) {
   const fresh = document.createElement('div');
   fresh.append(...present(children));
-  updateChildren(document.getElementById(id), [...fresh.childNodes]);
+  const section = document.getElementById(id);
+  section.hidden = !fresh.hasChildNodes();
+  updateChildren(section, [...fresh.childNodes]);
 }
 
 const small = (text) => text && element('small', null, text);
-const badge = (kind, text) => element('span', { class: `badge ${kind}` }, text ?? kind);
+const pill = (level, text) => element('span', { class: `pill is-${level}` }, text);
 
-// A table that scrolls by itself where the screen is too narrow.
-function table(caption, columns, rows) {
-  const head = element('tr', null, columns.map((column) => element('th', { scope: 'col' }, column)));
-  const body = rows.map(([first, ...rest]) =>
-    element('tr', null, element('th', { scope: 'row' }, first), rest.map((cell) => element('td', null, cell))));
-  return element('div', { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': caption },
-    element('table', null, element('caption', null, caption), element('thead', null, head), element('tbody', null, body)));
+// Sets what stands in backticks as code. An outsider may have written it, so it gets no button.
+const prose = (text) => text && text.split(/`([^`]+)`/).map((piece, i) => (i % 2 ? element('code', null, piece) : piece));
+
+// Columns on a wide screen. On a narrow one, the last cell of each row gets a line of its own.
+function list(rows) {
+  return element('ul', { class: 'rows' }, rows.map((cells) => element('li', null, cells.map((cell) => element('div', null, cell)))));
+}
+
+// The gist is what a reader gets without a click.
+function showFold(id, title, gist, ...children) {
+  show(id, element('summary', null, element('h2', null, title), small(gist)), children);
 }
 
 let copied = null;
 
+// Only for the `command` fields of the node, which quote nobody.
 function command(text) {
   return element('span', { class: 'command' },
-    element('code', null, text),
+    // A line must not break inside `--wait`.
+    element('code', null, text.split(' ').map((word, i) => [i > 0 && ' ', element('span', null, word)])),
     element('button', { type: 'button', 'aria-label': `Copy: ${text}` }, copied === text ? 'Copied' : 'Copy'));
 }
 
@@ -133,6 +140,19 @@ document.addEventListener('click', (event) => {
   render();
   setTimeout(() => { copied = null; }, 2000);
 });
+
+// Each finding and each command stands once. `heading` and the findings `above` are on the screen already.
+function findingItems(findings, heading, above = []) {
+  const shown = findings.filter((finding) => !finding.explained_by);
+  const firstWith = (text) => [...above, ...shown].find((finding) => finding.command === text);
+  const withoutPointers = (text) => text.replace(/[:;,] see `([^`]+)`/g, (pointer, named) => (firstWith(named) ? '' : pointer));
+  return shown.map((finding) => {
+    const { severity, text, cause, command: next } = finding;
+    const [first, second] = present([!(cause && heading.includes(text)) && text, cause]).map(withoutPointers).map(prose);
+    return element('li', { class: `finding is-${severity}` }, element('img', { src: icon(severity), alt: severity }),
+      element('div', null, element('strong', null, first), small(second)), next && firstWith(next) === finding && command(next));
+  });
+}
 
 // --- The first screen. ---
 
@@ -168,13 +188,16 @@ function showHeader() {
   document.documentElement.style.setProperty('--hue', hue);
 }
 
-// Its text changes only with the situation, because screen readers read each change aloud.
+// More findings of the cluster than this would push the services off a phone's screen.
+const UNFOLDED_NOTES = 2;
+
+// Screen readers read each change of the sentence aloud. The notes may have a running time, so they stand apart.
 function showStatus({ level, sentence }, notes) {
-  const item = (text) => element('p', null, text);
-  const [first, ...others] = notes;
-  show('status', element('div', { class: `banner is-${level}` }, element('img', { src: icon(level), alt: level }),
-    element('h2', null, sentence), first && item(first),
-    others.length > 0 && element('details', null, element('summary', null, `${others.length} more`), others.map(item))));
+  const others = notes.slice(UNFOLDED_NOTES);
+  Object.assign(document.getElementById('status'), { hidden: false, className: `banner is-${level}` });
+  show('sentence', element('img', { src: icon(level), alt: level }), element('h2', null, sentence));
+  show('notes', notes.length > 0 && element('ul', null, notes.slice(0, UNFOLDED_NOTES)),
+    others.length > 0 && element('details', null, element('summary', null, `${others.length} more`), element('ul', null, others)));
 }
 
 function showTab(level, text) {
@@ -187,7 +210,7 @@ function showTab(level, text) {
 function shortSummary() {
   const { level, conditions: [worst] } = parts.summary;
   if (!hasQuorum()) return 'no quorum';
-  if (level !== (worst?.level ?? 'calm')) return 'a node needs attention';
+  if (level !== (worst?.level ?? 'calm')) return parts.cluster.findings[0].text.split(':')[0];
   return worst ? `${worst.services} ${words(worst.condition)}` : 'no service';
 }
 
@@ -243,24 +266,25 @@ function weekBars(days) {
 
 const DAY_MS = 86400000;
 
-function conditionOf({ condition, note, moved_ms: moved }, level) {
+const levelOf = (condition) => parts.summary.conditions.find((count) => count.condition === condition).level;
+const recordOf = ({ record, address }) => small(present([record, address]).join(' → ') || 'no records');
+
+function lastMove({ condition, moved_ms: moved }, standsAlone) {
   const age = moved === null ? null : logTime() - moved;
   const isAway = ['moved', 'failed-over'].includes(condition);
   // Traffic that is back where it belongs is news for a day.
   const isNews = age !== null && (age < DAY_MS || isAway);
-  return [element('span', { class: `pill is-${level}` }, words(condition)),
-    isNews && element('time', null, ` ${isAway ? '' : 'traffic moved '}${duration(age)} ago`), small(note)];
+  return isNews && element('time', null, ` ${isAway && !standsAlone ? '' : 'traffic moved '}${duration(age)} ago`);
 }
 
 function serviceRow(row, columns) {
-  const { name, record, address, readiness, regions, availability: { day, week, days } } = row;
-  const { level } = parts.summary.conditions.find(({ condition }) => condition === row.condition);
+  const { name, condition, note, readiness, regions, availability: { day, week, days } } = row;
+  const level = levelOf(condition);
   const cell = (kind, ...children) => element('td', { class: kind }, children);
   const groups = columns?.map((column) => regions.filter((region) => region.name === column)) ?? [regions];
   return element('tr', { class: `is-${level}` },
-    element('th', { scope: 'row' }, element('a', { href: addressOf({ service: name }) }, name),
-      small(present([record, address]).join(' → ') || 'no records')),
-    cell('condition', conditionOf(row, level)),
+    element('th', { scope: 'row' }, element('a', { href: addressOf({ service: name }) }, name), recordOf(row)),
+    cell('condition', pill(level, words(condition)), lastMove(row), small(prose(note))),
     groups.map((group) => cell('regions', group.map(regionTile))),
     cell(`readiness ${readiness}`, words(readiness)),
     cell('number', percentage('day', day)),
@@ -280,7 +304,7 @@ function gridTable(rows) {
 
   const head = (text, more, kind) => element('th', { scope: 'col', class: kind }, text, more);
   const regionHead = (name) => {
-    if (parts.service || !hasQuorum() || !totals.has(name)) return head(name);
+    if (!hasQuorum() || !totals.has(name)) return head(name);
     const { active, down } = totals.get(name);
     return head(name, element('small', { class: down > 0 && 'tinted is-urgent' }, down > 0 ? `${down} down` : `${active} active`));
   };
@@ -303,63 +327,104 @@ function whyEmpty() {
   return ['Add a service: ', command('quoratectl service apply FILE')];
 }
 
+const backLink = () => view.has('service') && element('p', { class: 'back' }, element('a', { href: '#' }, '← All services'));
+
+function verdictAge() {
+  const age = parts.now.leader_age_ms;
+  return age === null ? '' : `The verdicts are ${duration(age + sinceLastEvent())} old. `;
+}
+
 function showGrid() {
   const { rows } = parts.grid;
-  const age = parts.now.leader_age_ms;
-  document.getElementById('services').hidden = false;
-  document.getElementById('tools').hidden = view.has('service') || (parts.service !== null && !view.get('filter'));
-  show('grid', view.has('service') && element('p', null, element('a', { href: '#' }, '← All services')),
-    !hasQuorum() && age !== null && element('p', { class: 'warning' }, `The verdicts are ${duration(age + sinceLastEvent())} old. “Here” is this node’s last probe.`),
+  show('grid', backLink(),
+    !hasQuorum() && rows.length > 0 && element('p', { class: 'warning' }, `${verdictAge()}“Here” is this node’s last probe.`),
     rows.length > 0 ? gridTable(rows) : element('p', null, whyEmpty()), pager(parts.grid));
 }
 
 // --- The details of a service, from the most urgent question to the least. ---
 
-function showService(name, { status, headline, protection, is_protected: isProtected, explanation, problems }) {
-  // While a region is down, what comes next matters more than what would happen if it failed.
-  const outlook = status === 'up' || status === 'undecided'
-    ? element('p', { class: isProtected ? null : 'warning' }, protection)
-    : element('p', null, explanation.conclusion);
-  const item = ({ is_urgent: isUrgent, text }) => element('p', { class: `problem is-${isUrgent ? 'urgent' : 'warning'}` }, text);
-  show('service', element('h2', { id: 'service-title' }, `${name}: ${headline}`), outlook,
-    problems.filter(({ text }) => text !== headline).map(item));
+const isMet = (rule) => rule.outcome === 'pass' || rule.overridden;
+
+// When a rule that blocks the switch lets it pass.
+function forecast({ clears_in_ms: clears, earliest_in_ms: earliest }) {
+  if (clears !== null) return `Will be met in ${duration(clears)}.`;
+  if (earliest !== null) return `Could be met in ${duration(earliest)}, if the sites see it so from now on.`;
+  return 'Waits for a person or an event.';
 }
 
-// The last checks of one probe, each as the time that it took in ms, negative if it failed. The slower, the higher the bar. A check
-// that failed is hollow, and as high as can be.
+// What comes next, or what would if the active region failed.
+function outlook({ status, failover, findings, explanation: { due, due_in_ms: dueIn, placement, rules, verdict } }) {
+  if (parts.cluster.findings.some(({ kind }) => kind === 'retired')) return null;
+  if (!hasQuorum()) return `${verdictAge()}If the active region is down and no node has a leader, change the record at your DNS provider.`;
+  if (placement && (due || dueIn !== null)) {
+    return `A switch to ${placement} ${verdict.phase === 'observing' ? 'would be' : 'is'} due ${due ? 'now' : `in ${duration(dueIn)}`}.`;
+  }
+  // A rule such as `frozen` has a finding of its name.
+  const isTold = [...findings, ...parts.cluster.findings].some(({ kind }) => kind === verdict.blocked_by);
+  const blocking = !isTold && rules.find(({ rule }) => rule === verdict.blocked_by);
+  if (blocking) return `${blocking.rule}: ${blocking.detail}. ${forecast(blocking)}`;
+  return status === 'up' && failover;
+}
+
+function showService(row, service) {
+  const { name, condition, readiness, availability: { day, week, days } } = row;
+  // Readiness is about the next failure, and must not soothe during this one.
+  const hasReadiness = readiness === 'protected' ? levelOf(condition) !== 'urgent' : !['at-risk', 'unprotected'].includes(condition);
+  const remedy = ({ purpose, command: text }) => element('li', { class: 'finding' },
+    element('img', { src: icon('note'), alt: 'option' }), element('div', null, purpose), command(text));
+  const above = parts.cluster.findings.slice(0, UNFOLDED_NOTES);
+  const items = [...findingItems(service.findings, words(readiness), above), ...service.commands.filter(isOffered).map(remedy)];
+  const next = outlook(service);
+  show('service', backLink(),
+    element('div', { class: 'title' }, element('h2', { id: 'service-title' }, name), pill(levelOf(condition), words(condition)),
+      hasReadiness && pill(readiness === 'protected' ? 'calm' : 'warning', words(readiness))),
+    element('div', { class: 'facts' }, recordOf(row), lastMove(row, true),
+      element('small', null, percentage('day', day), ' · ', percentage('week', week), weekBars(days))),
+    items.length > 0 && element('ul', null, items), next && element('p', { class: 'outlook' }, prose(next)));
+}
+
+// Nobody needs to make a switch that Quorate is about to make.
+const isOffered = (offer) => offer.is_remedy && hasQuorum() && !parts.service.explanation.due;
+
+// How many checks a node remembers.
+const RECENT_CHECKS = 20;
+
+// The last checks of one probe, the newest on the right. Each is the time that it took in ms, negative if it failed.
 function recentChecks(checks) {
-  if (checks.length === 0) return null;
-  const passed = checks.filter((ms) => ms > 0);
-  const slowest = Math.max(50, ...passed);
-  const bar = (ms, i) => {
-    const height = ms > 0 ? Math.max(3, Math.round((16 * ms) / slowest)) : 16;
-    return element('rect', { class: ms > 0 ? 'passed' : 'failed', x: 6 * i + 1, y: 17 - height, width: 4, height });
-  };
+  const bar = (ms) => element('i', ms > 0 ? { class: 'passed', title: `passed in ${ms} ms` } : { class: 'failed', title: `failed after ${-ms} ms` });
+  const unused = Array.from({ length: RECENT_CHECKS - checks.length }, () => element('i'));
+  const label = `${checks.filter((ms) => ms > 0).length} of ${checks.length} checks passed`;
   const last = checks.at(-1);
-  return [element('svg', { viewBox: '0 0 121 18', 'aria-hidden': 'true' }, checks.map(bar)),
-    small(`${passed.length} of ${checks.length} checks passed, the last one ${last > 0 ? 'in' : 'failed after'} ${Math.abs(last)} ms`)];
+  return [element('span', { class: 'checks', role: 'img', 'aria-label': label }, unused, checks.map(bar)),
+    last < 0 ? element('small', { class: 'tinted is-urgent' }, 'failed') : small(last ? `${last} ms` : '–')];
 }
 
-function showSites(name, { explanation, since, endpoints }) {
-  const { regions, active_regions: active } = explanation.verdict;
-  const column = (region) => [region.region, ' ', badge(region.verdict), Boolean(region.degraded) && badge('degraded'),
-    active.includes(region.region) && badge('active'), Boolean(region.drained) && badge('drained'),
-    ...endpoints[region.region].map((endpoint) => small(endpoint)),
-    small(`${region.sites_up} of ${region.sites_total} sites report it up, ${region.sites_down} down`),
-    hasQuorum() && small(`for ${duration(logTime() - (since[region.region] ?? 0))}`)];
-  const sites = regions[0].opinions.map((opinion) => opinion.site);
-  const cell = (site, region) => {
-    const { opinion, reason } = region.opinions.find((candidate) => candidate.site === site);
-    const checks = parts.checks?.[region.region]?.[site] ?? [];
-    return [badge(opinion), small(reason), checks.map(recentChecks)];
+// Why sites do not report a region up, unless a finding says it. Sites with one reason share a line.
+function siteReasons(opinions, causes) {
+  const isTold = ({ site, reason }) => Object.hasOwn(parts.cluster.blind, site) || causes.some((cause) => reason.endsWith(cause));
+  const untold = opinions.filter((it) => it.opinion !== 'up' && it.reason && !isTold(it));
+  const sitesWith = (reason) => untold.filter((it) => it.reason === reason).map((it) => it.site).join(', ');
+  return [...new Set(untold.map((it) => it.reason))].map((reason) => small(`${sitesWith(reason)}: ${reason}`));
+}
+
+function regionCard({ name, health, role, percent, is_drained: isDrained }, { explanation, health_since: since, endpoints, findings }) {
+  const opinions = explanation.verdict.regions.find(({ region }) => region === name)?.opinions ?? [];
+  const [level, sign] = HEALTH[hasQuorum() ? health : 'undecided'];
+  const siteRow = ({ site, opinion }, probe) => {
+    const [tint, mark] = HEALTH[opinion] ?? HEALTH.undecided;
+    // The opinion is about the whole region, so it would mislead beside one endpoint of several.
+    return [element('span', { title: `${site} reports ${name} ${opinion}` },
+      endpoints[name].length === 1 && element('span', { class: `mark tinted is-${tint}`, role: 'img', 'aria-label': opinion }, mark), site),
+    recentChecks(parts.checks?.[name]?.[site]?.[probe] ?? [])];
   };
-  const row = (site) => {
-    const reported = parts.now.reported[site];
-    return [[site, small(reported === undefined ? 'no report' : `reported ${ago(reported)}`)],
-      ...regions.map((region) => cell(site, region))];
-  };
-  show('sites', element('h2', { id: 'sites-title' }, `What each site sees of ${name}`),
-    table(`Regions of ${name} by site`, ['Site', ...regions.map(column)], sites.map(row)));
+  const probeRows = (endpoint, probe) => [element('small', { class: 'endpoint' }, endpoint), opinions.map((it) => siteRow(it, probe))];
+  const causes = present(findings.filter(({ subject }) => subject === name).map(({ cause }) => cause));
+  const age = hasQuorum() && ['up', 'down'].includes(health) && since[name] !== undefined && `for ${duration(logTime() - since[name])}`;
+  return element('article', { class: `${role} is-${level}` },
+    element('div', { class: 'title' }, element('h3', null, name), element('span', { class: 'role' }, percent ? `${percent}%` : role),
+      isDrained && pill('note', 'drained'),
+      element('span', { class: 'verdict' }, pill(level, `${sign} ${hasQuorum() ? '' : 'was '}${health}`), age && element('time', null, age))),
+    element('div', { class: 'probes' }, endpoints[name]?.map(probeRows)), hasQuorum() && siteReasons(opinions, causes));
 }
 
 const STEP_LEVELS = { done: 'calm', running: 'note', failed: 'urgent', skipped: 'warning' };
@@ -372,10 +437,8 @@ function exactDuration(ms) {
 
 function stepRow({ name, phase, status, attempts, started_at: started, took_ms: took, may_fail: mayFail, detail }) {
   const time = status === 'running' ? `${duration(wallTime() - Date.parse(started))} so far` : took !== null && exactDuration(took);
-  return [[name, small(mayFail ? `${phase}, may fail` : phase)],
-    [element('span', { class: `pill is-${STEP_LEVELS[status] ?? 'unknown'}` }, status), small(attempts > 1 && `${attempts} attempts`)],
-    [time, small(started && `from ${clock(Date.parse(started))}`)],
-    detail];
+  const facts = [phase, mayFail && 'may fail', started && `from ${clock(Date.parse(started))}`, time, attempts > 1 && `${attempts} attempts`];
+  return [name, pill(STEP_LEVELS[status] ?? 'unknown', status), [detail, small(present(facts).join(' · '))]];
 }
 
 function lostWrites({ bound_ms: bound, detail }) {
@@ -385,67 +448,85 @@ function lostWrites({ bound_ms: bound, detail }) {
 }
 
 function showSteps({ switch: { epoch, summary, steps, approval }, gates, lost_writes: lost }) {
-  show('steps', element('h2', { id: 'steps-title' }, `The steps of switch ${epoch}`),
-    table(summary, ['Step', 'Status', 'Time', 'Detail'], steps.map(stepRow)),
+  const done = steps.filter(({ status }) => status === 'done').length;
+  showFold('steps', 'Steps', `${done} of ${steps.length} done in switch ${epoch}`, element('p', null, summary), list(steps.map(stepRow)),
     approval && element('p', null, `Approved by ${approval.by} at ${clock(Date.parse(approval.at))}.`),
     gates.map(({ outcome, detail }) => element('p', { class: outcome === 'pass' ? null : 'warning' }, `Gate: ${outcome}.`, small(detail))),
     lost && lostWrites(lost));
 }
 
-function showNext(name, { status, explanation, nameservers }) {
-  const { conclusion, candidate, rules, due } = explanation;
+function showRules({ conclusion, candidate, rules }) {
   const outcome = { pass: 'met', fail: 'not met', unknown: 'unknown' };
-  // When a rule that blocks the switch lets it pass.
-  const outlook = ({ clears_in_ms: clears, earliest_in_ms: earliest }) => {
-    if (clears !== null) return `Will be met in ${duration(clears)}.`;
-    if (earliest !== null) return `Could be met in ${duration(earliest)}, if the sites see it so from now on.`;
-    return 'Waits for a person or an event.';
-  };
-  const row = (rule) => {
-    const isMet = rule.outcome === 'pass' || rule.overridden;
-    return [[rule.rule, badge(isMet ? 'met' : 'unmet', rule.overridden ? 'not needed' : outcome[rule.outcome])],
-      [rule.detail, !isMet && hasQuorum() && small(outlook(rule))]];
-  };
-  const answer = ({ record, server, answer: text, agrees }) => [[server, small(record)],
-    [text, agrees ? small('as written') : element('small', { class: 'warning' }, 'not as written')]];
-  show('next', element('h2', { id: 'next-title' }, due || status === 'switching' ? `The switch of ${name}` : `Why ${name} does not switch`),
-    element('p', null, conclusion),
-    rules.length > 0 && table(`Rules for a switch to ${candidate}`, ['Rule', 'Now'], rules.map(row)),
-    nameservers && table(`What each nameserver answered after switch ${nameservers.epoch}, ${ago(nameservers.at.log_ms)}`,
-      ['Nameserver', 'Answer'], nameservers.answers.map(answer)));
+  const row = (rule) => [rule.rule, pill(isMet(rule) ? 'calm' : 'unknown', rule.overridden ? 'not needed' : outcome[rule.outcome]),
+    [prose(rule.detail), !isMet(rule) && small(forecast(rule))]];
+  showFold('rules', 'Rules', rules.length > 0 && `for a switch to ${candidate}`,
+    rules.length > 0 ? list(rules.map(row)) : element('p', null, prose(conclusion)));
+}
+
+function showNameservers({ epoch, at, answers }) {
+  const row = ({ record, server, answer, agrees }) => [server, agrees ? pill('calm', 'as written') : pill('warning', 'not as written'), `${record} ${answer}`];
+  showFold('nameservers', 'Nameservers', `${answers.filter(({ agrees }) => agrees).length} of ${answers.length} as written`,
+    element('p', null, `Their answers after switch ${epoch}, ${ago(at.log_ms)}`), list(answers.map(row)));
+}
+
+function showDetails(row, service) {
+  showService(row, service);
+  show('sites', row.regions.map((region) => regionCard(region, service)));
+  if (service.steps) showSteps(service.steps); else show('steps');
+  if (hasQuorum()) showRules(service.explanation); else show('rules');
+  if (service.nameservers) showNameservers(service.nameservers); else show('nameservers');
 }
 
 // --- Below both. ---
 
 function showTimeline() {
   const item = ({ at, text, by, command: more }) => element('li', null,
-    element('time', null, clock(at.wall_ms ?? wallTime() - (logTime() - at.log_ms))), ' ', text,
-    by && ` – by ${by}`, parts.service && more && command(more));
-  show('timeline', element('h2', { id: 'timeline-title' }, 'What happened'),
-    parts.timeline.length > 0 ? element('ol', null, parts.timeline.map(item)) : element('p', null, 'Nothing yet.'));
+    element('time', null, clock(at.wall_ms ?? wallTime() - (logTime() - at.log_ms))),
+    element('div', null, text, by && ` – by ${by}`), parts.service && more && command(more));
+  const [last] = parts.timeline;
+  showFold('timeline', 'What happened', last ? ago(last.at.log_ms) : 'nothing yet', element('ol', null, parts.timeline.map(item)));
 }
 
+// What is wrong with a node stands at the top of the page, if there is a quorum.
 function showMembers() {
   const { members, leader, blind } = parts.cluster;
-  const row = (member) => [[`${member.id} ${member.site}`, small(member.id === leader ? 'leader' : member.role)],
-    [badge(member.health), small(member.problem), blind[member.site] && [badge('blind'), small(blind[member.site])],
-      member.write_errors.map((error) => element('small', { class: 'warning' }, `cannot write ${error}`))],
-    [member.certificate_expires
-      ? element('span', { class: 'warning' }, clock(Date.parse(member.certificate_expires))) : 'in more than 30 days',
-      small(member.release && `release ${member.release}`)]];
-  show('members', element('h2', { id: 'members-title' }, 'Nodes'),
-    table('Nodes of the cluster', ['Node', 'Health', 'Certificate expires'], members.map(row)));
+  const healthOf = ({ health, site, write_errors: errors }) => {
+    if (health !== 'ok') return health;
+    if (Object.hasOwn(blind, site)) return 'blind';
+    return errors.length > 0 ? 'cannot write' : health;
+  };
+  const row = (member) => {
+    const { id, site, role, release, problem, certificate_expires: expires, write_errors: errors } = member;
+    const reported = parts.now.reported[site];
+    const facts = [id === leader ? 'leader' : role, release && `release ${release}`, reported === undefined ? 'no report' : `reported ${ago(reported)}`,
+      expires && `certificate expires ${clock(Date.parse(expires))}`];
+    return [`${id} ${site}`, pill(healthOf(member) === 'ok' ? 'calm' : 'warning', healthOf(member)),
+      [present(facts).join(' · '), !hasQuorum() && small(prose(problem)), errors.map(small)]];
+  };
+  showFold('members', 'Nodes', `${members.filter((member) => healthOf(member) === 'ok').length} of ${members.length} ok`, list(members.map(row)));
 }
 
+// Those that do not stand further up.
 function showCommands(service) {
-  const item = ({ purpose, command: text }) => [element('dt', null, purpose), element('dd', null, command(text))];
-  show('commands', element('h2', { id: 'commands-title' }, 'Commands'),
-    element('dl', null, [...(service?.commands ?? []), ...parts.cluster.commands].map(item)));
+  const findings = [...(service?.findings ?? []), ...parts.cluster.findings];
+  const isAbove = (offer) => isOffered(offer) || findings.some((finding) => !finding.explained_by && finding.command === offer.command);
+  const offers = [...(service?.commands ?? []), ...parts.cluster.commands].filter((offer) => !isAbove(offer));
+  const item = ({ purpose, command: text }) => element('li', null, element('div', null, purpose), command(text));
+  if (offers.length === 0) show('commands');
+  else showFold('commands', 'Commands', `${offers.length} to copy`, element('ul', null, offers.map(item)));
+}
+
+const foldDefaults = new Map();
+
+// A reader's own choice lasts until the default changes.
+function openByDefault(id, isOpen) {
+  if (foldDefaults.get(id) !== isOpen) document.getElementById(id).open = isOpen;
+  foldDefaults.set(id, isOpen);
 }
 
 function showLoss() {
   const note = parts.now ? `It shows how things were at ${clock(parts.now.wall_ms)}.` : 'The node sends no data.';
-  showStatus({ level: 'urgent', sentence: 'This page has lost its node.' }, [`${note} Open the page of another node.`]);
+  showStatus({ level: 'urgent', sentence: 'This page has lost its node.' }, [element('li', null, `${note} Open the page of another node.`)]);
   showTab('urgent', 'no connection');
 }
 
@@ -457,21 +538,26 @@ function render() {
 
   const { summary, cluster, service } = parts;
   if (!isLost) {
-    showStatus(summary, cluster.problems.map(({ text }) => text));
+    showStatus(summary, findingItems(cluster.findings, summary.sentence));
     showTab(summary.level, shortSummary());
   }
   showHeader();
   showConditions();
-  showGrid();
-  if (service) {
-    const name = service.explanation.verdict.service;
-    showService(name, service);
-    showSites(name, service);
-    showNext(name, service);
+  const row = service && parts.grid.rows[0];
+  const hasTools = !view.has('service') && (!service || view.has('filter'));
+  document.getElementById('tools').hidden = !hasTools;
+  document.getElementById('services').hidden = Boolean(row) && !hasTools;
+  if (row) {
+    show('grid');
+    showDetails(row, service);
+  } else {
+    showGrid();
+    for (const id of ['service', 'sites', 'steps', 'rules', 'nameservers']) show(id);
   }
-  if (service?.steps) showSteps(service.steps);
-  document.getElementById('steps').hidden = !service?.steps;
-  for (const id of ['service', 'sites', 'next']) document.getElementById(id).hidden = !service;
+
+  document.getElementById('folds').hidden = false;
+  for (const id of ['timeline', 'members', 'commands']) openByDefault(id, !row);
+  openByDefault('steps', service?.status === 'switching');
   showTimeline();
   showMembers();
   showCommands(service);

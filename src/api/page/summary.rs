@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::condition::{Condition, Level};
 use super::row::{Health, Role, Row, abridge};
-use quorate_core::RegionName;
+use quorate_core::{Condition, Finding, FindingKind, RegionName, Severity};
 
 /// How many conditions the sentence names.
 const NAMED_CONDITIONS: usize = 3;
@@ -16,8 +15,8 @@ const REGIONS: usize = 12;
 
 #[derive(Serialize)]
 pub(super) struct Summary<'r> {
-    level: Level,
-    sentence: String,
+    pub level: Severity,
+    pub sentence: String,
     /// The worst first.
     conditions: Vec<Count>,
     regions: BTreeMap<&'r RegionName, Totals>,
@@ -26,7 +25,7 @@ pub(super) struct Summary<'r> {
 #[derive(Serialize)]
 struct Count {
     condition: Condition,
-    level: Level,
+    level: Severity,
     services: usize,
 }
 
@@ -40,47 +39,41 @@ struct Totals {
     is_drained: bool,
 }
 
-/// What is true of the cluster itself.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Nodes {
-    Well,
-    Unwell,
-    NoQuorum,
-    Retired,
-}
-
 impl<'r> Summary<'r> {
-    /// `rows` are in the order of their conditions.
-    pub fn new(rows: &'r [Row], nodes: Nodes) -> Self {
+    /// `rows` are in the order of their conditions, and so are the findings of the cluster.
+    pub fn new(rows: &'r [Row], of_cluster: &[Finding]) -> Self {
         let groups: Vec<_> = rows.chunk_by(|a, b| a.condition == b.condition).collect();
         let conditions = groups.iter().map(|group| Count {
             condition: group[0].condition,
-            level: group[0].condition.level(),
+            level: group[0].condition.severity(),
             services: group.len(),
         });
         let regions = totals(rows);
 
         let services = describe_services(&groups, rows.len());
         let cause = describe_regions(&regions).unwrap_or_default();
-        let (level, sentence) = match nodes {
-            Nodes::Well => (Level::Calm, format!("{cause}{services}.")),
-            Nodes::Unwell => (
-                Level::Warning,
-                format!("{cause}{services}; a node needs attention."),
-            ),
-            Nodes::NoQuorum => (
-                Level::Urgent,
-                format!("This node has no quorum: {services}."),
-            ),
-            Nodes::Retired => (
-                Level::Urgent,
-                "The cluster goes on without this node.".to_owned(),
-            ),
+        // The page lists these findings below the sentence, which only points there.
+        let fault = of_cluster
+            .iter()
+            .find(|finding| !finding.is_planned && finding.condition <= Condition::Warning);
+        let sentence = match fault.map(|finding| finding.kind) {
+            None => format!("{cause}{services}."),
+            Some(FindingKind::Retired) => "The cluster goes on without this node.".to_owned(),
+            Some(FindingKind::NoLeader) => format!("This node has no quorum: {services}."),
+            Some(FindingKind::Node | FindingKind::Certificate) => {
+                format!("{cause}{services}; a node needs attention.")
+            }
+            Some(_) => format!("{cause}{services}; the cluster needs attention."),
         };
+
+        let of_services = rows
+            .first()
+            .map_or(Severity::Calm, |worst| worst.condition.severity());
         Self {
-            level: rows
-                .first()
-                .map_or(level, |worst| level.min(worst.condition.level())),
+            level: of_cluster
+                .iter()
+                .map(Finding::severity)
+                .fold(of_services, Severity::min),
             sentence,
             conditions: conditions.collect(),
             regions: regions.into_iter().take(REGIONS).collect(),

@@ -12,10 +12,11 @@ use futures::stream;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 
+use super::checks::{self, AllChecks};
+use super::details::ServicePart;
 use super::overview::Overview;
 use super::query::Query;
-use super::snapshot::{self, AllChecks, json};
-use super::{INTERVAL, event_stream, timeline};
+use super::{INTERVAL, clock, event_stream, json, timeline};
 use crate::{grpc::Cluster, reads::compute};
 use quorate_core::printable;
 
@@ -134,26 +135,23 @@ impl Viewer {
             ("service", "null".to_owned()),
         ]);
         cluster.with_state(&mut |state, read| {
-            parts.insert("now", json(&snapshot::now(state, read)));
+            parts.insert("now", json(&clock::now(state, read)));
         });
         let (Some(name), Some(checks)) = (overview.opened(&self.query), &self.checks) else {
             return parts;
         };
 
         let checks = checks.borrow().clone();
-        let checks = snapshot::by_endpoint(&checks);
+        let checks = checks::by_endpoint(&checks);
         let changes = cluster.verdict_changes();
         cluster.with_state(&mut |state, _| {
             let Some(service) = state.services().get(name) else {
                 return;
             };
             let events = timeline::events(state, &changes, Some(name), timeline::LONGEST);
-            let details = snapshot::service_part(state, service, overview.has_quorum);
+            let details = ServicePart::new(state, service, &overview.vantage);
             parts.insert("service", json(&details));
-            parts.insert(
-                "checks",
-                json(&snapshot::recent_checks(state, service, &checks)),
-            );
+            parts.insert("checks", json(&checks::of_service(state, service, &checks)));
             parts.insert("timeline", json(&events));
         });
         parts

@@ -1,0 +1,71 @@
+//! The part about the cluster itself: its findings, its nodes and its commands.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::commands::{self, Command};
+use super::vantage::Vantage;
+use super::wording::{Line, Problem};
+use quorate_core::{NodeId, ServiceName, Site, State};
+use quorate_proto::v1;
+
+#[derive(Default, Serialize)]
+pub(super) struct ClusterPart {
+    name: String,
+    node: NodeId,
+    release: &'static str,
+    leader: Option<NodeId>,
+    findings: Vec<Line>,
+    problems: Vec<Problem>,
+    members: Vec<v1::MemberStatus>,
+    /// Why a site does not trust its own network.
+    blind: BTreeMap<Site, String>,
+    services: Vec<ServiceName>,
+    commands: Vec<Command>,
+}
+
+impl ClusterPart {
+    pub fn new(state: &State, vantage: &Vantage) -> Self {
+        let Vantage {
+            members, findings, ..
+        } = vantage;
+        let checks = state.self_checks().into_values();
+        let blind = checks.filter_map(|check| Some((check.site, check.blind?)));
+        Self {
+            name: members.cluster.clone(),
+            node: members.answered_by,
+            release: env!("CARGO_PKG_VERSION"),
+            leader: members.leader,
+            findings: findings.iter().map(Line::from).collect(),
+            problems: findings.iter().map(Problem::from).collect(),
+            members: members.members.iter().map(without_progress).collect(),
+            blind: blind.collect(),
+            services: state.services().keys().cloned().collect(),
+            commands: commands::of_cluster(state),
+        }
+    }
+
+    /// Removes what grows with the number of services, and returns their names.
+    pub fn take_long_lists(&mut self) -> Vec<ServiceName> {
+        const NAMED_ERRORS: usize = 3;
+        for member in &mut self.members {
+            let errors = &mut member.write_errors;
+            if errors.len() > NAMED_ERRORS {
+                let others = errors.drain(NAMED_ERRORS..).len();
+                errors.push(format!("{others} more: see `quoratectl member list`"));
+            }
+        }
+        std::mem::take(&mut self.services)
+    }
+}
+
+/// A member without the figures that change with every log entry.
+fn without_progress(member: &v1::MemberStatus) -> v1::MemberStatus {
+    v1::MemberStatus {
+        applied_index: None,
+        matched_index: None,
+        silent_ms: None,
+        ..member.clone()
+    }
+}

@@ -1,0 +1,117 @@
+//! What this node can say at one moment: the core's findings, or its own probes while no quorum confirms those.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::findings;
+use crate::grpc::{Cluster, Standing};
+use quorate_core::{EndpointId, Finding, FindingKind, ServiceState, State};
+use quorate_proto::v1::ListMembersResponse;
+
+pub(crate) struct Vantage {
+    pub members: ListMembersResponse,
+    /// Of the whole cluster, the worst first.
+    pub findings: Vec<Finding>,
+    /// Whether this node's last check of each endpoint passed. `None` while there is a quorum.
+    own_checks: Option<BTreeMap<EndpointId, bool>>,
+}
+
+/// How many of a region's probes passed and failed when this node last ran them.
+#[derive(Serialize)]
+pub(crate) struct OwnProbes {
+    passed: usize,
+    failed: usize,
+}
+
+impl Vantage {
+    pub fn read(cluster: &dyn Cluster) -> Self {
+        let standing = cluster.standing();
+        let mut members = cluster.membership();
+        // A leader that no quorum of the cluster follows switches nothing.
+        if standing != Standing::Current {
+            members.leader = None;
+        }
+
+        let mut findings = vec![];
+        cluster.with_state(&mut |state, _| {
+            findings = findings::of_cluster(state, &members, &standing);
+        });
+        Self {
+            own_checks: members.leader.is_none().then(|| cluster.own_checks()),
+            members,
+            findings,
+        }
+    }
+
+    pub fn has_quorum(&self) -> bool {
+        self.own_checks.is_none()
+    }
+
+    /// `None` while there is a quorum.
+    pub fn own_probes(&self, endpoints: &[EndpointId]) -> Option<OwnProbes> {
+        let checks = self.own_checks.as_ref()?;
+        let count = |passed| {
+            endpoints
+                .iter()
+                .filter(|id| checks.get(id) == Some(&passed))
+                .count()
+        };
+        Some(OwnProbes {
+            passed: count(true),
+            failed: count(false),
+        })
+    }
+
+    /// The worst first. A finding keeps its `explained_by` only if the page has that other finding.
+    pub fn of_service(&self, state: &State, service: &ServiceState) -> Vec<Finding> {
+        let mut findings = state.findings(service);
+        if !self.has_quorum() {
+            // A person's freeze is the one finding that does not rest on the sites' reports.
+            findings.retain(|finding| finding.kind == FindingKind::Frozen);
+            findings.extend(self.without_quorum(service));
+            Finding::sort(&mut findings);
+        }
+
+        let on_page = findings.iter().chain(&self.findings);
+        let kinds: Vec<_> = on_page.map(|finding| finding.kind).collect();
+        for finding in &mut findings {
+            finding.explained_by.take_if(|kind| !kinds.contains(kind));
+        }
+        findings
+    }
+
+    fn without_quorum(&self, service: &ServiceState) -> Vec<Finding> {
+        let name = Some(&service.config().name);
+        let consequence = |kind, text: &str| {
+            let mut finding = Finding::new(kind, name, "", text);
+            finding.explained_by = self.findings.first().map(|worst| worst.kind);
+            finding
+        };
+        let mut findings = vec![
+            consequence(
+                FindingKind::NoVerdict,
+                "without a leader, there is no verdict",
+            ),
+            consequence(
+                FindingKind::NotProtected,
+                "without a leader, nothing switches",
+            ),
+        ];
+
+        for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
+            let region = &region.name;
+            let fails = self.own_probes(endpoints).is_some_and(|own| own.failed > 0);
+            if fails && service.has_traffic(region) {
+                let text = format!("this node's probes of {region} fail");
+                findings.push(Finding::new(
+                    FindingKind::NoLeader,
+                    name,
+                    region.as_str(),
+                    text,
+                ));
+            }
+        }
+        findings
+    }
+}
