@@ -7,7 +7,7 @@ use crate::health::verdict::{Tally, Verdict};
 use crate::incident::book::{Incidents, SAME_OUTAGE};
 use crate::incident::clock::Moment;
 use crate::incident::impact::Impact;
-use crate::incident::ledger::{Count, Outages};
+use crate::incident::outages::{Count, Outages};
 use crate::incident::spans::{ENDLESS, Spans};
 use crate::incident::waves::Waves;
 use crate::model::names::{RegionName, millis};

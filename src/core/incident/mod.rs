@@ -6,12 +6,13 @@
 //! | `impact`, `waves` | what an incident keeps of one service |
 //! | `follow` | brings them up to date after each entry |
 //! | `reports`, `witnesses` | when each node probed, and when it saw failures |
-//! | `deaths`, `ledger` | when a region or a server was dead |
-//! | `exposure`, `caches`, `ttl` | when users could get it |
+//! | `ledger`, `deaths`, `outages` | when a region or a server was dead |
+//! | `exposure`, `answers`, `caches`, `ttl` | when users could get it |
 //! | `count` | the figures that follow from both |
 //! | `v0` | the figures of cluster version 0 |
 //! | `clock`, `spans`, `periods` | time that goes on without a leader, sets of it, and their sums |
 
+mod answers;
 pub(crate) mod book;
 mod caches;
 pub(crate) mod clock;
@@ -21,6 +22,7 @@ mod exposure;
 mod follow;
 pub(crate) mod impact;
 mod ledger;
+mod outages;
 pub(crate) mod periods;
 mod reports;
 mod spans;

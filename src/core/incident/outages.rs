@@ -1,0 +1,182 @@
+//! Counts a ledger: what was dead when, and whether users could get it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::ops::Range;
+
+use crate::health::verdict::Verdict;
+use crate::incident::caches::Caches;
+use crate::incident::clock::Clock;
+use crate::incident::deaths::{ProbeTimes, Testimony};
+use crate::incident::ledger::{Ledger, Life};
+use crate::incident::spans::{ENDLESS, Spans};
+use crate::incident::witnesses::{Spell, Tested, Witnesses};
+use crate::model::service::Region;
+use crate::placement::target::TargetName;
+use crate::state::ServiceState;
+
+/// For how long the other nodes may contradict an outage that has no verdict, in ms.
+const OBJECTION_TIME: u64 = 3_000;
+
+/// What a count needs beside the ledger.
+pub(super) struct Count<'a> {
+    pub service: &'a ServiceState,
+    pub witnesses: &'a Witnesses,
+    pub caches: &'a Caches,
+    pub clock: Clock,
+    /// What lies before is final.
+    pub from: u64,
+    /// Until when a majority of the voters has reported.
+    pub heard: u64,
+    pub now: u64,
+}
+
+/// The result of a count.
+#[derive(Debug, Default)]
+pub(super) struct Outages {
+    /// When the region was dead or down, or users could get a dead server.
+    pub all: Spans,
+    /// When none of its servers could serve.
+    pub whole: Spans,
+    /// When users could get something dead.
+    pub affected: Spans,
+    /// The part of each server in `all`.
+    pub servers: Vec<(IpAddr, Spans)>,
+    /// The servers that are dead now, with users or without.
+    pub still_dead: BTreeSet<IpAddr>,
+}
+
+impl Ledger {
+    pub(super) fn count(&mut self, count: &Count<'_>, region: &Region) -> Outages {
+        self.spells
+            .retain(|spell| spell.end.is_none_or(|(_, end)| end >= count.from));
+        for spell in &self.spells {
+            let server = match spell.tested {
+                Tested::Server(address) => Some(address),
+                Tested::Region | Tested::Database => None,
+            };
+            if self.lives.iter().all(|life| life.server != server) {
+                self.lives.push(Life {
+                    server,
+                    ..Life::default()
+                });
+            }
+        }
+
+        let times = ProbeTimes::of(region, &count.service.config().policy);
+        self.lives.retain_mut(|life| {
+            life.count(count, region, times, &self.spells);
+            !life.dead.is_empty() || !life.alive.is_empty()
+        });
+        self.follow_verdict(count, region, times);
+        self.outages(count, region)
+    }
+
+    fn follow_verdict(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes) {
+        self.down.forget_before(count.from);
+        if count.service.down_since(&region.name).is_none() {
+            self.down.end_at(count.now);
+        } else if self.down.open_since().is_none() {
+            // A server that has been dead for days is not what took the region down.
+            let recent = count
+                .now
+                .saturating_sub(times.fall.saturating_add(OBJECTION_TIME));
+            let deaths = self.lives.iter().filter_map(|life| life.dead.open_since());
+            let began = deaths.filter(|died| *died >= recent).min();
+            self.down.insert(began.unwrap_or(count.now)..ENDLESS);
+        }
+    }
+
+    fn outages(&self, count: &Count<'_>, region: &Region) -> Outages {
+        let dead = |server: Option<IpAddr>| {
+            let life = self.lives.iter().find(|life| life.server == server);
+            life.map(|life| life.dead.clone()).unwrap_or_default()
+        };
+        let servers = region.tested_addresses().into_iter().map(Some).map(dead);
+        let mut whole = servers
+            .reduce(|all, one| all.intersection(&one))
+            .unwrap_or_default();
+        whole.add(&dead(None));
+
+        let mut outages = Outages {
+            all: whole.clone(),
+            whole,
+            ..Outages::default()
+        };
+        for life in &self.lives {
+            let target = TargetName {
+                region: region.name.clone(),
+                server: life.server,
+            };
+            let mut part = life.dead.intersection(&count.caches.times_of(&target));
+            outages.affected.add(&part);
+            part.add(&life.dead.intersection(&self.down));
+            outages.all.add(&part);
+            outages
+                .still_dead
+                .extend(life.server.filter(|_| life.dead.contains(count.now)));
+            outages
+                .servers
+                .extend(life.server.map(|address| (address, part)));
+        }
+        outages
+    }
+}
+
+impl Life {
+    fn count(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes, spells: &[Spell]) {
+        let is_own = |spell: &&Spell| {
+            self.server
+                .is_none_or(|address| spell.tested == Tested::Server(address))
+        };
+        let testimony = Testimony {
+            witnesses: count.witnesses,
+            spells: spells.iter().filter(is_own).collect(),
+            server: self.server,
+            spare_probes: region.spare_probes(),
+            quorum: count.service.config().policy.quorum,
+            times,
+            alive: &self.alive,
+        };
+        let deaths = testimony.deaths(count.from, self.dead.contains(count.from.saturating_sub(1)));
+
+        let current = match self.server {
+            Some(address) => count.service.address_verdict(&region.name, address),
+            None => count.service.verdicts().get(&region.name),
+        };
+        let verdict = current.map(|current| current.verdict).unwrap_or_default();
+        // The first site to report is always alone. So a death counts with its verdict, or once the others could have objected.
+        let heard = count.heard.saturating_sub(OBJECTION_TIME);
+        let undisputed = heard.saturating_sub(times.fall);
+        let is_certain = |death: &Range<u64>| match verdict {
+            _ if self.dead.meets(death) => true,
+            Verdict::Down | Verdict::Up if death.end == ENDLESS => verdict == Verdict::Down,
+            _ => {
+                let mut spells = testimony.spells.iter();
+                death.start < undisputed
+                    && spells.any(|spell| death.contains(&spell.began) && spell.reported < heard)
+            }
+        };
+        let certain = deaths.iter().filter(is_certain).collect();
+        self.dead.end_at(count.from);
+        self.dead.add(&certain);
+
+        // Nodes whose controls fail are no witnesses, but their passes count in a verdict.
+        if let Some((died, current)) = deaths.open_since().zip(current)
+            && verdict == Verdict::Up
+        {
+            let up_since = count.clock.moment(current.since).elapsed;
+            self.alive.insert(died.max(up_since)..undisputed);
+        }
+        self.dead.forget_before(count.from);
+        self.alive.forget_before(count.from);
+    }
+}
+
+impl Outages {
+    /// The servers that have a part in them during this time.
+    pub fn servers_in(&self, time: &Range<u64>) -> BTreeSet<IpAddr> {
+        let dead = self.servers.iter().filter(|(_, part)| part.meets(time));
+        dead.map(|(address, _)| *address).collect()
+    }
+}
