@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod connections;
+pub mod findings;
 pub mod grpc;
 pub mod http;
 pub mod metrics;

@@ -4,7 +4,7 @@
 //! reports ─▶ opinions ─▶ verdicts ─▶ rules ─▶ DECISION ─▶ DELIVERY, for each record
 //!                                      ▲                      │
 //!                                      └── where traffic is ──┘
-//!                        verdicts + decision + delivery ─▶ STATUS
+//!                        verdicts + decision + delivery ─▶ STATUS ─▶ FINDINGS
 //! ```
 //! Start with `state`. [`State::apply`] is the only way in: it takes a committed command with the leader's stamps and changes the
 //! state. [`State::due`] says what a leader should propose, and `apply` checks that proposal again.
@@ -21,6 +21,7 @@
 //! | `rollout` | rollouts and practice |
 //! | `incident` | outages, and for how long they affected users |
 //! | `status` | what the cluster reports to people and programs |
+//! | `findings` | what is wrong, why, and what to do |
 //! | `state` | the replicated state, and the commands that change it |
 //!
 //! What is absent on purpose: clocks (log time comes with the command) and `HashMap` (hash order differs between nodes). Clippy denies
@@ -29,6 +30,7 @@
 
 mod decision;
 mod delivery;
+mod findings;
 #[cfg(any(test, feature = "fixtures"))]
 #[path = "tests/fixtures.rs"]
 pub mod fixtures;
@@ -63,6 +65,9 @@ pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
 pub use self::decision::switch::{Inherited, Intent, Switch, SwitchStatus};
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
 pub use self::delivery::records::Delivery;
+pub use self::findings::condition::{Condition, Severity};
+pub use self::findings::finding::Finding;
+pub use self::findings::kind::FindingKind;
 pub use self::health::degradation::Degradation;
 pub use self::health::gate::GateSample;
 pub use self::health::lapses::{Recent, Tolerance, WINDOWS};
@@ -75,12 +80,14 @@ pub use self::health::report::{
     NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT, RecordChecks, Report,
     Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT, clean,
 };
+pub use self::health::timing::{ReportedSpell, SpellEnd, Timing};
 pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
 pub use self::health::warning::{WarningKind, Warnings};
 pub use self::incident::book::Incident;
 pub use self::incident::clock::Moment;
 pub use self::incident::impact::{Impact, Move, NameserverChange, Relapse};
 pub use self::incident::periods::Availability;
+pub use self::incident::waves::Wave;
 pub use self::model::action::{ActionAnswer, ActionCall};
 pub use self::model::bounds::{Bounds, Number};
 pub use self::model::effect::{AnswerChange, Effect};

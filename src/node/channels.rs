@@ -8,7 +8,7 @@ use std::sync::{MutexGuard, PoisonError};
 use futures::future::join_all;
 
 use super::Node;
-use quorate_core::{CHANNELS_LIMIT, NodeId, Topic};
+use quorate_core::{CHANNELS_LIMIT, Finding, NodeId, Topic};
 use quorate_notify::Channel;
 use quorate_proto::raft as pb;
 
@@ -133,7 +133,7 @@ impl Node {
     }
 
     /// The channels to which no node can send. A notice that is `open` stays until its channel is known to work, or to be gone.
-    pub(super) fn failing_channels(&self, open: &BTreeSet<Topic>) -> BTreeMap<Topic, String> {
+    pub(super) fn failing_channels(&self, open: &BTreeSet<Topic>) -> Vec<Finding> {
         let status = self.raft.status();
         let all = self.all_channels();
         let known = self.known_channels();
@@ -151,11 +151,9 @@ impl Node {
             Topic::Channel(name) if works(name).is_none() && may_exist(name) => Some(name),
             _ => None,
         });
-        let notices = failing.chain(untried).map(|name| {
-            let text =
-                format!("no node can send to the channel `{name}`: see `quoratectl notify test`");
-            (Topic::Channel(name.clone()), text)
-        });
-        notices.collect()
+        failing
+            .chain(untried)
+            .map(|name| Finding::of_failing_channel(name))
+            .collect()
     }
 }

@@ -18,6 +18,8 @@ mod guards;
 mod handover;
 mod http_port;
 mod inspection;
+mod isolation;
+mod leftovers;
 mod log;
 mod notices;
 mod peers;

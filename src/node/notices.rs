@@ -1,8 +1,7 @@
 //! Decides on notices. The leader puts them into the log, and `sending.rs` delivers them.
-//! A node without a leader sends its own alert.
 //!
 //! ```text
-//! state, members ─▶ news ─▶ entry in the log ─▶ each channel ─▶ entry: the channel has it
+//! state, members ─▶ findings ─▶ entry in the log ─▶ each channel ─▶ entry: the channel has it
 //! ```
 //! A new leader goes on where the log ends. So nothing is lost, and only what was under way can arrive twice, with the
 //! same key.
@@ -13,23 +12,17 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
 
 use super::Node;
+use quorate_api::findings;
 use quorate_api::grpc::Cluster;
-use quorate_base::runtime::WallClock;
-use quorate_core::{Action, NoticeChange, Site, State, Topic, millis};
-use quorate_notify::{Channel, Message};
-use quorate_proto::v1::MemberHealth;
+use quorate_core::{Action, Finding, NoticeChange, Site, Topic};
+use quorate_notify::Channel;
 
 /// The shortest pause between two checks for news, so that related notices are sent together.
 const PAUSE: Duration = Duration::from_millis(300);
 /// The pause between two checks if nothing changes in the log.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How long a node may be without a leader before its log says so. An election takes less.
-const LONG_ELECTION: Duration = Duration::from_secs(4);
-/// How long it may be without one before it alerts people.
-const WITHOUT_LEADER: Duration = Duration::from_mins(1);
 /// How long a node must have led before it knows the health of every member.
 const MEMBERS_KNOWN_AFTER: Duration = Duration::from_secs(10);
 /// About how many bytes of notices one entry has.
@@ -62,7 +55,10 @@ impl Node {
 
     /// Whether anybody may read notices. The only node with a channel may be silent at present.
     fn has_readers(&self) -> bool {
-        !self.all_channels().is_empty() || self.raft.with_state(|state| !state.notices().is_empty())
+        !self.all_channels().is_empty()
+            || self
+                .raft
+                .with_state(|state| state.notices().last_index() > 0)
     }
 
     /// While this node leads: commits the beginning and the end of each notice.
@@ -81,13 +77,12 @@ impl Node {
             if self.leads() && self.has_readers() {
                 // With many services the search takes long, and no entry is applied meanwhile.
                 let began = Instant::now();
-                let mut news = self.news();
-                pause = (began.elapsed() * 10).clamp(PAUSE, INTERVAL / 2);
-
                 let open = self
                     .raft
                     .with_state(|state| state.notices().open().cloned().collect());
-                news.extend(self.failing_channels(&open));
+                let news = self.news(&open);
+                pause = (began.elapsed() * 10).clamp(PAUSE, INTERVAL / 2);
+
                 self.log_changes(news, open, &mut since, followed_at.elapsed())
                     .await;
             } else {
@@ -122,10 +117,7 @@ impl Node {
             if is_about_member && leading_for < MEMBERS_KNOWN_AFTER {
                 continue;
             }
-            let text = self
-                .raft
-                .with_state(|state| state.is_over(topic).then(|| state.resolved_text(topic)));
-            if let Some(text) = text {
+            if let Some(text) = self.end_of(topic) {
                 let topic = topic.clone();
                 changes.push(NoticeChange::Ends { topic, text });
             }
@@ -135,7 +127,11 @@ impl Node {
         let mut waiting = vec![];
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if open.contains(&topic) {
+            if open.contains(&topic)
+                && !self
+                    .raft
+                    .with_state(|state| state.notices().is_inherited(&topic))
+            {
                 continue;
             }
             if self
@@ -180,103 +176,27 @@ impl Node {
     }
 
     /// Everything that people should know now, with its text.
-    fn news(&self) -> BTreeMap<Topic, String> {
-        let mut news = self.raft.with_state(State::news);
-        news.extend(self.version_news().map(|text| (Topic::VERSION, text)));
-        for (id, check) in self.raft.with_state(State::self_checks) {
-            if let Some(why) = check.blind {
-                let text = format!(
-                    "node {id} ({}) is blind: {why}; repair its network, or name other controls",
-                    check.site
-                );
-                news.insert(Topic::Node(id), text);
-            }
-        }
-        for member in self.membership().members {
-            let problem = match member.health() {
-                MemberHealth::Ok | MemberHealth::Unspecified => {
-                    member.write_errors.first().map(|error| {
-                        format!(
-                            "node {} cannot write: {error}; see `quoratectl provider check`",
-                            member.id
-                        )
-                    })
-                }
-                _ => Some(member.problem.clone()),
-            };
-            news.extend(problem.map(|problem| (Topic::Node(member.id), problem)));
-            if member.certificate_expires.is_some() {
-                let text = format!(
-                    "the certificate of node {} expires soon: renew it with `quoratectl pki renew`, see `quoratectl member list`",
-                    member.id
-                );
-                news.insert(Topic::Certificate(member.id), text);
-            }
-        }
-        news
+    fn news(&self, open: &BTreeSet<Topic>) -> BTreeMap<Topic, String> {
+        let mut own = findings::of_members(&self.membership());
+        own.extend(
+            self.version_news()
+                .map(|text| Finding::about(Topic::VERSION, text)),
+        );
+        own.extend(self.failing_channels(open));
+        self.raft.with_state(|state| state.news_with(own))
     }
 
-    /// Logs that this node has no leader. Later it alerts people directly, because nothing can be committed then. Retries a
-    /// channel that fails.
-    async fn report_isolation(self: Arc<Self>, site: Site, channels: Arc<Vec<Channel>>) {
-        let (mut since, mut has_warned) = (None, false);
-        let mut reported: BTreeMap<String, String> = BTreeMap::new();
-        loop {
-            sleep(INTERVAL).await;
-            if self.is_retired() {
-                continue;
+    /// The end of a notice that is not in the news, if it is over.
+    fn end_of(&self, topic: &Topic) -> Option<String> {
+        match topic {
+            Topic::Node(id) | Topic::Certificate(id)
+                if *topic != Topic::VERSION && self.raft.member(*id).is_none() =>
+            {
+                Some(format!("node {id} is no member of the cluster any more"))
             }
-            let (id, term) = (self.raft.id(), self.raft.status().term);
-            let is_alone =
-                self.raft.live_leader().is_none() && !self.raft.status().members.is_empty();
-            since = if is_alone {
-                since.or_else(|| Some(Instant::now()))
-            } else {
-                None
-            };
-            let alone_for = since.map_or(Duration::ZERO, |since| since.elapsed());
-            match (has_warned, alone_for >= LONG_ELECTION) {
-                (false, true) => warn!(
-                    "this node has no leader, so nothing can switch: see `quoratectl member list`"
-                ),
-                (true, false) => info!("this node has a leader again"),
-                _ => {}
-            }
-            has_warned = alone_for >= LONG_ELECTION;
-            for channel in channels.iter().filter(|channel| !channel.is_heartbeat()) {
-                let subject = match reported.get(&channel.name) {
-                    None if alone_for > WITHOUT_LEADER => {
-                        format!("{}-no-leader-{term}", self.raft.cluster())
-                    }
-                    Some(subject) if !is_alone => subject.clone(),
-                    _ => continue,
-                };
-                let text = if is_alone {
-                    format!(
-                        "node {id} ({site}) has had no leader for a minute, so no region can be switched: see `quoratectl member list`"
-                    )
-                } else {
-                    format!("node {id} ({site}) has a leader again")
-                };
-                let message = Message {
-                    key: format!("{subject}-{id}-{is_alone}"),
-                    subject: subject.clone(),
-                    is_over: !is_alone,
-                    // Without a leader no service is protected, so this uses the same topic.
-                    topic: "not-protected",
-                    service: None,
-                    text,
-                    at_ms: millis(WallClock::default().now()),
-                    ..Message::default()
-                };
-                if self.send(channel, message).await.is_ok() {
-                    if is_alone {
-                        reported.insert(channel.name.clone(), subject);
-                    } else {
-                        reported.remove(&channel.name);
-                    }
-                }
-            }
+            _ => self
+                .raft
+                .with_state(|state| state.is_over(topic).then(|| state.resolved_text(topic))),
         }
     }
 }

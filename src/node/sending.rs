@@ -13,6 +13,7 @@ use tracing::{info, warn};
 
 use super::Node;
 use super::channels::ChannelId;
+use super::leftovers::Sweep;
 use quorate_core::{Action, Audience, NodeId, State};
 use quorate_notify::{Channel, Message, Progress, SendError};
 use quorate_proto::raft as pb;
@@ -91,6 +92,7 @@ impl Node {
     async fn serve_channel(self: Arc<Self>, channel: ChannelId) -> ChannelId {
         let mut applied = self.raft.applied();
         let mut route = Route::default();
+        let mut sweep = Sweep::default();
         while self.all_channels().contains(&channel) {
             applied.mark_unchanged();
             let pending = self.first_pending(&channel);
@@ -98,6 +100,7 @@ impl Node {
             if self.leads() && !is_due {
                 self.note_attempt(&channel, true);
                 route.failing_since = None;
+                self.sweep(&channel, &mut sweep).await;
             }
             // A leader that was cut off would repeat what its successor sends.
             if !is_due || !self.leads() || self.raft.confirm().await.is_err() {
@@ -241,11 +244,22 @@ impl Node {
 
     /// Sends the head of the queue. Returns the index of the last notice that was sent, that was refused, or that the channel does not want.
     async fn send_notices(&self, channel: &Channel) -> Result<u64, SendError> {
-        let (indexes, queue, last) = self.raft.with_state(|state| {
+        let (indexes, queue, last, is_new) = self.raft.with_state(|state| {
             let (indexes, queue): (Vec<_>, Vec<_>) = self.queue(state, channel).into_iter().unzip();
-            (indexes, queue, state.notices().last_index())
+            let notices = state.notices();
+            (
+                indexes,
+                queue,
+                notices.last_index(),
+                notices.is_new_channel(&channel.name),
+            )
         });
-        if queue.is_empty() {
+        // A new channel gets all that is open at once. A mark in between would bring it the ends of the other notices.
+        if is_new || queue.is_empty() {
+            let mut done = 0;
+            while done < queue.len() {
+                done += self.send_batch(channel, &queue[done..]).await?;
+            }
             return Ok(last);
         }
 
@@ -263,10 +277,9 @@ impl Node {
 
     /// The messages that a channel may get before the log notes its progress, each with the index of its notice.
     fn queue(&self, state: &State, channel: &Channel) -> Vec<(u64, Message)> {
-        let origin = format!("{}-{}", self.raft.cluster(), state.incarnation());
         let mut queue = vec![];
         for notice in state.notices().pending(&channel.name) {
-            let Some(message) = channel.message(&origin, notice) else {
+            let Some(message) = channel.message_in(self.raft.cluster(), state, notice) else {
                 continue;
             };
             queue.push((notice.index, message));
@@ -275,7 +288,7 @@ impl Node {
             } else {
                 channel.batch_size()
             };
-            if queue.len() >= limit {
+            if queue.len() >= limit && !state.notices().is_new_channel(&channel.name) {
                 break;
             }
         }

@@ -1,7 +1,7 @@
 //! Which notices a channel gets, and as what message.
 
 use super::{Channel, Message, Target};
-use quorate_core::{Audience, Notice, Occasion, Summary, Topic};
+use quorate_core::{Audience, ClusterId, Notice, Occasion, State, Summary, Topic};
 
 impl Channel {
     /// Whether it gets the notices of each service, and no summaries.
@@ -9,11 +9,70 @@ impl Channel {
         matches!(self.config().target, Target::Webhook { .. })
     }
 
+    /// Whether it keeps an alert open until it gets its end.
+    pub fn is_pager(&self) -> bool {
+        matches!(self.config().target, Target::PagerDuty { .. })
+    }
+
+    fn is_plain_pager(&self) -> bool {
+        self.is_pager() && self.config().topics.is_none()
+    }
+
+    /// Whether it wants notices about this.
+    pub fn wants(&self, topic: &Topic) -> bool {
+        match topic {
+            _ if self.is_heartbeat() || self.sleeps_through(topic) => false,
+            // The channel that fails may be the only one with all topics.
+            Topic::Channel(failing) => *failing != self.name,
+            _ => self.lists(topic.word()),
+        }
+    }
+
+    /// A pager gets what people do only if it asks for that, and never what follows from their drains.
+    fn sleeps_through(&self, topic: &Topic) -> bool {
+        let is_deed = matches!(topic.word(), "switch" | "frozen" | "drain" | "version");
+        topic.is_planned() && (self.is_plain_pager() || self.is_pager() && !is_deed)
+    }
+
+    fn lists(&self, word: &str) -> bool {
+        // A pager that was set up for the alarms of Quorate 0.2.0 must not miss the later ones.
+        let is_implied = match word {
+            "no-writes" => self.lists("stuck"),
+            "overload" => self.lists("blocked"),
+            _ => false,
+        };
+        is_implied
+            || self
+                .config()
+                .topics
+                .as_ref()
+                .is_none_or(|topics| topics.contains(word))
+    }
+
+    /// As [`message`](Self::message), with keys that a restore does not change.
+    pub fn message_in(
+        &self,
+        cluster: &ClusterId,
+        state: &State,
+        notice: &Notice,
+    ) -> Option<Message> {
+        let origin = |index| format!("{cluster}-{}", state.origin_of(index));
+        let message = self.message(&origin(notice.index), notice)?;
+        let subject = match &notice.key {
+            Some(key) if self.is_pager() => alert(cluster, key),
+            _ => format!("{}-{}", origin(notice.subject()), notice.subject()),
+        };
+        Some(Message { subject, ..message })
+    }
+
     /// The message for a notice, if the channel wants one. `origin` distinguishes its keys from those of other clusters.
     pub fn message(&self, origin: &str, notice: &Notice) -> Option<Message> {
         let about = match &notice.audience {
             Audience::People(_) if self.is_for_programs() => return None,
             Audience::Programs if !self.is_for_programs() => return None,
+            Audience::People(_) if notice.key.is_some() && self.sleeps_through(&notice.topic) => {
+                return None;
+            }
             Audience::People(summary) => self.about_summary(summary)?,
             Audience::All | Audience::Programs => self.about_notice(notice)?,
         };
@@ -23,13 +82,19 @@ impl Channel {
             is_over: notice.ends.is_some(),
             text: notice.text.clone(),
             at_ms: notice.wall,
+            is_planned: notice.topic.is_planned(),
             ..about
         })
     }
 
     fn about_notice(&self, notice: &Notice) -> Option<Message> {
         let route = notice.route.as_ref();
-        self.wants(&notice.topic).then(|| Message {
+        // Quorate 0.2.0 sends freezes and drains to every pager, and what it has begun must end.
+        let is_of_v0 = notice.key.is_none()
+            && self.is_plain_pager()
+            && matches!(notice.topic, Topic::Frozen(_) | Topic::Drain(_));
+        (is_of_v0 || self.wants(&notice.topic)).then(|| Message {
+            finding: Some(notice.topic.key()),
             topic: notice.topic.word(),
             service: notice.topic.service().map(ToString::to_string),
             from: route
@@ -37,7 +102,7 @@ impl Channel {
                 .map(ToString::to_string),
             to: route.map(|it| it.to.primary.to_string()),
             regions: route.map(|it| it.to.regions().map(ToString::to_string).collect()),
-            epoch: match notice.topic {
+            epoch: match notice.topic.plain() {
                 Topic::Switch { epoch, .. } => Some(epoch.0),
                 _ => None,
             },
@@ -71,4 +136,22 @@ impl Channel {
             ..Message::default()
         })
     }
+}
+
+impl Message {
+    /// Ends the alert with this key at a pager. The pager ignores that if it has none.
+    pub fn end_of_alert(cluster: &ClusterId, key: &str) -> Self {
+        Self {
+            key: alert(cluster, key),
+            subject: alert(cluster, key),
+            is_over: true,
+            topic: "node",
+            text: "this ends what a lost node may have left open".to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+fn alert(cluster: &ClusterId, key: &str) -> String {
+    format!("{cluster}/{key}")
 }

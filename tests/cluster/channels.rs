@@ -10,7 +10,7 @@ async fn another_node_delivers_what_the_leader_cannot() {
     let fake = FakeChannels::start().await;
     let working = [
         fake.settings("chat", "slack", CHAT),
-        fake.settings("pager", "pagerduty", PAGER),
+        fake.settings("pager", "pagerduty", PAGER) + "topics = ['frozen']\n",
         fake.settings("dead-man", "heartbeat", DEAD_MAN),
     ];
     // Node 1 has a wrong URL of the chat, and lacks the other channels. Node 3 has only the dead man's switch.

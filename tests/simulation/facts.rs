@@ -9,6 +9,7 @@ use super::clients::seen::{Call, News, Seen};
 use super::script::claim::{Fact, NONE, ServiceFact};
 use super::script::{App, Provider, Region, Seconds};
 use super::world::World;
+use super::world::inbox::Notice;
 
 #[derive(Default)]
 pub struct Facts {
@@ -78,6 +79,8 @@ impl Facts {
                 let open = world.inbox.open().filter(|notice| notice.topic == *topic);
                 Some(list(open.map(|notice| &notice.text)))
             }
+            Fact::Pages => Some(pages(world.inbox.all.iter())),
+            Fact::OpenPages => Some(pages(world.inbox.open())),
             Fact::Service(app, fact) => self.of_service(*app, fact, world, seen)?,
         };
         Ok(found.map(|text| {
@@ -151,4 +154,13 @@ fn history(world: &World, app: App, provider: Option<Provider>) -> Result<Vec<St
         .collect();
     history.dedup();
     Ok(history)
+}
+
+/// The texts with which the pager has rung.
+fn pages<'a>(notices: impl Iterator<Item = &'a Notice>) -> String {
+    list(
+        notices
+            .filter(|it| it.is_page && !it.is_over)
+            .map(|it| &it.text),
+    )
 }

@@ -267,6 +267,12 @@ impl Cause {
         self.powers().author == Author::Policy
     }
 
+    /// Whether people have asked for it, and no failure is behind it.
+    pub(crate) fn is_planned(&self) -> bool {
+        matches!(self.powers().author, Author::Person | Author::Plan)
+            && !matches!(self, Self::TakeBack { .. })
+    }
+
     /// Whether it makes later switches wait longer. An outage counts once, although the region leaves and joins.
     pub(crate) fn counts_as_flapping(&self) -> bool {
         self.is_automatic() && matches!(self.powers().subject, Subject::Primary | Subject::Leaving)

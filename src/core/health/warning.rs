@@ -23,6 +23,14 @@ pub enum WarningKind {
 pub type Warnings = BTreeMap<WarningKind, String>;
 
 impl WarningKind {
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Certificate,
+        Self::ClientCertificate,
+        Self::Cache,
+        Self::Addresses,
+        Self::Resolver,
+    ];
+
     /// Its word in JSON and metrics.
     pub fn word(self) -> &'static str {
         match self {

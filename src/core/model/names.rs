@@ -159,6 +159,10 @@ impl Incarnation {
     /// How many terms and epochs each has.
     const LENGTH: u64 = 1_000_000;
 
+    pub(crate) fn of_term(term: u64) -> Self {
+        Self(term / Self::LENGTH)
+    }
+
     /// The number before its first term and epoch.
     pub fn start(self) -> u64 {
         self.0.saturating_mul(Self::LENGTH)

@@ -10,6 +10,7 @@ use crate::health::endpoints::thresholds;
 use crate::health::report::Report;
 use crate::model::names::{NodeId, ServiceName, Site};
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 use crate::state::command::{Action, Command, Position, Refusal, Response};
 use crate::state::drain::Drain;
 use crate::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
@@ -225,6 +226,11 @@ impl State {
             } => Drain::after(self.server_drains.get(address), stamp, by, reason, *lasts)
                 .and_then(|drain| self.set_server_drain(*address, Some(drain))),
             Action::UndrainServer { address } => self.set_server_drain(*address, None),
+            Action::TtlFound {
+                service,
+                record,
+                ttl,
+            } => Ok(done_if(self.note_ttl(service, record, *ttl))),
             Action::Undrain { region } => self.undrain(region),
             Action::Audited { by, action } => {
                 let audited = action.to_audit(|service| Some(self.services.get(service)?.source()));
@@ -285,6 +291,9 @@ impl State {
     }
 
     fn change_notices(&mut self, stamp: Stamp, changes: &[NoticeChange]) -> Response {
+        if self.version.number >= Version::V1 {
+            self.notices.use_keys();
+        }
         let mut has_changed = false;
         for change in changes {
             has_changed |= match change {
@@ -302,6 +311,7 @@ impl State {
                     occasion,
                     text,
                 } => self.notices.summarise(stamp, *group, *occasion, text),
+                NoticeChange::Swept { channel } => self.notices.note_swept(channel),
             };
         }
         done_if(has_changed)

@@ -4,6 +4,7 @@ use crate::decision::sentence::Sentence;
 use crate::model::names::{Epoch, Incarnation};
 use crate::model::service::LEASE;
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 use crate::state::State;
 use crate::state::audit::{Actor, AuditAction, AuditOutcome};
 use crate::state::command::Freeze;
@@ -26,6 +27,10 @@ impl State {
         action: AuditAction,
     ) {
         self.incarnation = incarnation;
+        if self.version.number >= Version::V1 {
+            self.notices
+                .restore(stamp.at, self.voters.keys().copied().collect());
+        }
         for service in self.services.values_mut() {
             service
                 .decisions

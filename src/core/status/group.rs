@@ -36,6 +36,20 @@ pub enum GroupKind {
     Aftermath,
 }
 
+impl GroupKind {
+    /// The key by which a pager knows a group. `number` tells apart those that are open together.
+    pub(crate) fn key(&self, number: u32) -> String {
+        let what = match self {
+            Self::Outage { region, .. } => &format!("outage/{region}"),
+            Self::Alarm => "alarm",
+            Self::WayBack => "way-back",
+            Self::Topic(word) => word,
+            Self::Aftermath => "aftermath",
+        };
+        format!("summary/{what}/{number}")
+    }
+}
+
 /// Why a summary is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Occasion {
@@ -66,7 +80,7 @@ impl Member {
     }
 
     fn is_switch(&self) -> bool {
-        matches!(self.topic, Topic::Switch { .. })
+        matches!(self.topic.plain(), Topic::Switch { .. })
     }
 
     fn has_changed(&self) -> bool {
@@ -86,10 +100,12 @@ pub(crate) struct Group {
     waits_since: Option<LogTime>,
     last_summary: LogTime,
     summaries: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key: Option<String>,
 }
 
 impl Group {
-    pub(crate) fn new(kind: GroupKind, now: LogTime) -> Self {
+    pub(crate) fn new(kind: GroupKind, key: Option<String>, now: LogTime) -> Self {
         Self {
             kind,
             services: BTreeMap::new(),
@@ -99,6 +115,7 @@ impl Group {
             waits_since: None,
             last_summary: now,
             summaries: 0,
+            key,
         }
     }
 
@@ -116,7 +133,7 @@ impl Group {
 
     /// Whether a notice of this kind that begins now belongs here.
     pub(crate) fn takes(&self, kind: &GroupKind, now: LogTime) -> bool {
-        self.kind == *kind && (self.is_outage() || now.since(self.last_joined) < SAME_WAVE)
+        self.kind == *kind && (self.is_outage() || self.is_young(now))
     }
 
     pub(crate) fn join(&mut self, service: &ServiceName, topic: &Topic, text: &str, now: LogTime) {
@@ -135,14 +152,33 @@ impl Group {
         self.note_change(now);
     }
 
+    fn open_member(&mut self, topic: &Topic) -> Option<&mut Member> {
+        let members = self.services.get_mut(topic.service()?)?;
+        members
+            .iter_mut()
+            .find(|it| it.topic == *topic && !it.is_over)
+    }
+
     /// Ends a notice, if it is one of this group.
     pub(crate) fn end(&mut self, topic: &Topic, now: LogTime) {
-        let members = topic.service().and_then(|name| self.services.get_mut(name));
-        let mut members = members.into_iter().flatten();
-        if let Some(member) = members.find(|it| it.topic == *topic && !it.is_over) {
+        if let Some(member) = self.open_member(topic) {
             member.is_over = true;
             self.note_change(now);
         }
+    }
+
+    /// Makes a notice news again, if it is one of this group.
+    pub(crate) fn repeat(&mut self, topic: &Topic, now: LogTime) {
+        if let Some(member) = self.open_member(topic) {
+            member.was_over = None;
+            self.summaries = 0;
+            self.note_change(now);
+        }
+    }
+
+    /// Whether a notice has joined it a moment ago.
+    pub(crate) fn is_young(&self, now: LogTime) -> bool {
+        now.since(self.last_joined) < SAME_WAVE
     }
 
     fn note_change(&mut self, now: LogTime) {

@@ -69,7 +69,9 @@ impl State {
     /// The kind of a notice that is no part of an outage.
     fn plain_kind_of(&self, topic: &Topic) -> GroupKind {
         let cause = self.switch_of(topic).map(|switch| &switch.cause);
-        if matches!(
+        if let Topic::Planned(_) = topic {
+            GroupKind::Topic(format!("planned/{}", topic.word()))
+        } else if matches!(
             topic,
             Topic::Blocked(_) | Topic::Stuck(_) | Topic::Overload(_)
         ) {
@@ -168,7 +170,7 @@ impl State {
 
     /// The switch that a notice is about.
     pub(crate) fn switch_of(&self, topic: &Topic) -> Option<&Switch> {
-        let Topic::Switch { service, epoch } = topic else {
+        let Topic::Switch { service, epoch } = topic.plain() else {
             return None;
         };
         let mut switches = self.services.get(service)?.switches();

@@ -1,4 +1,4 @@
-//! Status: what the cluster reports to people and programs. Commands, gRPC, page, metrics and notices are wordings of one [`ServiceStatus`].
+//! Status: what the cluster reports to people and programs. The findings come from it.
 //!
 //! | file | contents |
 //! |---|---|
@@ -8,10 +8,11 @@
 //! | `stakes` | the gates and the possible loss of a switch with steps, as of now |
 //! | `warnings` | what the sites have noticed about probes that pass |
 //! | `explain`, `forecast` | why a switch comes, or does not come |
-//! | `topic`, `news`, `notice` | what people should know, and which notices were sent |
+//! | `topic`, `news`, `ends`, `notice`, `restored` | when notices begin and end, and which were sent |
 //! | `grouping`, `group`, `summary` | which notices people get as one, when, and in which words |
 
 pub(crate) mod drain;
+mod ends;
 pub(crate) mod explain;
 mod forecast;
 pub(crate) mod group;
@@ -20,6 +21,7 @@ mod news;
 pub(crate) mod notice;
 pub(crate) mod outlook;
 pub(crate) mod readiness;
+mod restored;
 pub(crate) mod service;
 pub(crate) mod stakes;
 mod summary;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::placement::Placement;
 use crate::decision::switch::Switch;
-use crate::model::names::{Epoch, LogTime, RegionName, ServiceName};
+use crate::model::names::{Epoch, LogTime, NodeId, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::status::group::{Group, GroupKind, Occasion};
 use crate::status::topic::Topic;
@@ -45,13 +45,18 @@ pub enum NoticeChange {
         occasion: Occasion,
         text: String,
     },
+    /// The pager of this name has no alert of the lost cluster any more. From version 1 on.
+    Swept { channel: String },
 }
 
 impl NoticeChange {
     pub fn text(&self) -> &str {
-        let (Self::Begins { text, .. } | Self::Ends { text, .. } | Self::Summary { text, .. }) =
-            self;
-        text
+        match self {
+            Self::Begins { text, .. } | Self::Ends { text, .. } | Self::Summary { text, .. } => {
+                text
+            }
+            Self::Swept { .. } => "",
+        }
     }
 }
 
@@ -116,6 +121,12 @@ pub struct Notice {
     pub audience: Audience,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Box<Route>>,
+    /// The key of its finding or group, by which a pager knows it. What began in version 0 has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The index of the beginning that it repeats after a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<u64>,
 }
 
 impl Notice {
@@ -123,7 +134,7 @@ impl Notice {
     pub fn subject(&self) -> u64 {
         match &self.audience {
             Audience::People(summary) => summary.group,
-            Audience::All | Audience::Programs => self.ends.unwrap_or(self.index),
+            Audience::All | Audience::Programs => self.ends.or(self.repeats).unwrap_or(self.index),
         }
     }
 }
@@ -145,10 +156,27 @@ pub struct Notices {
     /// Those of `open` that began in a group.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     grouped: BTreeSet<u64>,
+    /// The notices above this index have a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keyed_above: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored: Option<Restored>,
+}
+
+/// What the last restore has left to do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Restored {
+    pub(crate) at: LogTime,
+    /// The voters before it.
+    pub(crate) nodes: Vec<NodeId>,
+    /// Open notices whose end the lost cluster may have sent.
+    inherited: BTreeSet<Topic>,
+    /// The pagers that have no alert of the lost cluster any more.
+    pub(crate) swept: BTreeSet<String>,
 }
 
 impl Notices {
-    /// Whether there were none yet.
+    /// Whether there is nothing to store.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -156,6 +184,83 @@ impl Notices {
     /// What has begun and not ended.
     pub fn open(&self) -> impl Iterator<Item = &Topic> {
         self.open.values()
+    }
+
+    /// Whether an open notice must begin once more if its condition holds.
+    pub fn is_inherited(&self, topic: &Topic) -> bool {
+        self.restored
+            .as_ref()
+            .is_some_and(|it| it.inherited.contains(topic))
+    }
+
+    /// Whether a pager may have an alert with this key that is not over.
+    pub fn is_key_open(&self, key: &str) -> bool {
+        let mut alone = self
+            .open
+            .iter()
+            .filter(|(index, topic)| !self.grouped.contains(index) && topic.plain() == *topic);
+        alone.any(|(_, topic)| topic.key() == key)
+            || self
+                .groups
+                .values()
+                .any(|it| it.key.as_deref() == Some(key))
+    }
+
+    /// Whether a channel has taken nothing yet.
+    pub fn is_new_channel(&self, channel: &str) -> bool {
+        !self.delivered.contains_key(channel)
+    }
+
+    pub(crate) fn channels(&self) -> impl Iterator<Item = &String> {
+        self.delivered.keys()
+    }
+
+    pub(crate) fn get(&self, index: u64) -> Option<&Notice> {
+        self.recent.get(
+            self.recent
+                .binary_search_by_key(&index, |it| it.index)
+                .ok()?,
+        )
+    }
+
+    pub(crate) fn restored(&self) -> Option<&Restored> {
+        self.restored.as_ref()
+    }
+
+    pub(crate) fn restore(&mut self, at: LogTime, nodes: Vec<NodeId>) {
+        let inherited = self.open().cloned().collect();
+        self.restored = Some(Restored {
+            at,
+            nodes,
+            inherited,
+            swept: BTreeSet::new(),
+        });
+    }
+
+    /// `false`: that was known.
+    pub(crate) fn note_swept(&mut self, channel: &str) -> bool {
+        self.restored
+            .as_mut()
+            .is_some_and(|it| it.swept.insert(channel.to_owned()))
+    }
+
+    /// Gives a key to all that begins from now on.
+    pub(crate) fn use_keys(&mut self) {
+        self.keyed_above = self.keyed_above.or(Some(self.last_index()));
+    }
+
+    fn key_of(&self, topic: &Topic, began: u64) -> Option<String> {
+        (began > self.keyed_above?).then(|| topic.key())
+    }
+
+    fn beginning_of(&self, topic: &Topic) -> Option<u64> {
+        Some(*self.open.iter().find(|(_, open)| *open == topic)?.0)
+    }
+
+    fn take_inherited(&mut self, topic: &Topic) -> bool {
+        self.restored
+            .as_mut()
+            .is_some_and(|it| it.inherited.remove(topic))
     }
 
     /// The last switch of a service that has a notice.
@@ -211,17 +316,24 @@ impl Notices {
         group: Option<&GroupKind>,
         route: Option<Route>,
     ) -> bool {
-        if let Topic::Switch { service, epoch } = topic {
+        if self.take_inherited(topic)
+            && let Some(began) = self.beginning_of(topic)
+        {
+            self.repeat(began, self.draft(stamp, topic, text, route), stamp.at);
+            return true;
+        }
+        if let Topic::Switch { service, epoch } = topic.plain() {
             if self.last_switch(service) >= *epoch {
                 return false;
             }
             self.switches.insert(service.clone(), *epoch);
         }
-        if self.open.values().any(|open| open == topic) {
+        if self.beginning_of(topic).is_some() {
             return false;
         }
 
         let mut notice = self.draft(stamp, topic, text, route);
+        notice.key = self.key_of(topic, notice.index);
         self.open.insert(notice.index, topic.clone());
         if let (Some(kind), Some(service)) = (group, topic.service()) {
             notice.audience = Audience::Programs;
@@ -233,12 +345,28 @@ impl Notices {
         true
     }
 
+    fn repeat(&mut self, began: u64, mut notice: Notice, now: LogTime) {
+        notice.repeats = Some(began);
+        notice.key = self.key_of(&notice.topic, began);
+        if self.grouped.contains(&began) {
+            notice.audience = Audience::Programs;
+            for group in self.groups.values_mut() {
+                group.repeat(&notice.topic, now);
+            }
+        }
+        self.push(notice);
+    }
+
     fn group_or_new(&mut self, kind: &GroupKind, new_id: u64, now: LogTime) -> &mut Group {
         let known = self.groups.iter().find(|(_, group)| group.takes(kind, now));
         let id = known.map_or(new_id, |(id, _)| *id);
+        let is_free = |key: &String| self.groups.values().all(|it| it.key.as_ref() != Some(key));
+        let key = self
+            .keyed_above
+            .and_then(|_| (0..u32::MAX).map(|number| kind.key(number)).find(is_free));
         self.groups
             .entry(id)
-            .or_insert_with(|| Group::new(kind.clone(), now))
+            .or_insert_with(|| Group::new(kind.clone(), key, now))
     }
 
     /// Something ended. `false`: it had not begun. An empty text ends it without a notice.
@@ -249,13 +377,15 @@ impl Notices {
         text: &str,
         route: Option<Route>,
     ) -> bool {
-        let Some((&began, _)) = self.open.iter().find(|(_, open)| *open == topic) else {
+        let Some(began) = self.beginning_of(topic) else {
             return false;
         };
         self.open.remove(&began);
+        self.take_inherited(topic);
 
         let mut notice = self.draft(stamp, topic, text, route);
         notice.ends = Some(began);
+        notice.key = self.key_of(topic, began);
         if self.grouped.remove(&began) {
             notice.audience = Audience::Programs;
             for group in self.groups.values_mut() {
@@ -282,6 +412,7 @@ impl Notices {
         let Some(topic) = group.members().next().map(|it| it.topic.clone()) else {
             return false;
         };
+        let key = group.key.clone();
         let earlier_topics = group.announced.clone();
         let summary = Summary {
             group: id,
@@ -292,6 +423,7 @@ impl Notices {
         };
         let mut notice = self.draft(stamp, &topic, text, None);
         notice.audience = Audience::People(Box::new(summary));
+        notice.key = key;
 
         if occasion == Occasion::End
             && let Some(group) = self.groups.remove(&id)
@@ -323,6 +455,8 @@ impl Notices {
             wall: stamp.wall,
             audience: Audience::All,
             route: route.map(Box::new),
+            key: None,
+            repeats: None,
         }
     }
 

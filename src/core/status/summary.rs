@@ -64,7 +64,11 @@ impl State {
         if is_unmentioned && occasion == Occasion::End {
             return Some((occasion, String::new()));
         }
-        if is_unmentioned && !group.members().any(|it| self.stays_unprotected(it)) {
+        // Gates and checks need a moment to pass again.
+        if is_unmentioned
+            && (group.is_young(self.log_time)
+                || !group.members().any(|it| self.stays_unprotected(it)))
+        {
             return None;
         }
         Some((occasion, self.describe_wave(group)))
@@ -93,6 +97,7 @@ impl State {
                     .is_some_and(|up| self.log_time.since(up) < SAME_OUTAGE)
         });
         let is_lasting = |defect: &Defect| match defect {
+            _ if !defect.is_hidden() || self.follows_from_drain(service, defect) => false,
             Defect::MinActive(_) => !will_join,
             Defect::Standby {
                 why: Hindrance::Down,
@@ -253,8 +258,19 @@ impl State {
         }
         let is_quoted = |it: &Member| !it.text.is_empty() && (!it.is_over || it.is_news());
         let mut parts = word_clauses(clauses, is_quoted);
-        parts.push("see `quoratectl verdict list`".to_owned());
+        parts.extend(group.members().find_map(|it| self.missing_quote(it)));
+        parts.push("see `quoratectl status`".to_owned());
         parts.join("; ")
+    }
+
+    /// A notice that outlasts an outage has another reason than it began with.
+    fn missing_quote(&self, member: &Member) -> Option<String> {
+        let name = member
+            .topic
+            .service()
+            .filter(|_| member.text.is_empty() && self.stays_unprotected(member))?;
+        let why = self.readiness(self.services.get(name)?).hidden_defects()?;
+        Some(format!("for example \"{name}: {why}\""))
     }
 
     fn word_stuck(&self, name: &ServiceName, is_over: bool) -> &'static str {
@@ -296,7 +312,11 @@ impl State {
                 format!("switch to {} ({cause}), and {progress}", switch.placement()),
             );
         }
-        let what = match &member.topic {
+        let what = match member.topic.plain() {
+            Topic::RegionDown { region, .. } if member.topic.is_planned() => {
+                format!("the drained region {region} is down")
+            }
+            Topic::Finding { kind, .. } => kind.replace('-', " "),
             Topic::Degraded { region, .. } => format!("degraded in region {region}"),
             Topic::Warning { region, kind, .. } => {
                 format!("warning `{}` about region {region}", kind.word())

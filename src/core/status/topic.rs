@@ -4,8 +4,10 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::findings::kind::FindingKind;
 use crate::health::warning::WarningKind;
 use crate::model::names::{Epoch, NodeId, RegionName, ServiceName};
+use crate::model::text::join;
 
 /// What a notice is about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -60,35 +62,96 @@ pub enum Topic {
     ServerDrain(IpAddr),
     /// Regions or servers die in turn as they get traffic.
     Overload(ServiceName),
+    /// Any other kind of finding. It is a text, so that a new kind needs no new version.
+    Finding {
+        kind: String,
+        service: Option<ServiceName>,
+        subject: String,
+    },
+    /// The same topic while no user suffers, and a person has caused it. It wakes nobody.
+    Planned(Box<Self>),
 }
 
 impl Topic {
     /// The cluster will take a newer version. The earlier release must still read this topic, so it is that of an id that no node has.
     pub const VERSION: Self = Self::Node(0);
 
+    /// Without the mark that it is planned.
+    pub fn plain(&self) -> &Self {
+        match self {
+            Self::Planned(topic) => topic,
+            topic => topic,
+        }
+    }
+
+    pub fn is_planned(&self) -> bool {
+        // Version 0 has no mark, and these need none.
+        matches!(
+            self,
+            Self::Planned(_)
+                | Self::Frozen(_)
+                | Self::Drain(_)
+                | Self::ServerDrain(_)
+                | &Self::VERSION
+        )
+    }
+
+    pub fn kind(&self) -> FindingKind {
+        match self {
+            Self::RegionDown { .. } => FindingKind::RegionDown,
+            Self::Switch { .. } => FindingKind::Switch,
+            Self::Stuck(_) => FindingKind::Stuck,
+            Self::Blocked(_) => FindingKind::Blocked,
+            Self::Frozen(_) => FindingKind::Frozen,
+            Self::Drift(_) => FindingKind::Drift,
+            Self::NotProtected(_) => FindingKind::NotProtected,
+            Self::AtRisk(_) => FindingKind::AtRisk,
+            Self::Rollout(_) => FindingKind::RolloutWaits,
+            &Self::VERSION => FindingKind::Version,
+            Self::Node(_) => FindingKind::Node,
+            Self::Certificate(_) => FindingKind::Certificate,
+            Self::WatchdogCertificate(_) => FindingKind::WatchdogCertificate,
+            Self::Overload(_) => FindingKind::Overload,
+            Self::NoWrites(_) => FindingKind::NoWrites,
+            Self::Watchdog(_) => FindingKind::Watchdog,
+            Self::Channel(_) => FindingKind::Channel,
+            Self::Degraded { .. } => FindingKind::Degraded,
+            Self::Warning { .. } => FindingKind::ProbeWarning,
+            Self::Drain(_) | Self::ServerDrain(_) => FindingKind::Drain,
+            // During an upgrade, the leader may know more kinds.
+            Self::Finding { kind, .. } => {
+                FindingKind::named(kind).unwrap_or(FindingKind::ProbeWarning)
+            }
+            Self::Planned(topic) => topic.kind(),
+        }
+    }
+
     /// Its word in configurations and messages.
     pub fn word(&self) -> &'static str {
-        match self {
-            Self::RegionDown { .. } => "region-down",
-            Self::Switch { .. } => "switch",
-            Self::Stuck(_) => "stuck",
-            Self::Blocked(_) => "blocked",
-            Self::Frozen(_) => "frozen",
-            Self::Drift(_) => "drift",
-            Self::NotProtected(_) => "not-protected",
-            Self::AtRisk(_) => "at-risk",
-            Self::Rollout(_) => "rollout",
-            &Self::VERSION => "version",
-            Self::Node(_) => "node",
-            Self::Certificate(_) | Self::WatchdogCertificate(_) => "certificate",
-            Self::Overload(_) => "overload",
-            Self::NoWrites(_) => "no-writes",
-            Self::Watchdog(_) => "watchdog",
-            Self::Channel(_) => "channel",
-            Self::Degraded { .. } => "degraded",
-            Self::Warning { .. } => "warning",
-            Self::Drain(_) | Self::ServerDrain(_) => "drain",
+        self.kind().topic().unwrap_or("warning")
+    }
+
+    pub(crate) fn subject(&self) -> String {
+        match self.plain() {
+            &Self::VERSION => String::new(),
+            Self::RegionDown { region, .. }
+            | Self::Degraded { region, .. }
+            | Self::Drain(region) => region.to_string(),
+            Self::Warning { region, kind, .. } => format!("{region}/{}", kind.word()),
+            Self::Node(id) | Self::Certificate(id) => id.to_string(),
+            Self::ServerDrain(address) => address.to_string(),
+            Self::Channel(subject) | Self::Finding { subject, .. } => subject.clone(),
+            _ => String::new(),
         }
+    }
+
+    /// That of its finding.
+    pub fn key(&self) -> String {
+        let kind = match self.plain() {
+            Self::Finding { kind, .. } => kind,
+            other => other.kind().word(),
+        };
+        key(kind, self.service(), &self.subject())
     }
 
     /// The words of all topics.
@@ -131,7 +194,8 @@ impl Topic {
             | Self::Watchdog(service)
             | Self::WatchdogCertificate(service)
             | Self::Rollout(service) => Some(service),
-            Self::Frozen(service) => service.as_ref(),
+            Self::Frozen(service) | Self::Finding { service, .. } => service.as_ref(),
+            Self::Planned(topic) => topic.service(),
             Self::Node(_)
             | Self::Certificate(_)
             | Self::Channel(_)
@@ -139,4 +203,10 @@ impl Topic {
             | Self::ServerDrain(_) => None,
         }
     }
+}
+
+/// The key of a finding, such as `region-down/shop/eu`.
+pub(crate) fn key(kind: &str, service: Option<&ServiceName>, subject: &str) -> String {
+    let parts = [kind, service.map_or("", ServiceName::as_str), subject];
+    join(parts.into_iter().filter(|it| !it.is_empty()), "/")
 }

@@ -7,6 +7,7 @@ mod chaos;
 mod database_probe;
 mod delivery;
 mod drains;
+mod findings;
 mod forecast;
 mod handover;
 mod incidents;

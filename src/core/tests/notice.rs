@@ -39,7 +39,9 @@ fn an_outage_is_one_notice_and_its_end_in_spite_of_elections() {
     }
     assert_eq!(
         tell(&mut cluster),
-        ["app: region west is down (3 of 3 sites report it down): timeout"]
+        [
+            "app: region west is down (3 of 3 sites report it down): timeout; see `quoratectl verdict get app`"
+        ]
     );
     cluster.elect();
     assert_eq!(tell(&mut cluster), [""; 0]);
@@ -87,7 +89,7 @@ fn a_new_channel_learns_what_is_not_over() {
         service: Some("app".parse().unwrap()),
         freeze,
     });
-    let frozen = "app: automatic switches are stopped by ada: a migration";
+    let frozen = "app: automatic switches are stopped by ada: a migration; `quoratectl unfreeze app` ends that";
     assert_eq!(tell(&mut cluster), [frozen]);
     let pending = |cluster: &Cluster| cluster.state.notices.pending("pager").count();
     assert_eq!(pending(&cluster), 1);

@@ -144,7 +144,7 @@ fn a_node_that_can_write_must_also_hear_enough_sites() {
 }
 
 #[test]
-fn the_notice_stays_while_another_defect_follows() {
+fn the_notice_stays_while_another_defect_than_a_freeze_follows() {
     let mut cluster = serving();
     let freeze = Freeze {
         by: "ann".into(),
@@ -160,11 +160,11 @@ fn the_notice_stays_while_another_defect_follows() {
         "not protected: the cluster is frozen: `quoratectl unfreeze` ends that"
     );
     assert_eq!(topics(&cluster), ["frozen"]);
-    assert!(
-        !cluster
-            .state
-            .is_over(&Topic::NotProtected("app".parse().unwrap()))
-    );
+    let topic = Topic::NotProtected("app".parse().unwrap());
+    assert!(cluster.state.is_over(&topic));
+
+    cluster.delivers("app", 0, RecordReport::FenceAhead(Epoch(7)));
+    assert!(!cluster.state.is_over(&topic));
 }
 
 #[test]

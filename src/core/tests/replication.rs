@@ -565,7 +565,9 @@ fn a_service_is_protected_while_one_standby_passes_its_gates() {
     assert_eq!(why(&cluster).as_deref(), Some(held));
     assert_eq!(
         cluster.state.news().into_values().collect::<Vec<_>>(),
-        [format!("app: not protected: {held}")]
+        [format!(
+            "app: not protected: {held}; see `quoratectl explain app`"
+        )]
     );
 
     let mut three = with_tables(Some(5000));

@@ -267,7 +267,7 @@ fn a_rollout_waits_for_unknown_guards_a_pause_and_a_freeze() {
     assert_eq!(waits(&cluster), "guard errors: no result yet");
     assert_eq!(
         cluster.state.news()[&Topic::Rollout("app".parse().unwrap())],
-        "app: the rollout to green waits: guard errors: no result yet"
+        "app: the rollout to green waits: guard errors: no result yet; see `quoratectl rollout status app`"
     );
     look(&mut cluster, RuleOutcome::Pass);
     assert!(cluster.state.next_step(cluster.service("app")).is_ok());

@@ -96,12 +96,10 @@ impl State {
                 .map(|why| format!("{id} warns: {why}"));
             member.fault().map(|fault| fault.to_string()).or(warning)
         };
-        // A region that is down has a notice of its own.
-        let mut members = service
-            .roster
-            .members()
-            .iter()
-            .filter(|member| service.is_live(&member.id().region));
+        // A region that is down or drained has a notice of its own.
+        let mut members = service.roster.members().iter().filter(|member| {
+            service.is_live(&member.id().region) && !self.is_set_aside(service, &member.id().region)
+        });
         let first = members.find_map(warning)?;
         Some(format!(
             "{first}: see `quoratectl watchdog list {}`",

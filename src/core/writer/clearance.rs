@@ -37,6 +37,20 @@ pub enum WriterObstacle {
     Untested(RegionName),
 }
 
+impl WriterObstacle {
+    /// Where it must be mended.
+    pub(crate) fn region(&self) -> Option<&RegionName> {
+        match self {
+            Self::Paused { .. } => None,
+            Self::Fault(id, _) | Self::MayBePaused(id) => Some(&id.region),
+            Self::NoWatchdog { region, .. }
+            | Self::Unacquainted(_, region)
+            | Self::Unsettled(region)
+            | Self::Untested(region) => Some(region),
+        }
+    }
+}
+
 impl ServiceState {
     /// What would leave the service without a writer if the primary were fenced now, for a switch to `to`.
     pub fn obstacle_to_fence(&self, to: &RegionName, now: LogTime) -> Option<WriterObstacle> {

@@ -263,10 +263,12 @@ fn notify(cluster: &mut Cluster) {
     }
     // Short texts keep the state small.
     for change in &mut changes {
-        let (NoticeChange::Begins { text, .. }
+        if let NoticeChange::Begins { text, .. }
         | NoticeChange::Ends { text, .. }
-        | NoticeChange::Summary { text, .. }) = change;
-        *text = text.chars().take(20).collect();
+        | NoticeChange::Summary { text, .. } = change
+        {
+            *text = text.chars().take(20).collect();
+        }
     }
     if !changes.is_empty() {
         cluster.propose(Action::Notices(changes));

@@ -3,7 +3,7 @@
 use quorate::proto::v1::Phase;
 
 use super::case::Case;
-use super::court::{Court, unless};
+use super::court::{Court, Excuse, unless};
 use super::scene::Scene;
 use crate::simulation::clients::seen::Readiness;
 use crate::simulation::script::{Command, Fault, Region};
@@ -13,6 +13,8 @@ use crate::simulation::world::inbox::Notice;
 const END_DELAY: u64 = 15_000;
 /// The resolution of a region that has failed twice waits until it has been up for this long.
 const SUMMARY_DELAY: u64 = 310_000;
+/// After a restore, a pager gets about one end a second for each alert that is possible.
+const SWEEP: u64 = 300_000;
 
 /// The region that a reader finds in the text.
 fn region_in(notice: &Notice) -> Option<Region> {
@@ -24,6 +26,10 @@ fn region_in(notice: &Notice) -> Option<Region> {
 
 pub fn look(scene: &Scene<'_>, court: &mut Court) {
     for end in scene.notices.iter().filter(|notice| notice.is_over) {
+        if end.is_page && end.text.contains("may have left open") {
+            judge_sweep(scene, end, court);
+            continue;
+        }
         let has_begun = scene.world.inbox.beginning_of(end).is_some();
         court.require("notices/same-key", has_begun, || {
             format!("{} ends, and has not begun: {}", end.subject, end.text)
@@ -56,6 +62,7 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
         let limit = scene
             .time_to_log()
             .map(|time| time + if is_summary { SUMMARY_DELAY } else { END_DELAY });
+        let limit = limit.and_then(|time| Ok(time + time_for_lost(scene, notice)?));
         let check = if Some(notice.at) <= scene.world.restored_at {
             "notices/ends-after-restore"
         } else {
@@ -73,6 +80,41 @@ pub fn look(scene: &Scene<'_>, court: &mut Court) {
             },
         );
     }
+}
+
+/// Quorate ends all that lost nodes may have left at a pager. That must spare the alerts of the living ones.
+fn judge_sweep(scene: &Scene<'_>, end: &Notice, court: &mut Court) {
+    let mut all = scene.world.inbox.all.iter();
+    let last = all.rfind(|it| it.subject == end.subject && it.at < end.at);
+    let is_left_over = last.is_none_or(|it| it.is_over || Some(it.at) <= scene.world.restored_at);
+    court.require(
+        "notices/sweep",
+        is_left_over || end.subject.ends_with("no-leader"),
+        || format!("{} is not over", end.subject),
+    );
+}
+
+/// How much longer the end takes if the log may not know the beginning.
+fn time_for_lost(scene: &Scene<'_>, notice: &Notice) -> Result<u64, Excuse> {
+    let backup = scene
+        .seen
+        .calls
+        .iter()
+        .find(|call| call.command == Command::Backup);
+    let is_unlogged = notice.subject.contains("no-leader")
+        || backup.is_some_and(|call| call.sent_at <= notice.at);
+    if !is_unlogged || Some(notice.at) > scene.world.restored_at {
+        return Ok(0);
+    }
+    unless(
+        !notice.is_page,
+        "a restored cluster cannot know the subject",
+    )?;
+    unless(
+        scene.world.cluster.has("release"),
+        "the cluster had version 0",
+    )?;
+    Ok(SWEEP)
 }
 
 /// Whether the world and the API leave no doubt that its condition has ended.
@@ -168,7 +210,23 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
                     poll.drained.meets(region.servers())
                 })
             {
-                court.require("notices/drained", notice.text.contains("drain"), || {
+                // Version 0 can only name the drain. Nor does Quorate know at once that the nameservers have followed.
+                let is_settled = unless(
+                    case.service
+                        .switches_since(case.ago(20_000))
+                        .next()
+                        .is_some()
+                        || case.service.verdict.phase() != Phase::Serving
+                        || case.was_edited(0)
+                        || case
+                            .routes()
+                            .iter()
+                            .any(|it| it.traffic.servers.meets(region.servers())),
+                    "users may still be sent there",
+                );
+                let is_named =
+                    case.had_version(case.ago(10_000)).is_err() && notice.text.contains("drain");
+                court.judge("notices/drained", is_settled.map(|()| is_named), || {
                     format!(
                         "the region is drained, and the pager rings: {}",
                         notice.text

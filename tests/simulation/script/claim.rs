@@ -29,6 +29,8 @@ pub enum Fact {
     /// `begins` or `ends` for each notice of a topic.
     Notices(String),
     Open(String),
+    Pages,
+    OpenPages,
     Service(App, ServiceFact),
 }
 
@@ -97,6 +99,8 @@ impl Fact {
             ["voters"] => return Ok(Self::Voters),
             ["notices"] => return Ok(Self::NoticeTexts),
             ["notices", word] => return topic(word).map(Self::Notices),
+            ["pages"] => return Ok(Self::Pages),
+            ["open", "pages"] => return Ok(Self::OpenPages),
             ["open", word] => return topic(word).map(Self::Open),
             ["dns", app] | ["dns", app, _] => (app, ServiceFact::Dns(provider(words.get(2))?)),
             ["history", app] | ["history", app, _] => {
@@ -125,7 +129,12 @@ impl Fact {
             Status, Switch, Verdict, Writers,
         };
         match self {
-            Self::Answer | Self::Members(_) | Self::NoticeTexts | Self::Open(_) => Form::Text,
+            Self::Answer
+            | Self::Members(_)
+            | Self::NoticeTexts
+            | Self::Open(_)
+            | Self::Pages
+            | Self::OpenPages => Form::Text,
             Self::Voters => Form::Numbers,
             Self::Notices(_) => Form::Words(vec!["begins", "ends"]),
             Self::Service(_, fact) => match fact {

@@ -96,7 +96,7 @@ fn one_service_among_many_is_reported_at_once_in_its_own_words() {
     expect_posts(
         &mut world,
         &[
-            "⚠ app-0: region west is down (3 of 3 sites report it down): timeout\n⚠ failover app-0: west -> east",
+            "⚠ app-0: region west is down (3 of 3 sites report it down): timeout; see `quoratectl verdict get app-0`\n⚠ failover app-0: west -> east",
         ],
     );
     world.run(40);
@@ -191,24 +191,14 @@ fn services_that_stay_unprotected_after_the_outage_are_reported() {
     world.kill("east", 0..2);
     world.run(60);
     world.posts();
-    let freeze = Freeze {
-        by: "ann".into(),
-        reason: "a move".to_owned().into(),
-        until: None,
-    };
-    world.apply(Action::Freeze {
-        service: None,
-        freeze,
-    });
+    world.failing_checks.extend((0..2).map(name));
     world.revive("east", 0..2);
-    world.run(30);
-    expect_posts(
-        &mut world,
-        &[
-            "⚠ all automatic",
-            "✔ the outage",
-            "⚠ not protected: app-0, app-1",
-        ],
+    world.run(70);
+    let posts = world.posts().concat();
+    let (_, aftermath) = posts.split_once("✔ the outage").expect(&posts);
+    assert!(
+        aftermath.contains("⚠ not protected: app-0, app-1"),
+        "{posts}"
     );
 }
 
@@ -324,4 +314,29 @@ fn a_drain_is_two_posts_and_the_last_resort_is_said() {
             "✔ region west is not drained",
         ],
     );
+}
+
+#[test]
+fn a_freeze_is_no_news_after_an_outage() {
+    let mut world = World::pair(40);
+    let freeze = Freeze {
+        by: "ann".into(),
+        reason: "a release".into(),
+        until: None,
+    };
+    world.apply(Action::Freeze {
+        service: Some(name(0)),
+        freeze,
+    });
+    world.kill("west", 0..40);
+    world.run(30);
+    world.switch(0, "east");
+    world.run(60);
+    world.posts();
+
+    world.revive("west", 0..40);
+    world.run(120);
+    expect_posts(&mut world, &["✔ the outage of region west is over"]);
+    let open: Vec<_> = world.state.notices().open().map(Topic::key).collect();
+    assert_eq!(open, ["frozen/app-0"]);
 }

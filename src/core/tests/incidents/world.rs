@@ -18,6 +18,8 @@ pub struct World {
     pub state: State,
     /// The services whose provider refuses writes.
     pub unwritable: BTreeSet<ServiceName>,
+    /// The services whose records fail every node's check.
+    pub failing_checks: BTreeSet<ServiceName>,
     /// Each with its second.
     pub notices: Vec<(u64, Notice)>,
     pub second: u64,
@@ -41,6 +43,7 @@ impl World {
         let mut world = Self {
             state: Cluster::three().state.clone(),
             unwritable: BTreeSet::new(),
+            failing_checks: BTreeSet::new(),
             notices: vec![],
             second: 0,
             leaderless: 0,
@@ -234,7 +237,11 @@ impl World {
                 self_check: Some(SelfCheck {
                     records: Some(RecordChecks {
                         revision: u64::MAX,
-                        services: [].into(),
+                        services: self
+                            .failing_checks
+                            .iter()
+                            .map(|it| (it.clone(), Some("REFUSED".into())))
+                            .collect(),
                     }),
                     ..SelfCheck::default()
                 }),

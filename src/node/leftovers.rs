@@ -1,0 +1,82 @@
+//! Ends the alerts that lost nodes have left at a pager. The log does not know those, so this ends each one that is possible.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Node;
+use super::channels::ChannelId;
+use quorate_core::{Action, FindingKind, NodeId, NoticeChange, State, Topic};
+use quorate_notify::Message;
+
+/// `PagerDuty` takes 120 events a minute, and new alerts must get through.
+const PACE: Duration = Duration::from_millis(750);
+const AFTER_FAILURE: Duration = Duration::from_secs(30);
+
+/// How far this node has come at one pager.
+#[derive(Default)]
+pub(super) struct Sweep {
+    keys: VecDeque<String>,
+    has_keys_of_restore: bool,
+    /// The nodes that had a notice at the last look.
+    ailing: BTreeSet<NodeId>,
+    not_before: Option<Instant>,
+}
+
+impl Sweep {
+    fn collect(&mut self, state: &State, channel: &str) {
+        let no_leader = || FindingKind::NoLeader.word().to_owned();
+        // A node that was cut off and then replaced cannot take back that it has no leader.
+        if self
+            .ailing
+            .iter()
+            .any(|id| !state.voters().contains_key(id))
+        {
+            self.keys.push_front(no_leader());
+        }
+        let is_ailing = |id: &NodeId| state.notices().open().any(|it| *it == Topic::Node(*id));
+        self.ailing = state.voters().keys().copied().filter(is_ailing).collect();
+
+        if !self.has_keys_of_restore
+            && let Some(keys) = state.leftover_keys(channel)
+        {
+            self.keys.push_back(no_leader());
+            self.keys.extend(keys);
+            self.has_keys_of_restore = true;
+        }
+    }
+}
+
+impl Node {
+    /// Ends at most one alert. Only the task that sends the channel's notices calls it, so it never ends one that has just begun.
+    pub(super) async fn sweep(&self, id: &ChannelId, sweep: &mut Sweep) {
+        let Some(pager) = self.own_channel(id).filter(|it| it.is_pager()) else {
+            return;
+        };
+        self.raft.with_state(|state| sweep.collect(state, &id.name));
+        let Some(key) = sweep.keys.front() else {
+            if std::mem::take(&mut sweep.has_keys_of_restore) {
+                let channel = id.name.clone();
+                // After a failure, it begins again.
+                let _ = self
+                    .commit(Action::Notices(vec![NoticeChange::Swept { channel }]))
+                    .await;
+            }
+            return;
+        };
+        if sweep.not_before > Some(Instant::now()) || self.raft.confirm().await.is_err() {
+            return;
+        }
+
+        let end = Message::end_of_alert(self.raft.cluster(), key);
+        let is_done = self
+            .raft
+            .with_state(|state| state.notices().is_key_open(key))
+            || self.send(pager, end).await.is_ok();
+        if is_done {
+            sweep.keys.pop_front();
+        }
+        sweep.not_before = Some(Instant::now() + if is_done { PACE } else { AFTER_FAILURE });
+    }
+}
