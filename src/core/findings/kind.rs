@@ -64,6 +64,7 @@ kinds! {
     Node:                "node",                 Warning,     Some(("node", 30));
     Certificate:         "certificate",          Warning,     Some(("certificate", 0));
     Channel:             "channel",              Warning,     Some(("channel", 30));
+    StandbyDrained:      "standby-drained",      AtRisk,      None;
     AtRisk:              "at-risk",              AtRisk,      Some(("at-risk", 120));
     FewSites:            "few-sites",            AtRisk,      None;
     Moved:               "moved",                Moved,       None;

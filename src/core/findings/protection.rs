@@ -28,6 +28,7 @@ impl Survey<'_> {
             self.frozen(),
             self.observed(),
             self.not_protected(),
+            self.standby_drained(),
             self.at_risk(),
             self.flapping(),
             of_watchdogs(
@@ -133,6 +134,28 @@ impl Survey<'_> {
                         .follows_from_drain(self.service, &Defect::Nodes(gap.clone())),
                 )
                 .with_notice_if(gap.is_about_regions() && explanation.is_none()),
+        )
+    }
+
+    fn standby_drained(&self) -> Option<Finding> {
+        let service = self.service;
+        let live = || service.others().filter(|it| service.is_live(it));
+        if !self.status.readiness.defects.is_empty()
+            || !live().all(|it| service.counts_as_drained(it))
+        {
+            return None;
+        }
+        let standby = live().next()?;
+        let text = format!("only the drained region {standby} could take over");
+        let command = if service.is_drained(standby) {
+            "region list"
+        } else {
+            "server list"
+        };
+        Some(
+            self.finding(FindingKind::StandbyDrained, "", text)
+                .with_command(command)
+                .planned_if(true),
         )
     }
 
