@@ -262,13 +262,26 @@ pub fn describe_end(target: &Target, was_drained: bool, returning: &[String]) ->
     text
 }
 
+/// Times above an hour are printed without seconds, and this one must never look shorter than it is.
+fn round_up(time_ms: u64) -> u64 {
+    if time_ms > 3_600_000 {
+        time_ms.next_multiple_of(60_000)
+    } else {
+        time_ms
+    }
+}
+
 fn describe(target: &Target, drain: &v1::Drain) -> String {
     let (noun, name) = target.words();
     let mut text = match drain.remaining.len() {
         0 if drain.ttl == 0 => format!("{name} is drained: all services have left\n"),
         0 => format!(
-            "{name} is drained: all services have left, and resolvers follow within {} s\n",
-            drain.ttl
+            "{name} is drained: all services have left, and resolvers {}\n",
+            match drain.cached_for_ms {
+                Some(0) => "have followed".to_owned(),
+                Some(left) => format!("follow within {}", ms(round_up(left))),
+                None => format!("follow within {} s of that", drain.ttl),
+            }
         ),
         left => format!(
             "{name} STILL HAS THE TRAFFIC of {}; the cluster keeps trying\n{}",

@@ -87,7 +87,7 @@ pub use self::incident::book::Incident;
 pub use self::incident::clock::Moment;
 pub use self::incident::impact::{Impact, Move, NameserverChange, Relapse};
 pub use self::incident::periods::Availability;
-pub use self::incident::waves::Wave;
+pub use self::incident::waves::{Casualty, Wave};
 pub use self::model::action::{ActionAnswer, ActionCall};
 pub use self::model::bounds::{Bounds, Number};
 pub use self::model::effect::{AnswerChange, Effect};

@@ -31,6 +31,26 @@ impl Target<'_> {
             })
         })
     }
+
+    /// Until the last answer with it expires, in ms.
+    fn cached_for(self, state: &State) -> Option<u64> {
+        let mut longest = 0;
+        for service in self.services(state) {
+            for region in &service.config().regions {
+                let server = match self {
+                    Self::Region(name) if region.name == *name => None,
+                    Self::Server(address) if region.has_address(address) => Some(address),
+                    _ => continue,
+                };
+                longest = longest.max(millis(state.time_to_follow(
+                    service,
+                    &region.name,
+                    server,
+                )?));
+            }
+        }
+        Some(longest)
+    }
 }
 
 pub(super) async fn begin(
@@ -91,6 +111,7 @@ pub(super) fn describe(state: &State, target: Target<'_>, drain: &Drain) -> v1::
             .map(|service| state.resolver_seconds(service))
             .max()
             .unwrap_or_default(),
+        cached_for_ms: target.cached_for(state),
         unverified: texts(files().filter(|it| !it.has_records()).map(|it| &it.name)),
     }
 }

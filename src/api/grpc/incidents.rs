@@ -2,9 +2,11 @@
 
 use tonic::{Code, Status};
 
+use super::drains::Target;
 use super::{audit, convert, errors::status, steps};
 use quorate_core::{
-    AuditEntry, Impact, Incident, Moment, Move, ServiceName, State, SwitchStatus, millis,
+    AuditAction, AuditEntry, Impact, Incident, Moment, Move, ServiceName, State, SwitchStatus,
+    Wave, millis,
 };
 use quorate_proto::v1;
 
@@ -59,9 +61,7 @@ pub(super) fn get(
         moves.map(last_intervention).fold(ended.wall, u64::max)
     });
     let belongs = |entry: &&AuditEntry| {
-        let service = entry.action.service();
-        (from..=until).contains(&entry.at.wall)
-            && service.is_none_or(|name| incident.services.contains_key(name))
+        (from..=until).contains(&entry.at.wall) && concerns(state, &incident, &entry.action)
     };
     let log = state.audit();
     let now = state.moment();
@@ -77,8 +77,35 @@ pub(super) fn get(
             .collect(),
         may_lack_actions: log.forgotten > 0
             && log.entries.front().is_none_or(|it| it.at.wall > from),
+        standstills: state
+            .standstills(&incident)
+            .map(|(from, until)| v1::Standstill {
+                began_at: time(from),
+                ended_at: time(until),
+                duration_ms: millis(until.since(from)),
+            })
+            .collect(),
         read: None,
     })
+}
+
+/// Whether an action was on the cluster, on a service of the incident, or on a region or server of such a service.
+fn concerns(state: &State, incident: &Incident, action: &AuditAction) -> bool {
+    let is_hit = |name: &ServiceName| incident.services.contains_key(name);
+    let target = match action {
+        AuditAction::Drain { region, .. } | AuditAction::Undrain { region }
+            if *region != incident.region =>
+        {
+            Target::Region(region)
+        }
+        AuditAction::DrainServer { address, .. } | AuditAction::UndrainServer { address } => {
+            Target::Server(*address)
+        }
+        _ => return action.service().is_none_or(is_hit),
+    };
+    // What no file has any more may have been theirs.
+    let mut owners = target.services(state).peekable();
+    owners.peek().is_none() || owners.any(|service| is_hit(&service.config().name))
 }
 
 /// Until which wall time people may have acted on a decision.
@@ -128,14 +155,17 @@ fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentIm
         relapses: impact.later_waves(),
         first_relapses: waves
             .iter()
-            .skip(1)
-            .map(|wave| v1::Relapse {
+            .zip(waves.iter().skip(1))
+            .map(|(before, wave)| v1::Relapse {
                 recovered_at: wave.after.and_then(time),
                 first_failure_at: time(wave.first_failure),
                 verdict_at: wave.verdict.and_then(time),
+                casualties: casualties(wave),
+                was_worked_around: before.is_worked_around,
             })
             .collect(),
         dead_servers: convert::texts(impact.dead_servers()),
+        casualties: waves.first().map(casualties).unwrap_or_default(),
         is_worked_around: impact.is_worked_around,
         ended_at: impact.ended.and_then(time),
         is_removed: impact.is_removed,
@@ -147,6 +177,17 @@ fn impact(service: &ServiceName, impact: &Impact, now: Moment) -> v1::IncidentIm
         decisions: impact.moves.iter().map(decision).collect(),
         omitted_decisions: impact.omitted_moves,
     }
+}
+
+fn casualties(wave: &Wave) -> Vec<v1::Casualty> {
+    let casualties = wave.casualties.iter().map(|it| v1::Casualty {
+        server: it.server.map(|address| address.to_string()),
+        first_failure_at: time(it.failed),
+        verdict_at: it.verdict.and_then(time),
+        reason: it.reason.clone(),
+        held_by: it.held_by.map(|rule| rule.to_string()),
+    });
+    casualties.collect()
 }
 
 fn decision(decision: &Move) -> v1::IncidentDecision {

@@ -8,21 +8,20 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 use super::markdown::{escape, table};
+use super::waves::{self, FIRST_FAILURE, FURTHER_FAILURE, cause};
 use crate::output::ms;
 use crate::switch::steps::status;
 use quorate_proto::v1::{
     AuditEntry, AuditOutcome, GetIncidentResponse, Incident, IncidentDecision, IncidentImpact,
-    Step, SwitchStatus,
+    Standstill, Step, SwitchStatus,
 };
 
 /// More services than this are counted in the timeline, and not named.
 const NAMED_LIMIT: usize = 3;
+/// How many causes the overview names.
+const CAUSES_LIMIT: usize = 5;
 /// Services fared alike if their times differ by no more than this, or by a tenth, in ms.
 const ALIKE_MS: u64 = 10_000;
-
-const FIRST_FAILURE: &str = "first failed probe";
-const FURTHER_FAILURE: &str = "a probe fails again";
-const RECOVERY: &str = "up again";
 
 pub(super) fn markdown(answer: &GetIncidentResponse) -> String {
     let incident = answer.incident.clone().unwrap_or_default();
@@ -32,10 +31,10 @@ pub(super) fn markdown(answer: &GetIncidentResponse) -> String {
             incident.id,
             escape(&subject(&incident))
         ),
-        overview(&incident) + &causes(&answer.services),
+        overview(&incident) + &interruptions(answer) + &causes(&answer.services),
         format!(
             "## Timeline\n\n{}{}",
-            timeline(&answer.services),
+            timeline(&answer.services, &answer.standstills),
             steps(&answer.services)
         ),
         format!("## Who did what\n\n{}", actions(answer)),
@@ -83,31 +82,41 @@ fn name_or_count(services: &[&str]) -> String {
     }
 }
 
-/// Why the probe failed, without the probe's name in the last brackets.
-fn cause(impact: &IncidentImpact) -> &str {
-    let parts = impact
-        .reason
-        .strip_suffix(')')
-        .and_then(|text| text.rsplit_once(" ("));
-    parts.map_or(&impact.reason, |(cause, _)| cause)
+/// The waves, and the time without a quorum.
+fn interruptions(answer: &GetIncidentResponse) -> String {
+    let mut text = String::new();
+    let relapses = answer.services.iter().map(|impact| impact.relapses);
+    if let Some(relapses @ 1..) = relapses.max() {
+        text += &format!(
+            "* It came in **{} waves**. Its length includes the time between them.\n",
+            u64::from(relapses) + 1
+        );
+    }
+    if !answer.standstills.is_empty() {
+        let time = ms(answer.standstills.iter().map(|it| it.duration_ms).sum());
+        text += &format!(
+            "* **Quorate had no quorum for {time}**, and could reach no verdict or decision in that time.\n"
+        );
+    }
+    text
 }
 
 /// The most frequent ones.
 fn causes(impacts: &[IncidentImpact]) -> String {
-    let mut causes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for impact in impacts.iter().filter(|impact| !impact.reason.is_empty()) {
-        causes
-            .entry(cause(impact))
-            .or_default()
-            .push(&impact.service);
+    let mut causes: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for impact in impacts {
+        for cause in waves::causes(impact) {
+            causes.entry(cause).or_default().push(&impact.service);
+        }
     }
     let mut causes: Vec<_> = causes.into_iter().collect();
     causes.sort_by_key(|(_, services)| Reverse(services.len()));
 
     let mut text = String::new();
-    for (cause, services) in causes.into_iter().take(NAMED_LIMIT) {
+    for ((numbers, cause), services) in causes.into_iter().take(CAUSES_LIMIT) {
         text += &format!(
-            "* **Cause**, as the probes of {} saw it: {}.\n",
+            "* **Cause**{}, as the probes of {} saw it: {}.\n",
+            waves::which(&numbers),
             escape(&name_or_count(&services)),
             escape(cause)
         );
@@ -147,23 +156,7 @@ fn overview(incident: &Incident) -> String {
 
 /// What happened to a service, in the order of cause and effect. What has not happened has no time.
 fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
-    let mut events = vec![
-        (impact.first_failure_at, FIRST_FAILURE.to_owned()),
-        (
-            impact.verdict_at,
-            format!(
-                "verdict: down, by {} of {} sites",
-                impact.sites_down, impact.sites
-            ),
-        ),
-    ];
-    for relapse in &impact.first_relapses {
-        events.extend([
-            (relapse.recovered_at, RECOVERY.to_owned()),
-            (relapse.first_failure_at, FURTHER_FAILURE.to_owned()),
-            (relapse.verdict_at, "verdict: down again".to_owned()),
-        ]);
-    }
+    let mut events = waves::events(impact);
     for decision in &impact.decisions {
         let regions = placement(decision);
         events.push((
@@ -184,14 +177,7 @@ fn events(impact: &IncidentImpact) -> Vec<(Option<Timestamp>, String)> {
             ));
         }
     }
-    let end = if impact.is_removed {
-        "the region or the service is removed"
-    } else if impact.is_worked_around {
-        "up again, without its dead addresses"
-    } else {
-        RECOVERY
-    };
-    events.push((impact.ended_at, end.to_owned()));
+    events.push((impact.ended_at, waves::last_end(impact)));
     events
 }
 
@@ -243,7 +229,7 @@ fn steps(impacts: &[IncidentImpact]) -> String {
     format!("\n## Steps\n\n{}", table(header, rows.into_iter()))
 }
 
-fn timeline(impacts: &[IncidentImpact]) -> String {
+fn timeline(impacts: &[IncidentImpact], standstills: &[Standstill]) -> String {
     struct Line<'i> {
         what: String,
         first: String,
@@ -258,6 +244,17 @@ fn timeline(impacts: &[IncidentImpact]) -> String {
             Some((utc(Some(&at?)), place, what, impact.service.as_str()))
         }));
     }
+    for standstill in standstills {
+        let back = format!(
+            "Quorate has a quorum again, after {}",
+            ms(standstill.duration_ms)
+        );
+        let ends = [
+            (standstill.began_at, "Quorate loses its quorum".to_owned()),
+            (standstill.ended_at, back),
+        ];
+        all.extend(ends.map(|(at, what)| (utc(at.as_ref()), 0, what, "the cluster")));
+    }
     all.sort();
 
     let mut lines: Vec<Line<'_>> = vec![];
@@ -266,7 +263,7 @@ fn timeline(impacts: &[IncidentImpact]) -> String {
     let mut recovered = BTreeSet::new();
     for (at, _, what, service) in all {
         // A failure after most services have recovered begins a new wave. No line has events of two waves.
-        if what == FIRST_FAILURE || what == FURTHER_FAILURE {
+        if what.starts_with(FIRST_FAILURE) || what.starts_with(FURTHER_FAILURE) {
             if recovered.len() * 2 >= failed.len() {
                 wave_begins = lines.len();
                 failed.clear();
@@ -274,13 +271,14 @@ fn timeline(impacts: &[IncidentImpact]) -> String {
             }
             failed.insert(service);
             recovered.remove(service);
-        } else if what.starts_with(RECOVERY) && failed.contains(service) {
+        } else if waves::is_end(&what) && failed.contains(service) {
             recovered.insert(service);
         }
 
         // A second failover to the same region has its own line. So has all that follows the service's relapse.
-        let is_own_failure =
-            |line: &Line<'_>| line.what == FURTHER_FAILURE && line.services.contains(&service);
+        let is_own_failure = |line: &Line<'_>| {
+            line.what.starts_with(FURTHER_FAILURE) && line.services.contains(&service)
+        };
         let from = lines
             .iter()
             .rposition(is_own_failure)
@@ -351,9 +349,31 @@ fn describe(decision: &IncidentDecision) -> String {
     };
     format!(
         "{}{by}, traffic to {}{remark}",
-        decision.cause,
+        plain_words(&decision.cause),
         placement(decision)
     )
+}
+
+/// The cause of a decision, for readers who do not know Quorate.
+fn plain_words(cause: &str) -> &str {
+    match cause {
+        "addresses" => "change of servers",
+        "manual" => "switch",
+        "adopt" => "start from the existing records",
+        "outside" => "change outside Quorate",
+        "take-back" => "rollout taken back",
+        "practice" => "practice switch",
+        "abort" => "switch aborted",
+        "revise" => "service file changed",
+        "withdraw" => "switch called off",
+        "restore" => "change outside Quorate undone",
+        "degraded" => "failover from a degraded region",
+        "short" => "failover for lack of servers",
+        "leave" => "a region leaves",
+        "join" => "a region joins",
+        "spread" => "overload spread",
+        plain => plain,
+    }
 }
 
 /// Whether an action changed something that was running, and so may have caused an outage. Setting things up does not.
@@ -464,7 +484,12 @@ fn services(impacts: &[IncidentImpact]) -> String {
     let mut groups: Vec<(_, Vec<&IncidentImpact>)> = vec![];
     for impact in impacts {
         let users = (impact.affected_ms > 0).then_some((impact.affects_users, impact.is_partial));
-        let fate = (users, impact.ttl_seconds, course(impact), cause(impact));
+        let fate = (
+            users,
+            impact.ttl_seconds,
+            course(impact),
+            waves::causes(impact),
+        );
         let is_near = |worst: u64| worst - impact.affected_ms <= ALIKE_MS.max(worst / 10);
         match groups
             .iter_mut()
@@ -501,22 +526,20 @@ fn row_of_services(group: &[&IncidentImpact]) -> [String; 5] {
         users += " (some users: the records had live addresses too)";
     }
     let ttl = match worst.ttl_seconds {
-        Some(ttl) => format!("{ttl} s"),
+        Some(ttl) => ms(u64::from(ttl) * 1_000),
         None => "not known, and not included".to_owned(),
     };
     let is_one_probe = group.iter().all(|impact| impact.reason == worst.reason);
-    let reason = if is_one_probe {
-        &worst.reason
+    let causes = waves::causes(worst);
+    let reason = if causes.len() > 1 {
+        let each: Vec<_> = causes.iter().map(|(_, cause)| *cause).collect();
+        each.join("; then ")
+    } else if is_one_probe {
+        worst.reason.clone()
     } else {
-        cause(worst)
+        cause(&worst.reason).to_owned()
     };
-    [
-        names.join(", "),
-        users,
-        ttl,
-        course(worst),
-        reason.to_owned(),
-    ]
+    [names.join(", "), users, ttl, course(worst), reason]
 }
 
 fn course(impact: &IncidentImpact) -> String {
@@ -527,6 +550,7 @@ fn course(impact: &IncidentImpact) -> String {
     if impact.verdict_at.is_none() {
         parts.push("too few sites reported it in time for a verdict".to_owned());
     }
+    parts.extend(waves::holds(impact));
     if let Some(rule) = &impact.held_by {
         parts.push(format!("the rule \"{rule}\" held the failover"));
     }
@@ -559,7 +583,7 @@ fn course(impact: &IncidentImpact) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_proto::v1::{LostWrites, Relapse};
+    use quorate_proto::v1::{Casualty, LostWrites, Relapse};
 
     fn second(seconds: i64) -> Timestamp {
         Timestamp { seconds, nanos: 0 }
@@ -589,10 +613,10 @@ mod tests {
         app.first_relapses.push(Relapse {
             recovered_at: Some(second(10)),
             first_failure_at: Some(second(30)),
-            verdict_at: None,
+            ..Default::default()
         });
         assert_eq!(
-            cells(&timeline(&[app, outage("shop", 31, 41)]), 1),
+            cells(&timeline(&[app, outage("shop", 31, 41)], &[]), 1),
             [
                 "first failed probe: app",
                 "up again: app",
@@ -601,6 +625,59 @@ mod tests {
                 "up again: app, shop"
             ]
         );
+    }
+
+    #[test]
+    fn each_wave_says_what_died_and_why_and_how_it_ended() {
+        let casualty = |server: Option<&str>, at, reason: &str| Casualty {
+            server: server.map(str::to_owned),
+            first_failure_at: Some(second(at)),
+            verdict_at: Some(second(at + 2)),
+            reason: reason.to_owned(),
+            held_by: server.map(|_| "frozen".to_owned()),
+        };
+        let mut app = outage("app", 1, 90);
+        app.casualties = vec![casualty(Some("::1"), 1, "database")];
+        app.relapses = 1;
+        app.first_relapses.push(Relapse {
+            recovered_at: Some(second(10)),
+            first_failure_at: Some(second(30)),
+            verdict_at: Some(second(32)),
+            casualties: vec![
+                casualty(Some("::2"), 30, "redis"),
+                casualty(None, 70, "redis"),
+            ],
+            was_worked_around: true,
+        });
+        let text = markdown(&GetIncidentResponse {
+            services: vec![app],
+            standstills: vec![Standstill {
+                began_at: Some(second(40)),
+                ended_at: Some(second(65)),
+                duration_ms: 25_000,
+            }],
+            ..Default::default()
+        });
+
+        let mut rest = text.as_str();
+        for part in [
+            "**2 waves**",
+            "no quorum for 25 s",
+            "of wave 1, as the probes of app saw it: database",
+            "of wave 2, as the probes of app saw it: redis",
+            "01.000 | first failed probe: server ::1 |",
+            "03.000 | verdict: server ::1 is down |",
+            "10.000 | what is still dead has left DNS and the caches |",
+            "30.000 | a probe fails again: server ::2 |",
+            "40.000 | Quorate loses its quorum |",
+            "01:10.000 | the whole region fails |",
+            "01:12.000 | verdict: the whole region is down |",
+            "01:30.000 | up again |",
+            "the rule \"frozen\" kept ::1, ::2 in DNS",
+            "database; then redis",
+        ] {
+            rest = rest.split_once(part).expect(part).1;
+        }
     }
 
     #[test]

@@ -19,6 +19,7 @@ use crate::model::names::{EndpointId, LogTime, NodeId, RegionName, ServiceName};
 const INCIDENTS_LIMIT: usize = 200;
 /// How many services the earlier incidents may have together when another one begins.
 const IMPACTS_LIMIT: usize = 3_000;
+const STANDSTILLS_LIMIT: usize = 200;
 /// Failures of a region that are less than this apart are one incident.
 pub(crate) const SAME_OUTAGE: Duration = Duration::from_mins(5);
 
@@ -124,9 +125,20 @@ pub(crate) struct Incidents {
     /// `None` until a node has dated its failures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) horizon: Option<Horizon>,
+    /// The entries before and after each time without a quorum, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) standstills: Vec<(Moment, Moment)>,
 }
 
 impl Incidents {
+    /// Notes a time without a quorum.
+    pub(crate) fn note_standstill(&mut self, from: Moment, until: Moment) {
+        if self.standstills.len() >= STANDSTILLS_LIMIT {
+            self.standstills.remove(0);
+        }
+        self.standstills.push((from, until));
+    }
+
     /// The present incident of a service's region, with its number.
     pub(crate) fn current(
         &self,

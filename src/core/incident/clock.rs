@@ -9,6 +9,10 @@ use crate::model::stamp::Stamp;
 
 /// For how long, at least, a late report can change the figures. Time without a leader does not count.
 const CORRECTION_TIME: Duration = Duration::from_mins(2);
+/// An ordinary change of the leader takes less.
+const LONG_ELECTION: Duration = Duration::from_secs(5);
+/// A leader with a quorum logs more often, even with the longest `timing.report`.
+const LONG_SILENCE: Duration = Duration::from_secs(15);
 
 /// When something happened in an incident.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,6 +66,19 @@ impl Clock {
             self.leaderless = self.leaderless.saturating_add(gap);
         }
         self.last = Some(stamp);
+    }
+
+    /// The moments of two successive entries, if there was no quorum between them.
+    pub(crate) fn standstill_since(&self, before: &Self) -> Option<(Moment, Moment)> {
+        let (earlier, later) = before.last.zip(self.last)?;
+        let least = if earlier.term == later.term {
+            LONG_SILENCE
+        } else {
+            LONG_ELECTION
+        };
+        let from = before.moment(earlier.at);
+        let until = self.moment(later.at);
+        (until.since(from) >= least).then_some((from, until))
     }
 
     /// The moment of a log time of this term.

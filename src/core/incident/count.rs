@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::health::timing::SpellEnd;
 use crate::health::verdict::{Tally, Verdict};
 use crate::incident::book::{Incidents, SAME_OUTAGE};
+use crate::incident::casualties::Scene;
 use crate::incident::clock::Moment;
 use crate::incident::impact::Impact;
 use crate::incident::outages::{Count, Outages};
@@ -55,6 +56,16 @@ impl State {
                 affected.add(&impact.affected.spans());
             } else if let Some(outages) = outages.remove(region) {
                 self.count_impact(impact, service, region, &outages, from, now);
+                let scene = Scene {
+                    state: self,
+                    service,
+                    region,
+                    ledger,
+                    outages: &outages,
+                    from,
+                    now,
+                };
+                scene.note_casualties(impact);
             }
             self.note_holding_rule(impact, service, region);
             impact.follow_switches(service, region, &book.clock, self.log_time);

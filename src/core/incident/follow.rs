@@ -9,7 +9,7 @@ use crate::decision::switch::Intent;
 use crate::health::report::{Outcome, Report};
 use crate::incident::book::{FailingRun, Incident, Incidents, Track};
 use crate::incident::clock::Moment;
-use crate::incident::impact::Impact;
+use crate::incident::impact::{HELD_AFTER, Impact};
 use crate::incident::periods::{Availability, Periods};
 use crate::model::names::{LogTime, RegionName, ServiceName, millis};
 use crate::model::stamp::Stamp;
@@ -19,13 +19,19 @@ use crate::state::{ServiceState, State};
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest span for which availability is known.
 const WEEK: Duration = Duration::from_hours(7 * 24);
-/// A failover that has not come this long after the verdict is held by a rule.
-const HELD_AFTER: Duration = Duration::from_secs(3);
 
 impl State {
     /// The incidents by their numbers, which rise.
     pub fn incidents(&self) -> &BTreeMap<u64, Incident> {
         &self.incidents.by_id
+    }
+
+    /// From when to when the log stood still during an incident, so that nothing could be decided.
+    pub fn standstills(&self, incident: &Incident) -> impl Iterator<Item = (Moment, Moment)> {
+        let began = incident.began();
+        let ended = incident.ended();
+        let all = self.incidents.standstills.iter().copied();
+        all.filter(move |(from, until)| began < *until && ended.is_none_or(|ended| *from < ended))
     }
 
     /// The moment of the last entry.
@@ -48,7 +54,13 @@ impl State {
 
     pub(crate) fn follow_incidents(&mut self, stamp: Stamp, action: &Action) {
         let mut book = std::mem::take(&mut self.incidents);
+        let before = book.clock;
         book.clock.advance(stamp);
+        if let Some((from, until)) = book.clock.standstill_since(&before)
+            && self.dates_outages()
+        {
+            book.note_standstill(from, until);
+        }
 
         let mut named = BTreeSet::new();
         match action.inner() {

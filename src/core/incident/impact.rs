@@ -24,6 +24,8 @@ const MOVES_LIMIT: usize = 6;
 const RELAPSES_LIMIT: usize = 4;
 /// How many nameservers a decision names.
 const NAMESERVERS_LIMIT: usize = 16;
+/// A failover that has not come this long after the verdict is held by a rule.
+pub(super) const HELD_AFTER: Duration = Duration::from_secs(3);
 
 /// The outage of one region for one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,11 +127,13 @@ impl Impact {
             after: None,
             first_failure: self.first_failure,
             verdict: has_verdict.then_some(self.verdict),
+            ..Wave::default()
         };
         let later = self.first_relapses.iter().map(|relapse| Wave {
             after: Some(relapse.recovered),
             first_failure: relapse.first_failure,
             verdict: Some(relapse.verdict),
+            ..Wave::default()
         });
         std::iter::once(first).chain(later).collect()
     }

@@ -2,23 +2,50 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decision::rules::Rule;
 use crate::incident::clock::Moment;
 use crate::incident::spans::{ENDLESS, Spans};
 use crate::model::names::LogTime;
 
 /// Of how many waves the times are kept, beside the last one.
-const WAVES_LIMIT: usize = 5;
+pub(super) const WAVES_LIMIT: usize = 5;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Wave {
     /// When the wave before it ended.
     pub after: Option<Moment>,
     pub first_failure: Moment,
     /// `None` if too few sites could report for a verdict.
     pub verdict: Option<Moment>,
+    /// The earliest first. Cluster version 0 keeps none.
+    pub casualties: Vec<Casualty>,
+    /// It ended with a server still dead, which had left the records and the caches.
+    pub is_worked_around: bool,
+}
+
+/// Something that died in a wave. Servers that died with their region are not listed beside it.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Casualty {
+    /// `None` for the whole region.
+    pub server: Option<IpAddr>,
+    pub failed: Moment,
+    pub verdict: Option<Moment>,
+    /// Why a probe failed.
+    pub reason: String,
+    /// The first rule that kept the server in the records.
+    pub held_by: Option<Rule>,
+}
+
+/// The stored details of a [`Wave`].
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Toll {
+    pub span: Range<u64>,
+    pub casualties: Vec<Casualty>,
+    pub is_worked_around: bool,
 }
 
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +61,9 @@ pub(crate) struct Waves {
     pub servers: BTreeSet<IpAddr>,
     /// Whether there was a time when no server could serve.
     pub is_whole: bool,
+    /// Of the first waves.
+    #[serde(default)]
+    pub tolls: Vec<Toll>,
 }
 
 impl Waves {
@@ -72,6 +102,7 @@ impl Waves {
         let mut after = None;
         for (place, span) in spans.iter().enumerate().take(WAVES_LIMIT) {
             let own = span.start..spans.get(place + 1).map_or(ENDLESS, |next| next.start);
+            let toll = self.tolls.get(place).cloned().unwrap_or_default();
             waves.push(Wave {
                 after: after.replace(clock.moved_to(span.end)),
                 first_failure: clock.moved_to(span.start),
@@ -80,6 +111,8 @@ impl Waves {
                     .iter()
                     .copied()
                     .find(|verdict| own.contains(&verdict.elapsed)),
+                casualties: toll.casualties,
+                is_worked_around: toll.is_worked_around,
             });
         }
         waves

@@ -158,8 +158,12 @@ impl State {
                 "it fails again and again, so this ends once it has been up for {calm}"
             ));
         }
-        let failing = impacts().find(|it| it.ended.is_none() && !it.reason.is_empty());
-        parts.extend(failing.map(|it| format!("one probe says: {}", it.reason)));
+        let present_reason = group.services.keys().find_map(|name| {
+            let impact = incident?.services.get(name)?;
+            let service = self.services.get(name).filter(|_| impact.ended.is_none())?;
+            self.cause_of_failure(service, region)
+        });
+        parts.extend(present_reason.map(|reason| format!("one probe says: {reason}")));
         parts.push(format!("see `quoratectl history incidents {id}`"));
         Some((occasion, parts.join("; ")))
     }

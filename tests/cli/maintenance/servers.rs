@@ -169,3 +169,43 @@ async fn a_file_that_will_add_a_server_to_the_record_asks_first() {
             .shows(&format!("! the server {EU_2} of eu gets traffic too"));
     }
 }
+
+#[tokio::test]
+async fn a_drain_says_when_resolvers_have_followed() {
+    let world = World::of([file("app", "")]).await;
+    world.ctl(&drain(EU_2)).await.ends(14);
+    fleet::lead(&world.fake);
+    world
+        .ctl("server list")
+        .await
+        .shows("resolvers follow within");
+    fail(&world, "none");
+    world
+        .ctl("server list")
+        .await
+        .shows("resolvers have followed");
+}
+
+#[tokio::test]
+async fn a_post_mortem_has_only_the_drains_of_its_services() {
+    let other = file("other", "")
+        .replace("203.0.113.", "192.0.2.")
+        .replace("'us'", "'asia'");
+    let world = World::of([file("app", ""), other]).await;
+    for what in [
+        "server drain 192.0.2.11",
+        "region drain asia",
+        "region drain us",
+    ] {
+        world.ctl(&format!("{what} --reason disks --wait 0s")).await;
+    }
+    fail(&world, "203.0.113.");
+
+    let audit = world.ctl("history audit").await;
+    let post_mortem = world.ctl("history incidents 1").await;
+    post_mortem.shows(" us | disks |");
+    for unrelated in ["192.0.2.11", "asia"] {
+        audit.shows(unrelated);
+        assert!(!post_mortem.out.contains(unrelated), "{}", post_mortem.out);
+    }
+}

@@ -1,6 +1,7 @@
 //! The figures from cluster version 1 on, over longer times than the simulation plays. The first probe fails in second 32.
 
 use super::world::{World, name, second_of};
+use crate::*;
 
 fn world() -> World {
     let mut world = World::pair(1);
@@ -89,4 +90,113 @@ fn the_book_forgets_the_failures_of_an_outage_that_is_over() {
     world.revive("east", 0..1);
     world.run(600);
     assert_eq!(world.state.incidents.tracks[&name(0)].ledgers.len(), 0);
+}
+
+#[test]
+fn a_relapse_has_its_own_cause() {
+    let mut world = World::pair(6);
+    world.take_version();
+    for reason in ["database", "redis"] {
+        world.reason = reason;
+        world.kill("east", 0..6);
+        world.run(90);
+        let posts = world.posts().concat();
+        assert!(
+            posts.contains(&format!("one probe says: {reason}")),
+            "{posts}"
+        );
+        world.revive("east", 0..6);
+        world.run(90);
+    }
+    world.run(600);
+    let waves = world.impact(1).first_waves();
+    let reasons: Vec<_> = waves.iter().map(|it| &it.casualties[0].reason).collect();
+    assert_eq!(reasons, ["database", "redis"]);
+}
+
+#[test]
+fn an_incident_has_the_standstills_of_its_own_time() {
+    let mut world = world();
+    world.elect(10);
+    world.run(10);
+    world.kill("west", 0..1);
+    for seconds in [25, 2] {
+        world.elect(seconds);
+        world.run(10);
+    }
+    let standstills = world.state.standstills(&world.state.incidents()[&1]);
+    let seconds: Vec<_> = standstills
+        .map(|(from, until)| [from, until].map(second_of))
+        .collect();
+    assert_eq!(seconds, [[50, 75]]);
+}
+
+#[test]
+fn the_time_that_resolvers_need_counts_down() {
+    let mut world = world();
+    world.switch(0, "east");
+    for left in [33, 3, 0] {
+        world.run(30);
+        let service = &world.state.services[&name(0)];
+        let time = world
+            .state
+            .time_to_follow(service, &"west".parse().unwrap(), None);
+        assert_eq!(time.unwrap().as_secs(), left);
+    }
+}
+
+#[test]
+fn servers_that_die_in_turn_have_their_own_times() {
+    let servers = [1, 2, 3].map(|last| std::net::Ipv4Addr::new(198, 51, 100, last));
+    let mut world = World::new(1, &["west", "east"], |service| {
+        let west = &mut service.regions[0];
+        let probe = west.probes[0].clone();
+        west.probes = servers
+            .map(|it| Probe {
+                address: Some(it.into()),
+                ..probe.clone()
+            })
+            .into();
+        west.values = [(RecordType::A, servers.map(RecordValue::A).into())].into();
+        west.min_up = Some(1);
+    });
+    world.take_version();
+    for server in servers {
+        world.dead_servers.insert(server.into());
+        world.run(100);
+        let freeze = Freeze {
+            by: "ann".into(),
+            reason: "release".into(),
+            until: None,
+        };
+        world.apply(Action::Freeze {
+            service: None,
+            freeze,
+        });
+    }
+    world.run(600);
+
+    let waves = world.impact(1).first_waves();
+    let facts = |it: &Casualty| {
+        (
+            it.server,
+            [it.failed, it.verdict.unwrap()].map(second_of),
+            it.held_by,
+        )
+    };
+    let casualties: Vec<_> = waves
+        .iter()
+        .flat_map(|it| &it.casualties)
+        .map(facts)
+        .collect();
+    assert_eq!(
+        casualties,
+        [
+            (Some(servers[0].into()), [32, 36], None),
+            (Some(servers[1].into()), [132, 136], Some(Rule::Frozen)),
+            (None, [232, 236], None),
+        ]
+    );
+    let ends: Vec<_> = waves.iter().map(|it| it.is_worked_around).collect();
+    assert_eq!(ends, [true, false]);
 }

@@ -1,6 +1,7 @@
 //! Services in regions that die, three nodes that probe them, and a leader that decides, delivers and logs notices.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ pub struct World {
     /// Each with its second.
     pub notices: Vec<(u64, Notice)>,
     pub second: u64,
+    pub dead_servers: BTreeSet<IpAddr>,
+    /// What probes say that begin to fail.
+    pub reason: &'static str,
     leaderless: u64,
     position: Position,
     dead: BTreeSet<(ServiceName, RegionName)>,
@@ -36,6 +40,7 @@ struct Spell {
     number: u32,
     began: u64,
     ended: Option<u64>,
+    reason: String,
 }
 
 impl World {
@@ -46,6 +51,8 @@ impl World {
             failing_checks: BTreeSet::new(),
             notices: vec![],
             second: 0,
+            dead_servers: BTreeSet::new(),
+            reason: "timeout",
             leaderless: 0,
             position: Position { term: 1, index: 1 },
             dead: BTreeSet::new(),
@@ -168,7 +175,11 @@ impl World {
             }
             let is_dead = self
                 .dead
-                .contains(&(endpoint.service.clone(), endpoint.region.clone()));
+                .contains(&(endpoint.service.clone(), endpoint.region.clone()))
+                || endpoint
+                    .probe
+                    .address
+                    .is_some_and(|it| self.dead_servers.contains(&it));
             let outcome = if is_dead {
                 Outcome::Fail
             } else {
@@ -177,7 +188,7 @@ impl World {
             let run = self.runs.entry(*id).or_insert(Run::new(*id, outcome, 1, 0));
             if run.outcome != outcome {
                 *run = Run::new(*id, outcome, run.number + 1, 0);
-                run.reason = if is_dead { "timeout" } else { "" }.into();
+                run.reason = if is_dead { self.reason } else { "" }.into();
             }
             run.count += 1;
 
@@ -189,6 +200,7 @@ impl World {
                         number: run.number,
                         began,
                         ended: None,
+                        reason: run.reason.clone(),
                     },
                 );
             } else if !is_dead
@@ -207,7 +219,7 @@ impl World {
             number: spell.number,
             began_ago: age(spell.began),
             end: spell.ended.map(|ended| (SpellEnd::Passed, age(ended))),
-            reason: "timeout".into(),
+            reason: spell.reason.clone(),
         });
         Timing {
             process: 1,

@@ -1,0 +1,172 @@
+//! What died in each wave of an outage, when, and why.
+
+use std::net::IpAddr;
+use std::ops::Range;
+
+use crate::decision::rules::Rule;
+use crate::health::verdict::Verdict;
+use crate::incident::clock::Moment;
+use crate::incident::impact::{HELD_AFTER, Impact};
+use crate::incident::ledger::Ledger;
+use crate::incident::outages::Outages;
+use crate::incident::spans::Spans;
+use crate::incident::waves::{Casualty, Toll, WAVES_LIMIT};
+use crate::incident::witnesses::Tested;
+use crate::model::names::{RegionName, millis};
+use crate::placement::target::TargetName;
+use crate::state::{ServiceState, State};
+
+/// How many servers a wave names.
+const SERVERS_LIMIT: usize = 8;
+
+/// One region of one service, just counted.
+pub(super) struct Scene<'a> {
+    pub state: &'a State,
+    pub service: &'a ServiceState,
+    pub region: &'a RegionName,
+    pub ledger: &'a Ledger,
+    pub outages: &'a Outages,
+    /// What lies before is final.
+    pub from: u64,
+    pub now: Moment,
+}
+
+impl Scene<'_> {
+    pub fn note_casualties(&self, impact: &mut Impact) {
+        let Some(waves) = &mut impact.waves else {
+            return;
+        };
+        // A late report can move, join or split waves, so their places in the list say nothing.
+        let mut earlier = std::mem::take(&mut waves.tolls);
+        for span in waves.spans.iter().take(WAVES_LIMIT) {
+            let known = earlier
+                .iter()
+                .position(|toll| toll.span.start < span.end && span.start < toll.span.end);
+            let mut toll = known.map(|place| earlier.remove(place)).unwrap_or_default();
+            toll.span = span;
+            if toll.span.end >= self.from {
+                self.count(&mut toll, impact.verdict);
+            }
+            waves.tolls.push(toll);
+        }
+    }
+
+    fn count(&self, toll: &mut Toll, clock: Moment) {
+        let span = toll.span.clone();
+        let casualties = &mut toll.casualties;
+        let servers = self
+            .outages
+            .servers
+            .iter()
+            .map(|(address, part)| (Some(*address), part));
+        for (server, part) in servers.chain([(None, &self.outages.whole)]) {
+            let died = first_within(part, &span).map(|at| clock.moved_to(at));
+            match (casualties.iter().position(|it| it.server == server), died) {
+                (Some(place), _) if casualties[place].failed.elapsed < self.from => {}
+                (Some(place), Some(died)) => casualties[place].failed = died,
+                (Some(place), None) => drop(casualties.remove(place)),
+                (None, Some(failed)) if server.is_none() || casualties.len() < SERVERS_LIMIT => {
+                    casualties.push(Casualty {
+                        server,
+                        failed,
+                        ..Casualty::default()
+                    });
+                }
+                (None, _) => {}
+            }
+        }
+
+        // Probes take turns, so servers that die or recover together seem to do it one by one.
+        let whole = casualties
+            .iter()
+            .find(|it| it.server.is_none())
+            .map(|it| it.failed.elapsed);
+        let together = whole.map_or(0, |_| millis(self.service.detection_time(self.region)));
+        casualties.retain(|it| {
+            it.server.is_none()
+                || whole.is_none_or(|whole| it.failed.elapsed.saturating_add(together) < whole)
+        });
+        casualties.sort_by_key(|it| it.failed);
+
+        let dead = self.outages.servers_in(&span);
+        toll.is_worked_around = self.ledger.lives.iter().any(|life| {
+            life.server.is_some_and(|address| dead.contains(&address))
+                && life.dead.iter().any(|death| {
+                    death.start < span.end && span.end.saturating_add(together) < death.end
+                })
+        });
+
+        for casualty in casualties {
+            if casualty.reason.is_empty() {
+                casualty.reason = self.reported_reason(casualty, &span).unwrap_or_default();
+            }
+            if span.contains(&self.now.elapsed) {
+                self.follow_verdict(casualty);
+            }
+        }
+    }
+
+    /// That of the spell which began nearest to the death.
+    fn reported_reason(&self, casualty: &Casualty, wave: &Range<u64>) -> Option<String> {
+        let died = casualty.failed.elapsed;
+        let own = self.ledger.spells.iter().filter(|spell| {
+            spell.counts
+                && !spell.reason.is_empty()
+                && spell.began < wave.end
+                && spell.end.is_none_or(|(_, end)| died < end)
+                && casualty
+                    .server
+                    .is_none_or(|address| spell.tested == Tested::Server(address))
+        });
+        Some(
+            own.min_by_key(|spell| spell.began.abs_diff(died))?
+                .reason
+                .clone(),
+        )
+    }
+
+    fn follow_verdict(&self, casualty: &mut Casualty) {
+        let Self {
+            state,
+            service,
+            region,
+            ..
+        } = *self;
+        let current = match casualty.server {
+            Some(address) => service.address_verdict(region, address),
+            None => service.verdicts().get(region),
+        };
+        if current.is_none_or(|current| current.verdict != Verdict::Down) {
+            return;
+        }
+
+        let verdict = *casualty.verdict.get_or_insert(self.now);
+        if casualty.reason.is_empty() {
+            let cause = match casualty.server {
+                Some(address) => state.cause_of_server_failure(service, region, &[address].into()),
+                None => state.cause_of_failure(service, region),
+            };
+            casualty.reason = cause.unwrap_or_default();
+        }
+        if casualty.held_by.is_none() && self.now.since(verdict) >= HELD_AFTER {
+            casualty.held_by = casualty
+                .server
+                .and_then(|address| self.rule_that_keeps(address));
+        }
+    }
+
+    fn rule_that_keeps(&self, address: IpAddr) -> Option<Rule> {
+        let service = self.service;
+        let is_kept = service.serves(&TargetName::server(self.region, address))
+            && !service.is_only_observed()
+            && service.dead_active_region().is_none();
+        is_kept.then(|| self.state.failover_status(service).blocked_by())?
+    }
+}
+
+fn first_within(times: &Spans, span: &Range<u64>) -> Option<u64> {
+    let first = times
+        .iter()
+        .find(|time| time.start < span.end && span.start < time.end)?;
+    Some(first.start.max(span.start))
+}
