@@ -199,6 +199,10 @@ impl State {
             // The rule `candidate-up` already blocks a region that is not up.
             return RuleResult::new(Rule::Steady, true, Sentence::NotUp(to.name.clone()));
         };
+        // A region that needed its drained servers for a moment has left, although no quorum may have called it down.
+        let is_joining = cause.powers().subject == Subject::Joining;
+        let undrained_since = service.undrained_up_since(to).filter(|_| is_joining);
+        let up_since = up_since.max(undrained_since.unwrap_or_default());
         let (recent, steady) = (&service.recent, service.config().policy.steady);
         let is_failback = cause.powers().destination == Destination::Preferred;
         let at = if is_failback {
@@ -210,7 +214,7 @@ impl State {
                 .filter_map(|(_, it)| it.up_since())
                 .fold(up_since, LogTime::max);
             recent.failback_at(self.log_time, steady, all_since)
-        } else if cause.powers().subject == Subject::Joining {
+        } else if is_joining {
             recent.join_at(self.log_time, steady, up_since)
         } else {
             let down_since = service

@@ -6,7 +6,7 @@ use crate::decision::placement::Placement;
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
 use crate::health::verdict::Verdict;
-use crate::model::names::RegionName;
+use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
 use crate::placement::target::TargetName;
 use crate::state::drain::Drain;
@@ -30,6 +30,21 @@ impl ServiceState {
             .filter(|servers| servers.iter().filter(is_usable).count() < region.least_servers());
         let drained = lacking.flatten().filter(|it| self.is_server_drained(*it));
         drained.max_by_key(|it| self.serves(&TargetName::server(name, *it)))
+    }
+
+    /// Since when a region with a drained server has had enough other live ones.
+    pub(crate) fn undrained_up_since(&self, region: &Region) -> Option<LogTime> {
+        region.addresses().find(|it| self.is_server_drained(*it))?;
+        let families = region.servers_by_family().into_iter();
+        let of_families = families.filter_map(|servers| {
+            let undrained = servers.iter().filter(|it| !self.is_server_drained(**it));
+            let mut times: Vec<_> = undrained
+                .filter_map(|it| self.address_verdict(&region.name, *it)?.up_since())
+                .collect();
+            times.sort_unstable();
+            times.into_iter().take(region.least_servers()).next_back()
+        });
+        of_families.max()
     }
 
     /// Whether a drained server of the region still has traffic.
