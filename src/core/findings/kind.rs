@@ -44,6 +44,8 @@ kinds! {
     RegionDown:          "region-down",          Warning,     Some(("region-down", 0));
     /// A dead server of a live region has traffic.
     DeadServer:          "dead-server",          DeadServer,  None;
+    /// A drained region or server is down, and resolvers still have its address.
+    StoppedEarly:        "stopped-early",        DeadServer,  Some(("region-down", 0));
     /// A leader that regains its quorum must first hear from the watchdogs.
     NoWrites:            "no-writes",            NoWrites,    Some(("no-writes", 2));
     Stuck:               "stuck",                Stuck,       Some(("stuck", 10));

@@ -7,7 +7,8 @@ use crate::findings::service::Survey;
 use crate::health::verdict::Verdict;
 use crate::model::names::RegionName;
 use crate::model::service::Region;
-use crate::model::text::join;
+use crate::model::text::{human_duration, join};
+use crate::placement::target::TargetName;
 use crate::status::topic::Topic;
 
 impl Survey<'_> {
@@ -38,6 +39,7 @@ impl Survey<'_> {
             .chain(self.probe_warnings(name));
         found
             .map(weigh)
+            .chain(self.stopped_early(name))
             .chain(self.unfinished_drain(name))
             .collect()
     }
@@ -136,6 +138,43 @@ impl Survey<'_> {
                 Finding::about(topic, format!("warning about region {region}"))
                     .because(text.to_owned())
             })
+    }
+
+    /// What was down before its drain has had its alarm.
+    fn stopped_early(&self, region: &RegionName) -> Option<Finding> {
+        let Self { state, service, .. } = *self;
+        let of_region = state.drains.get(region);
+        let whole = (
+            TargetName::region(region),
+            service.down_since(region),
+            of_region,
+        );
+        let servers = service.address_verdicts(region).map(|(address, it)| {
+            let drain = state.server_drains.get(&address).or(of_region);
+            (TargetName::server(region, address), it.down_since(), drain)
+        });
+        let (target, left) =
+            std::iter::once(whole)
+                .chain(servers)
+                .find_map(|(target, down_since, drain)| {
+                    let is_after_drain = drain?.since.at < down_since?;
+                    let left = state.time_in_caches(self.name, &target)?;
+                    is_after_drain.then_some((target, left))
+                })?;
+
+        let text = format!(
+            "{target} has stopped too soon after its drain: resolvers may send users there for another {}, so start it again",
+            human_duration(left)
+        );
+        let command = if of_region.is_some() {
+            "region list"
+        } else {
+            "server list"
+        };
+        Some(
+            self.finding(FindingKind::StoppedEarly, region.as_str(), text)
+                .with_command(command),
+        )
     }
 
     fn unfinished_drain(&self, region: &RegionName) -> Option<Finding> {
