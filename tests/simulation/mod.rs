@@ -124,7 +124,9 @@ fn each_known_fault_still_fails_its_script() {
         scripted,
         KNOWN_FAULTS.iter().map(|fault| Some(fault.name)).collect()
     );
-    library::check(entries);
+    if !entries.is_empty() {
+        library::check(entries);
+    }
 }
 
 #[test]

@@ -37,6 +37,8 @@ struct Totals {
     down: usize,
     #[serde(skip)]
     is_drained: bool,
+    #[serde(skip)]
+    harms_users: bool,
 }
 
 impl<'r> Summary<'r> {
@@ -51,7 +53,10 @@ impl<'r> Summary<'r> {
         let regions = totals(rows);
 
         let services = describe_services(&groups, rows.len());
-        let cause = describe_regions(&regions).unwrap_or_default();
+        let cause = groups
+            .first()
+            .and_then(|worst| describe_regions(&regions, worst))
+            .unwrap_or_default();
         // The page lists these findings below the sentence, which only points there.
         let fault = of_cluster
             .iter()
@@ -81,33 +86,40 @@ impl<'r> Summary<'r> {
     }
 }
 
-/// Those that are down for the most services come first.
+/// Dead ones with traffic come first, then those that are down for the most services.
 fn totals(rows: &[Row]) -> Vec<(&RegionName, Totals)> {
     let mut regions: BTreeMap<_, Totals> = BTreeMap::new();
     for cell in rows.iter().flat_map(|row| &row.regions) {
         let totals = regions.entry(&cell.name).or_default();
         totals.services += 1;
         totals.is_drained |= cell.is_drained;
+        totals.harms_users |= cell.role == Role::Active && cell.health == Health::Down;
         totals.active += usize::from(cell.role == Role::Active);
         totals.down += usize::from(cell.health == Health::Down);
     }
     let mut regions: Vec<_> = regions.into_iter().collect();
-    regions.sort_by_key(|(_, totals)| Reverse((totals.down, totals.services)));
+    regions.sort_by_key(|(_, totals)| Reverse((totals.harms_users, totals.down, totals.services)));
     regions
 }
 
-/// The beginning of the sentence, such as `eu-west-3 is down: `.
-fn describe_regions(regions: &[(&RegionName, Totals)]) -> Option<String> {
+/// The beginning of the sentence, such as `eu-west-3 is down: `. A colon says that this explains the `worst` services, so each must have such a region.
+fn describe_regions(regions: &[(&RegionName, Totals)], worst: &[Row]) -> Option<String> {
+    let mark = |named: &[&RegionName]| {
+        let has_one = |row: &Row| row.regions.iter().any(|cell| named.contains(&&cell.name));
+        if worst.iter().all(has_one) { ':' } else { ';' }
+    };
     let name_all = |has_state: fn(&Totals) -> bool, state: &str| {
         let found = regions.iter().filter(|(_, totals)| has_state(totals));
-        let verb = match found.clone().count() {
+        let names: Vec<_> = found.map(|(name, _)| *name).collect();
+        let verb = match names.len() {
             0 => return None,
             1 => "is",
             _ => "are",
         };
         Some(format!(
-            "{} {verb} {state}: ",
-            abridge(found.map(|(name, _)| name))
+            "{} {verb} {state}{} ",
+            abridge(names.iter()),
+            mark(&names)
         ))
     };
     let partly_down = || {
@@ -115,7 +127,8 @@ fn describe_regions(regions: &[(&RegionName, Totals)]) -> Option<String> {
             .iter()
             .find(|(_, it)| it.down > 0 && !it.is_drained)?;
         Some(format!(
-            "{name} is down for {down} of {services} services: "
+            "{name} is down for {down} of {services} services{} ",
+            mark(&[name])
         ))
     };
     name_all(|it| it.down == it.services && !it.is_drained, "down")

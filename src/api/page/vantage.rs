@@ -100,8 +100,15 @@ impl Vantage {
         ];
 
         for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
+            let is_left_out = |address| service.dropped_in(&region.name).contains(&address);
+            let in_use = region
+                .probes
+                .iter()
+                .zip(endpoints)
+                .filter(|(probe, _)| !region.address_of(probe).is_some_and(is_left_out));
+            let in_use: Vec<_> = in_use.map(|(_, id)| *id).collect();
             let region = &region.name;
-            let fails = self.own_probes(endpoints).is_some_and(|own| own.failed > 0);
+            let fails = self.own_probes(&in_use).is_some_and(|own| own.failed > 0);
             if fails && service.has_traffic(region) {
                 let text = format!("this node's probes of {region} fail");
                 findings.push(Finding::new(

@@ -122,7 +122,7 @@ impl Finding {
     pub fn sentence(&self) -> String {
         let words = self.to_string();
         match &self.command {
-            Some(command) if self.kind == FindingKind::Frozen => {
+            Some(command) if self.kind == FindingKind::Frozen && !words.contains(command) => {
                 format!("{words}; `{command}` ends that")
             }
             Some(command) if !words.contains("`quoratectl ") => {

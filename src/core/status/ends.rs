@@ -5,7 +5,7 @@ use crate::decision::switch::{Switch, SwitchStatus};
 use crate::model::names::{NodeId, RegionName};
 use crate::model::text::{human_duration, join};
 use crate::sabotage::Sabotage;
-use crate::state::State;
+use crate::state::{ServiceState, State};
 use crate::status::readiness::{Defect, Readiness};
 use crate::status::service::FailoverStatus;
 use crate::status::survivors::{Gap, Risk};
@@ -37,6 +37,7 @@ impl State {
             // A failover that is due ends the notice when it is decided.
             (Topic::Blocked(_), Some(service)) => {
                 self.failover_status(service) == FailoverStatus::NotNeeded
+                    && (service.config().observe_only || !may_serve_dead(service))
             }
             // A write replaces the change that was seen. Only the nameservers' answers show that all records are in sync.
             (Topic::Drift(_), Some(service)) => !service.is_moving(self.log_time),
@@ -110,6 +111,13 @@ impl State {
                 if service.config().region(region).is_none() =>
             {
                 format!("region {region} was removed from the service")
+            }
+            Topic::RegionDown { region, .. }
+                if service
+                    .dead_server_with_traffic()
+                    .is_some_and(|(its, _)| its == region) =>
+            {
+                format!("region {region} is up in part, but the records still have a dead server")
             }
             Topic::RegionDown { region, .. } if !service.dropped_in(region).is_empty() => format!(
                 "region {region} serves from its live addresses, without {}",
@@ -237,6 +245,17 @@ impl State {
         };
         format!("{name}: {text}")
     }
+}
+
+/// Whether the records may have a dead address. After a restore, they may have any until they are read.
+fn may_serve_dead(service: &ServiceState) -> bool {
+    if service.placement().is_some() {
+        return service.dead_server_with_traffic().is_some();
+    }
+    service.config().regions.iter().any(|region| {
+        let mut servers = service.address_verdicts(&region.name);
+        !service.is_live(&region.name) || servers.any(|(_, it)| it.down_since().is_some())
+    })
 }
 
 fn has_ended(topic: &Topic) -> String {

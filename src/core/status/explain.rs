@@ -161,6 +161,7 @@ impl State {
                     && !service.is_standby(to)
                     && !service.has_drift()
                     && !service.is_unconfirmed()
+                    && !self.would_person_change_servers(service)
             }
         };
         if is_needless {
@@ -340,14 +341,39 @@ impl State {
             .map(|it| format!("{}: {}", it.rule, it.detail));
         let outcome = match explanation.due_at {
             _ if explanation.due => "That is due now".to_owned(),
-            Some(at) => format!("That is due in {}", human_duration(at.since(self.log_time))),
+            Some(at) => format!(
+                "That is due in {}, and waits for {}",
+                human_duration(at.since(self.log_time)),
+                join(blocking, "; ")
+            ),
             None => format!("Blocked by {}", join(blocking, "; ")),
         };
         let open = service
             .open()
             .into_iter()
             .map(|open| format!(" {}.", self.describe_open_switch(service, open)));
-        Some(format!("{change}. {outcome}.{}", join(open, "")))
+        let repair = service
+            .dead_server_with_traffic()
+            .filter(|_| !explanation.due && self.would_person_change_servers(service));
+        let command = repair.and_then(|_| self.switch_command(service, service.target()?));
+        let advice =
+            command.map(|command| format!(" To take the dead server out now: `{command}`."));
+        Some(format!(
+            "{change}. {outcome}.{}{}",
+            join(open, ""),
+            advice.unwrap_or_default()
+        ))
+    }
+
+    /// Whether a person's switch to the primary would choose other servers than the records have.
+    fn would_person_change_servers(&self, service: &ServiceState) -> bool {
+        service.placement().is_some_and(|present| {
+            let intent = service.next_intent(&present.primary, by_a_person(false));
+            !service.config().observe_only
+                && self
+                    .place(service, &intent)
+                    .is_ok_and(|it| it.dropped != present.dropped)
+        })
     }
 
     /// What the name of the primary does not say: the other active regions, the addresses that are left out, and drains.

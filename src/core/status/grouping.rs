@@ -69,15 +69,15 @@ impl State {
     /// The kind of a notice that is no part of an outage.
     fn plain_kind_of(&self, topic: &Topic) -> GroupKind {
         let cause = self.switch_of(topic).map(|switch| &switch.cause);
-        if let Topic::Planned(_) = topic {
+        if matches!(cause, Some(Cause::Failback | Cause::Join { .. })) {
+            GroupKind::WayBack
+        } else if let Topic::Planned(_) = topic {
             GroupKind::Topic(format!("planned/{}", topic.word()))
         } else if matches!(
             topic,
             Topic::Blocked(_) | Topic::Stuck(_) | Topic::Overload(_)
         ) {
             GroupKind::Alarm
-        } else if matches!(cause, Some(Cause::Failback | Cause::Join { .. })) {
-            GroupKind::WayBack
         } else {
             GroupKind::Topic(topic.word().to_owned())
         }

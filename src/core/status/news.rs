@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::decision::cause::Cause;
 use crate::decision::switch::Switch;
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
@@ -55,7 +56,7 @@ impl State {
                 };
                 add(
                     &topic,
-                    switch.cause.is_planned(),
+                    switch.cause.is_planned() || is_way_back(service, switch),
                     self.word_switch(service, switch),
                 );
             }
@@ -141,5 +142,24 @@ impl State {
             .switches()
             .filter(|switch| switch.moves_traffic())
             .filter(is_new)
+    }
+}
+
+/// Whether a switch only brings back what has recovered.
+fn is_way_back(service: &ServiceState, switch: &Switch) -> bool {
+    match &switch.cause {
+        Cause::Failback | Cause::Join { .. } => true,
+        Cause::Addresses { region } => {
+            let before = service
+                .switches()
+                .find(|it| it.epoch < switch.epoch && it.took_effect().is_some());
+            before.is_some_and(|before| {
+                switch
+                    .placement()
+                    .dropped_in(region)
+                    .is_subset(before.placement().dropped_in(region))
+            })
+        }
+        _ => false,
     }
 }

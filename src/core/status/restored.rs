@@ -1,8 +1,10 @@
 //! Notices across a restore. A backup lacks what began or ended after it, but the channels have had that.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
+use crate::findings::kind::FindingKind;
 use crate::health::warning::WarningKind;
 use crate::model::names::{Epoch, Incarnation};
 use crate::state::audit::{AuditAction, AuditEntry};
@@ -66,23 +68,32 @@ impl State {
         topics.extend(regions.iter().map(|it| Topic::Drain((*it).clone())));
         topics.extend(self.notices.channels().map(|it| Topic::Channel(it.clone())));
         topics.push(Topic::Frozen(None));
-        topics.sort_by_key(Topic::kind);
+        topics.sort_by_key(|it| (it.service().is_some(), it.kind()));
 
         let outages = regions.iter().map(|&region| GroupKind::Outage {
             incident: 0,
             region: region.clone(),
         });
         let waves = Topic::WORDS.map(|word| GroupKind::Topic(word.to_owned()));
-        let groups = outages
-            .chain([GroupKind::Alarm, GroupKind::Aftermath, GroupKind::WayBack])
-            .chain(waves);
-        let groups = groups.filter(|_| self.services.len() > 1);
-        let of_groups = |number| groups.clone().map(move |kind| kind.key(number));
-        let likely = of_groups(0).chain(topics.iter().map(Topic::key));
+        let alarms: Vec<_> = outages.chain([GroupKind::Alarm]).collect();
+        let others: Vec<_> = waves
+            .into_iter()
+            .chain([GroupKind::Aftermath, GroupKind::WayBack])
+            .collect();
+        let keys = |kinds: &[GroupKind], numbers: Range<u32>| -> Vec<String> {
+            let numbers = numbers.filter(|_| self.services.len() > 1);
+            numbers
+                .flat_map(|number| kinds.iter().map(move |kind| kind.key(number)))
+                .collect()
+        };
         Some(
-            likely
-                .chain((1..GROUPS_OF_A_KIND).flat_map(of_groups))
-                .collect(),
+            [
+                keys(&alarms, 0..GROUPS_OF_A_KIND),
+                keys(&others, 0..1),
+                topics.iter().map(Topic::key).collect(),
+                keys(&others, 1..GROUPS_OF_A_KIND),
+            ]
+            .concat(),
         )
     }
 }
@@ -107,7 +118,18 @@ fn possible_topics(service: &ServiceState) -> Vec<Topic> {
         service: name(),
         epoch: Epoch::default(),
     });
+    // A kind that borrows the topic of another is about a region.
+    let is_guest = |kind: &&FindingKind| {
+        kind.topic().is_some_and(|topic| topic != kind.word())
+            && topics.iter().all(|it| it.kind() != **kind)
+    };
+    let guests: Vec<_> = FindingKind::ALL.iter().filter(is_guest).collect();
     for region in &service.config().regions {
+        topics.extend(guests.iter().map(|kind| Topic::Finding {
+            kind: kind.word().to_owned(),
+            service: Some(name()),
+            subject: region.name.to_string(),
+        }));
         let region = || region.name.clone();
         topics.push(Topic::RegionDown {
             service: name(),

@@ -241,6 +241,7 @@ impl State {
             Some(Some(result)) => FailoverStatus::Blocked(result.rule),
             Some(None) if service.pending().is_some() => FailoverStatus::Blocked(Rule::Addresses),
             None if is_undecided => FailoverStatus::Unknown,
+            None if service.is_unconfirmed() => FailoverStatus::Blocked(Rule::Frozen),
             Some(None) | None => FailoverStatus::NotNeeded,
         }
     }

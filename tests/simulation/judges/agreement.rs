@@ -7,6 +7,7 @@ use quorate::proto::v1 as pb;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::notices::time_for_lost;
 use super::scene::Scene;
 use crate::simulation::clients::outputs::Outputs;
 use crate::simulation::clients::seen::News;
@@ -205,7 +206,7 @@ fn judge_holds(scene: &Scene<'_>, status: &pb::GetStatusResponse, court: &mut Co
         .iter()
         .filter(|finding| ["frozen", "drain"].contains(&finding.kind.as_str()));
     for pb::StatusFinding { key, .. } in holds {
-        let is_settled = time_to_tell(scene).and_then(|time| {
+        let is_settled = time_to_begin(scene).and_then(|time| {
             let since = scene.ago(time);
             let is_new = scene.seen.commands_since(since).next().is_some()
                 || scene
@@ -244,6 +245,14 @@ fn time_to_tell(scene: &Scene<'_>) -> Result<u64, Excuse> {
     Ok(scene.time_to_log()? + LEADER_LOOKS)
 }
 
+fn time_to_begin(scene: &Scene<'_>) -> Result<u64, Excuse> {
+    unless(
+        scene.world.cluster.has("release") && scene.world.restored_at.is_some(),
+        "a backup of version 0 repeats no beginning",
+    )?;
+    time_to_tell(scene)
+}
+
 pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
     let findings = &case.service.verdict.findings;
     // A finding may have paused between two reads, and a new leader begins each delay again.
@@ -258,7 +267,7 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
         if let Some((_, delay)) = NOTICE_DELAYS.iter().find(|(known, _)| known == kind)
             && !is_open(case, key)
         {
-            let limit = time_to_tell(case).map(|time| time + delay * 1_000);
+            let limit = time_to_begin(case).map(|time| time + delay * 1_000);
             court.owe("agreement/notice", (key, era), limit, || {
                 format!("{key} has no open notice")
             });
@@ -273,11 +282,12 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
             "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected" => {
                 findings.iter().all(|finding| finding.key != *key)
             }
-            "blocked" => !findings.iter().any(is_harmful),
+            "blocked" => case.poll.primary.is_some() && !findings.iter().any(is_harmful),
             _ => false,
         };
         if is_over {
-            court.owe("agreement/end", (key, era), time_to_tell(case), || {
+            let limit = time_for_lost(case, notice).and(time_to_tell(case));
+            court.owe("agreement/end", (key, era), limit, || {
                 format!("the notice of {key} is open, and there is no such finding")
             });
         }

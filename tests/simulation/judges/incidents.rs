@@ -17,6 +17,8 @@ use crate::simulation::world::records::Version;
 use crate::simulation::world::servers::Health;
 
 const STEP: u64 = 100;
+/// From one answer of a working cluster to the next, on the slowest network.
+const LONGEST_POLL: u64 = 2_000;
 /// A node that starts, or gets its network back, is blind until its controls have passed. It notices their failure as slowly.
 const CONTROLS_DELAY: u64 = 5_000;
 /// For how long a node that was cut off from a working cluster can correct the figures.
@@ -297,11 +299,16 @@ fn unconfirmed_answers(case: &Case<'_>) -> Vec<(Servers, Range<u64>)> {
 /// When the cluster has first had a leader for five seconds on end since then.
 fn logged_by(case: &Case<'_>, then: u64) -> Option<u64> {
     let polls = &case.service.polls;
-    let mut series = polls[polls.partition_point(|poll| poll.asked < then)..].windows(11);
-    let steady = series.find(|polls| {
-        polls[0].term == polls[10].term && polls[10].answered < polls[0].asked + 7_000
-    })?;
-    Some(steady[10].answered)
+    let later = &polls[polls.partition_point(|poll| poll.asked < then)..];
+    let mut since = later.first()?.asked;
+    for (earlier, poll) in later.iter().zip(&later[1..]) {
+        if earlier.term != poll.term || poll.answered > earlier.answered + LONGEST_POLL {
+            since = poll.asked;
+        } else if poll.asked >= since + 5_000 {
+            return Some(poll.answered);
+        }
+    }
+    None
 }
 
 /// Whether some node probed from then on for long enough, and kept its power until it could report.

@@ -95,7 +95,7 @@ fn judge_sweep(scene: &Scene<'_>, end: &Notice, court: &mut Court) {
 }
 
 /// How much longer the end takes if the log may not know the beginning.
-fn time_for_lost(scene: &Scene<'_>, notice: &Notice) -> Result<u64, Excuse> {
+pub(super) fn time_for_lost(scene: &Scene<'_>, notice: &Notice) -> Result<u64, Excuse> {
     let backup = scene
         .seen
         .calls
@@ -193,7 +193,9 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
         .iter()
         .filter(|notice| notice.app == Some(case.app))
     {
-        if notice.is_over {
+        if notice.text.contains("stopped too soon") || notice.text.contains("stopped-early") {
+            judge_early_stop(case, notice, court);
+        } else if notice.is_over {
             judge_end(case, notice, court);
         } else if let Some(region) = region_in(notice)
             .filter(|region| notice.topic == "region-down" && case.is_dead(*region))
@@ -217,6 +219,7 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
                         .next()
                         .is_some()
                         || case.service.verdict.phase() != Phase::Serving
+                        || case.poll.primary == Some(region)
                         || case.was_edited(0)
                         || case
                             .routes()
@@ -235,6 +238,15 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
             }
         }
     }
+}
+
+/// Its notice follows the caches, and not the region's health.
+fn judge_early_stop(case: &Case<'_>, notice: &Notice, court: &mut Court) {
+    let mut commands = case.seen.commands_since(0);
+    let has_drain = commands.any(|command| command.word().starts_with("drain"));
+    court.require("notices/true", has_drain, || {
+        format!("nobody has drained: {}", notice.text)
+    });
 }
 
 /// A condition may end and begin again while the end of its notice is on the way. So it must have held without a break.
