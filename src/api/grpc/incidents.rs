@@ -61,19 +61,21 @@ pub(super) fn get(
         moves.map(last_intervention).fold(ended.wall, u64::max)
     });
     let belongs = |entry: &&AuditEntry| {
-        (from..=until).contains(&entry.at.wall) && concerns(state, &incident, &entry.action)
+        let service = entry.action.service();
+        (from..=until).contains(&entry.at.wall)
+            && service.is_none_or(|name| incident.services.contains_key(name))
     };
     let log = state.audit();
+    let actions = || log.entries.iter().filter(belongs);
     let now = state.moment();
     let services = incident.services.iter();
     Ok(v1::GetIncidentResponse {
         incident: Some(overview(id, &incident, now)),
         services: services.map(|(name, it)| impact(name, it, now)).collect(),
-        actions: log
-            .entries
-            .iter()
-            .filter(belongs)
-            .map(audit::entry)
+        actions: actions().map(audit::entry).collect(),
+        unrelated_actions: actions()
+            .filter(|entry| !concerns(state, &incident, &entry.action))
+            .map(|entry| entry.at.index)
             .collect(),
         may_lack_actions: log.forgotten > 0
             && log.entries.front().is_none_or(|it| it.at.wall > from),

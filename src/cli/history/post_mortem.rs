@@ -410,7 +410,10 @@ fn actions(answer: &GetIncidentResponse) -> String {
         .incident
         .as_ref()
         .and_then(|incident| incident.began_at.as_ref()));
-    let matters = |entry: &&AuditEntry| is_change(entry) || utc(entry.at.as_ref()) > began;
+    let matters = |entry: &&AuditEntry| {
+        !answer.unrelated_actions.contains(&entry.index)
+            && (is_change(entry) || utc(entry.at.as_ref()) > began)
+    };
     let entries: Vec<_> = answer.actions.iter().filter(matters).collect();
 
     let row = |same: &[&AuditEntry]| {
