@@ -184,11 +184,10 @@ async fn the_new_version_keeps_evidence_and_unfinished_work_and_ends_the_way_bac
     go_back(&mut stage, follower);
     let node = stage.cluster.node(follower);
     until("the earlier release stops", SOON, || node.ended());
-    assert!(
-        node.log().contains("install Quorate 0.3.0"),
-        "{}",
-        node.log()
-    );
+    // It reads the whole log first, and may meet a new kind of entry before it applies the version.
+    let advice = ["install Quorate 0.3.0", "use the release that wrote it"];
+    let log = node.log();
+    assert!(advice.iter().any(|it| log.contains(it)), "{log}");
     stage.install(follower);
     stage.cluster.node(follower).start();
     wait_until_all_are_well(&stage);

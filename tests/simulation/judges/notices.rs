@@ -208,6 +208,7 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
             let has_users = case.world.records.served(case.app).meets(region.servers());
             if notice.is_page
                 && !has_users
+                && !has_drain_ended(case, region)
                 && case.was_always(case.ago(case.file.detection() + 2_000), |poll| {
                     poll.drained.meets(region.servers())
                 })
@@ -238,6 +239,14 @@ pub fn look_at_service(case: &Case<'_>, court: &mut Court) {
             }
         }
     }
+}
+
+/// The API shows the end of a drain only at its next answer.
+fn has_drain_ended(case: &Case<'_>, region: Region) -> bool {
+    let key = format!("drain/{region}");
+    let mut notices = case.world.inbox.all.iter();
+    let last = notices.rfind(|it| !it.is_page && it.finding == key);
+    last.is_some_and(|it| it.is_over)
 }
 
 /// Its notice follows the caches, and not the region's health.
