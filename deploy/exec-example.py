@@ -40,7 +40,11 @@ def change(path, question):
 
 
 if __name__ == "__main__":
-    answer = change(sys.argv[1], json.load(sys.stdin))
+    asked = json.load(sys.stdin)
+    if asked["call"] not in ("read", "write"):
+        print(f"the call {asked['call']} is unknown", file=sys.stderr)
+        sys.exit(78)
+    answer = change(sys.argv[1], asked)
     if answer is None:
         print("the record is not as expected", file=sys.stderr)
         sys.exit(65)

@@ -41,7 +41,13 @@ class Endpoint(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if not is_genuine(os.environ["QUORATE_SECRET"], self.headers.get("Quorate-Signature", ""), body):
             return self.answer(401, {"error": "the signature is wrong or old"})
-        answer = store.change(sys.argv[2], json.loads(body))
+        question = json.loads(body)
+        if question["call"] not in ("read", "write"):
+            return self.answer(400, {"error": f"the call {question['call']} is unknown"})
+        try:
+            answer = store.change(sys.argv[2], question)
+        except (OSError, ValueError) as error:
+            return self.answer(500, {"error": f"{sys.argv[2]}: {error}"})
         if answer is None:
             return self.answer(409, {"error": "the record is not as expected"})
         return self.answer(200, answer)

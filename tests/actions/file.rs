@@ -15,6 +15,11 @@ fn each_mistake_is_named_and_shows_no_secret() {
             "check = 'https://a.test/hunter2'".to_owned(),
             "write check = {",
         ),
+        ("check = []".to_owned(), "write check = {"),
+        (
+            "check = [{ url = 'https://a.test' }, 'https://a.test/hunter2']".to_owned(),
+            "write check = {",
+        ),
         (program("run.url = 'https://a.test'"), "is for HTTP"),
         (program("secrets.A = 'hunter2'"), "does not belong"),
         (program("secrets = 'hunter2'"), "not a table"),

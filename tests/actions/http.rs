@@ -97,6 +97,37 @@ async fn a_value_that_must_not_be_there_may_be_missing() {
 }
 
 #[tokio::test]
+async fn an_answer_about_something_else_fails_with_the_server_s_words() {
+    let server = FakeHttp::start(|_| Reply::json(200, &json!({ "message": "starting" }))).await;
+    let actions = action(
+        &server,
+        "check = { url = 'URL/a', json.'/xlog/paused'.not = true }",
+    );
+    let detail = expect(&actions, gate("a"), Fail).await;
+    assert!(
+        detail.ends_with("/xlog/paused is missing: starting"),
+        "{detail}"
+    );
+
+    refuse_next(&server, "/a", 200);
+    let detail = expect(&actions, gate("a"), Fail).await;
+    assert!(detail.ends_with("the answer is no JSON"), "{detail}");
+}
+
+#[tokio::test]
+async fn each_request_of_a_check_must_pass() {
+    let server = FakeHttp::start(|call| Reply::json(200, &json!({ "detail": call.path }))).await;
+    let actions = action(&server, "check = [{ url = 'URL/a' }, { url = 'URL/b' }]");
+    assert_eq!(expect(&actions, gate("a"), Pass).await, "/b");
+    for path in ["/a", "/b"] {
+        for (status, outcome) in [(403, Fail), (429, Unknown)] {
+            refuse_next(&server, path, status);
+            expect(&actions, gate("a"), outcome).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_run_is_sent_once_and_waits_until_it_is_done() {
     let ready = AtomicU32::new(0);
     let server = FakeHttp::start(move |_| {

@@ -103,18 +103,32 @@ def a_replica_that_is_behind_is_waited_for(west: Server, east: Server) -> None:
 
 
 def a_replica_that_is_cut_off_is_unknown(west: Server, east: Server) -> None:
-    if not IS_POSTGRESQL:
+    with ExitStack() as repair:
+        if IS_POSTGRESQL:
+            rules = west.home / "data/pg_hba.conf"
+            repair.callback(west.reload)
+            repair.callback(rules.write_text, rules.read_text())
+            rules.write_text(f"host replication all all reject\n{rules.read_text()}")
+            west.reload()
+            east.crash()
+            east.start()
+        else:
+            connect_as = "STOP SLAVE; CHANGE MASTER TO MASTER_USER = '{}'; START SLAVE"
+            repair.callback(east.do, "admin", connect_as.format("quorate"))
+            east.do("admin", connect_as.format("nobody"))
+        for action in "lag", "catch-up":
+            answer = call(action, west, east, 2, "QUORATE_CALL=check")
+            assert answer["exit"] == os.EX_TEMPFAIL and "receives nothing" in answer["detail"]
+    await_no_lag(west, east)
+
+
+def a_replica_that_has_stopped_names_its_error(west: Server, east: Server) -> None:
+    if IS_POSTGRESQL:
         return
-    rules = west.home / "data/pg_hba.conf"
-    allowed = rules.read_text()
-    rules.write_text(f"host replication all all reject\n{allowed}")
-    west.reload()
-    east.crash()
-    east.start()
-    answer = call("lag", west, east, 1)
-    assert answer["exit"] == os.EX_TEMPFAIL and "receives nothing" in answer["detail"]
-    rules.write_text(allowed)
-    west.reload()
+    east.do("admin", "SET sql_log_bin = 0; INSERT INTO numbers VALUES (0)")
+    west.do("app", "INSERT INTO numbers VALUES (0)")
+    until("the gate fails", lambda: fails(call("lag", west, east, 1), "Last_SQL_Errno 1062"))
+    east.do("admin", "SET sql_log_bin = 0; DELETE FROM numbers WHERE number = 0; START SLAVE")
     await_no_lag(west, east)
 
 
@@ -196,6 +210,7 @@ play(
     checks_change_nothing_and_find_mistakes,
     a_replica_that_is_behind_is_waited_for,
     a_replica_that_is_cut_off_is_unknown,
+    a_replica_that_has_stopped_names_its_error,
     no_session_gets_past_the_fence,
     an_abort_lifts_the_fence,
     steps_and_whole_switches_can_be_repeated,

@@ -111,7 +111,8 @@ class MariaDBState(State):
         source = replication(self)
         # A replica whose primary is dead says `Connecting`. The texts of errors may quote rows, so they stay in the server.
         if "No" in (source["Slave_IO_Running"], source["Slave_SQL_Running"]):
-            raise Failed(f"{self.name} has stopped replicating. SHOW SLAVE STATUS says why")
+            errors = "".join(f", with {key} {source[key]}" for key in ("Last_IO_Errno", "Last_SQL_Errno") if source[key] != "0")
+            raise Failed(f"{self.name} has stopped replicating{errors}. SHOW SLAVE STATUS says why")
         return Address(source["Master_Host"], int(source["Master_Port"]))
 
     def position(self) -> Position:

@@ -15,6 +15,7 @@ from .outcome import Failed, NotYet, Silent, Unreachable
 Json = dict[str, Any]
 
 LONGEST_ANSWER = 1 << 20
+LONGEST_QUOTE = 100
 
 
 class Conflict(NotYet):
@@ -71,20 +72,36 @@ class Api:
             raise Unreachable(f"{name}: {error}") from error
 
         if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-            raise Failed(f"{name} denies access. Look at PATRONI_CREDENTIALS, --certificate and its allowlist")
+            raise Failed(f"{name} denies access{explanation(text)}. Look at PATRONI_CREDENTIALS, --certificate and its allowlist")
         if response.status == HTTPStatus.CONFLICT:
             raise Conflict
         if response.status != HTTPStatus.OK:
-            raise Unreachable(f"{name} answers {path} with {response.status}")
-        try:
-            return dict(json.loads(text))
-        except (ValueError, TypeError) as error:
-            raise Failed(f"{name} answers {path} with no JSON object. Look at --api-port") from error
+            raise Unreachable(f"{name} answers {path} with {response.status}{explanation(text)}")
+        answer = parse_object(text)
+        if answer is None:
+            raise Failed(f"{name} answers {path} with no JSON object. Look at --api-port")
+        return answer
 
     def _connection(self, host: str, deadline: float) -> http.client.HTTPConnection:
         if self.tls:
             return http.client.HTTPSConnection(host, self.port, timeout=time_left(deadline), context=self.tls)
         return http.client.HTTPConnection(host, self.port, timeout=time_left(deadline))
+
+
+def parse_object(text: bytes) -> Json | None:
+    try:
+        answer = json.loads(text)
+    except ValueError:
+        return None
+    return answer if isinstance(answer, dict) else None
+
+
+def explanation(text: bytes) -> str:
+    """Patroni refuses with its status or with a short sentence. A longer text is left out, because a cut could hide a secret from the node."""
+    status = parse_object(text) or {}
+    words = ", ".join(f"{key}: {status[key]}" for key in ("state", "role", "pause") if key in status)
+    words = words or text.decode(errors="replace").strip()
+    return f" ({words})" if 0 < len(words) <= LONGEST_QUOTE else ""
 
 
 def time_left(deadline: float) -> float:

@@ -67,20 +67,27 @@ def measure_lag(new: Leader, position: Wal | Exception, call: Call) -> Done:
         return Done(f"{new.region} has not reached {position} of {call.old.region}", Wal.read(standby).lag_ms(position))
 
 
-def alive(_: Api, call: Call) -> Done:
-    """While any member answers, a failover is Patroni's job."""
+def alive(api: Api, call: Call) -> Done:
+    """While any member answers, a failover is Patroni's job, unless Patroni is paused."""
 
     def probe(member: Address) -> Done:
         server = Server(f"{call.new.region} ({member.host})", [member])
         return probe_server(PostgreSQL, call._replace(new=server, timeout=PROBE_PATIENCE * call.timeout))
 
     # It waits for all, because a server logs each client that leaves without a word.
-    replies = [reply for _member, reply in ask_each(call.new.addresses, probe)]
-    for reply in replies:
-        if isinstance(reply, Done):
-            return reply
-    outcome = Down if all(isinstance(reply, Down) for reply in replies) else NotYet
-    raise outcome("; ".join(sorted(map(str, replies))))
+    replies = dict(ask_each(call.new.addresses, probe))
+    living = {member: reply for member, reply in replies.items() if isinstance(reply, Done)}
+    errors = "; ".join(sorted(str(reply) for member, reply in replies.items() if member not in living))
+    if not living:
+        raise Down(errors) if all(isinstance(reply, Down) for reply in replies.values()) else NotYet(errors)
+    if errors and are_paused_replicas(api, list(living), call):
+        raise NotYet(f"only replicas answer in {call.new.region}, and Patroni is paused, so it promotes none: {errors}")
+    return next(iter(living.values()))
+
+
+def are_paused_replicas(api: Api, members: list[Address], call: Call) -> bool:
+    statuses = ask_each(members, lambda member: api.get(member.host, "/patroni", call.after(PROBE_PATIENCE)))
+    return all(isinstance(status, dict) and status.get("pause") and status.get("role") == "replica" for _member, status in statuses)
 
 
 def fence(api: Api, call: Call) -> Done:
@@ -102,6 +109,12 @@ def catch_up(api: Api, call: Call) -> Done:
         config = new.config()
         position = Wal.read(standby)
     require_standby(config, call)
+    # The step changes the source of each cluster, which a paused Patroni would not apply.
+    require_unpaused(old_config, call.old.region)
+    require_unpaused(config, new.region)
+    # A standby with a slot does not stream from a cluster that an earlier switch has fenced.
+    if not position.is_streaming and not old_config.is_standby:
+        raise NotYet(f"{new.region} receives nothing from {call.old.region}. Its log says why")
 
     warnings = []
     if len(config.sources) < len(call.old.addresses):

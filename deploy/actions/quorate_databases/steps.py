@@ -131,7 +131,12 @@ def catch_up(kind: type[Database], call: Call) -> Done:
         replica = new.await_state()
         if call.is_check:
             require_replica_of(replica, call.old)
-            return Done(f"{new.name} would wait for {primary.position().offset} of {old.name}")
+            # The run would wait in vain, and nobody could write meanwhile.
+            position = primary.position()
+            deadline = min(call.after(REPLICA_PATIENCE), time.monotonic() + REPLAY_PATIENCE_SECONDS)
+            if not replica.follows(position) and not wait_until(lambda: new.state(Detail.REPLICATION).follows(position), deadline):
+                raise NotYet(f"{new.name} receives nothing from {old.name}. Its log says why")
+            return Done(f"{new.name} would wait for {position.offset} of {old.name}")
         if not replica.is_replica() and (call.old == call.new or replica.has_taken_over(primary.position())):
             return Done(f"{new.name} is already promoted")
 

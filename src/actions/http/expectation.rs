@@ -100,7 +100,10 @@ impl Expectation {
             let wanted = wanted.fill(values)?;
             let found = match json.pointer(pointer) {
                 Some(found) => unquoted(found),
-                None if *relation == Relation::Unequal && json.is_object() => continue,
+                None if *relation == Relation::Unequal && has_parent(json, pointer) => continue,
+                None if json.is_null() => {
+                    return Err(format!("{pointer} is missing: the answer is no JSON"));
+                }
                 None => return Err(format!("{pointer} is missing")),
             };
             let numbers = number(&found).zip(number(&wanted));
@@ -146,6 +149,14 @@ impl Condition {
             wanted: wanted.map_err(|why| value.refuse(why, None)).ok()?,
         })
     }
+}
+
+/// Only the object that would hold a value can prove its absence.
+fn has_parent(json: &serde_json::Value, pointer: &str) -> bool {
+    pointer
+        .rsplit_once('/')
+        .and_then(|(parent, _)| json.pointer(parent))
+        .is_some_and(serde_json::Value::is_object)
 }
 
 fn number(text: &str) -> Option<f64> {

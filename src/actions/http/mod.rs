@@ -18,7 +18,7 @@ use super::redaction::Redaction;
 use super::reply::{Ending, Reply, parse_json};
 use quorate_base::http::{self, Answer};
 use quorate_base::secret::Environment;
-use quorate_base::settings::Table;
+use quorate_base::settings::{Table, Value};
 use quorate_core::RegionName;
 
 /// The keys that only an HTTP action has.
@@ -28,6 +28,8 @@ const DONE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct HttpAction {
+    /// Each must pass before `check` is sent.
+    earlier_checks: Vec<Request>,
     check: Request,
     run: Option<Request>,
     done: Option<Request>,
@@ -76,8 +78,7 @@ impl HttpAction {
         if written.is_empty() {
             examples.push(example("NAME", &regions));
         }
-        let [check, run, done] = ["check", "run", "done"].map(|verb| {
-            let value = table.get(verb)?;
+        let read = |verb: &'static str, value: &Value<'_, '_>| {
             if !value.raw().is_table() {
                 value.conceal();
                 value.refuse(
@@ -87,12 +88,21 @@ impl HttpAction {
                 return None;
             }
             value.table(|table| Request::read(verb, table, &examples))?
-        });
+        };
+        let checks = match table.get("check") {
+            Some(list) if list.raw().as_array().is_some_and(|items| !items.is_empty()) => {
+                list.items("a list of requests")
+            }
+            single => single.into_iter().collect(),
+        };
+        let mut checks: Vec<_> = checks.iter().map(|value| read("check", value)).collect();
+        let [run, done] = ["run", "done"].map(|verb| read(verb, &table.get(verb)?));
         if done.is_some() {
             table.need("run");
         }
         Some(Self {
-            check: check?,
+            check: checks.pop()??,
+            earlier_checks: checks.into_iter().collect::<Option<_>>()?,
             run,
             done,
             access: access?,
@@ -114,7 +124,21 @@ impl HttpAction {
         if !matches!(question.call.phase, "gate" | "guard") {
             self.prepare_run(question)?;
         }
-        let (mut reply, status) = self.prepare(&self.check, question)?.send().await?;
+        for request in &self.earlier_checks {
+            let reply = self.send_check(request, question).await?;
+            if reply.ending != Ending::Passed {
+                return Ok(reply);
+            }
+        }
+        self.send_check(&self.check, question).await
+    }
+
+    async fn send_check(
+        &self,
+        request: &Request,
+        question: &Question<'_>,
+    ) -> Result<Reply, String> {
+        let (mut reply, status) = self.prepare(request, question)?.send().await?;
         // With these, the server or its gateway says that it has no result. 503 is how a health endpoint says no.
         if matches!(status, Some(202 | 429 | 502 | 504)) {
             reply = Reply::new(Ending::Unknown, reply.text);
@@ -193,6 +217,7 @@ impl Prepared<'_> {
         let body = String::from_utf8_lossy(&body);
         let json = parse_json(&body);
         let detail = json["detail"].as_str();
+        let explanation = detail.or(json["message"].as_str());
         let mut text = format!("{name} answered {status}");
 
         let expectation = &self.request.expectation;
@@ -203,7 +228,7 @@ impl Prepared<'_> {
             } else {
                 json.to_string()
             };
-            let said = detail.or(json["message"].as_str()).unwrap_or(&whole);
+            let said = explanation.unwrap_or(&whole);
             if !said.trim().is_empty() {
                 text = format!("{text}: {said}");
             }
@@ -212,7 +237,10 @@ impl Prepared<'_> {
         let reply = match expectation.compare(&json, &self.values) {
             // The rest of a good answer stays out of the log: it may be a whole configuration.
             Ok(()) => Reply::new(Ending::Passed, detail.unwrap_or(&text)),
-            Err(why) => Reply::new(Ending::Failed, format!("{name}: {why}")),
+            Err(why) => {
+                let said = explanation.map_or_else(String::new, |words| format!(": {words}"));
+                Reply::new(Ending::Failed, format!("{name}: {why}{said}"))
+            }
         };
         Ok((reply.with_lag_of(&json), None))
     }

@@ -1,4 +1,4 @@
-//! RDS and Auto Scaling, as moto plays them.
+//! RDS and Auto Scaling, as moto plays them. `aws_states.py` has the states that moto lacks.
 
 use std::fs;
 use std::net::TcpStream;
@@ -7,27 +7,39 @@ use std::os::unix::fs::PermissionsExt;
 use nix::sys::signal::Signal;
 use quorate::core::RuleOutcome::{Fail, Pass};
 
-use super::{START_TIMEOUT, Server, output, shell};
+use super::{START_TIMEOUT, Server, output, run_cases, shell};
 use crate::actions::{EXAMPLES, back, check, expect, gate, parse, run, snippet};
 use crate::common::cluster::{until, write_secret};
 use crate::common::{python, servers::vacant};
 
 /// moto goes on naming the source of a replica that it has promoted. RDS names one only for a replica.
-const MOTO: &str = "
+/// moto also lacks the status of the replication.
+const MOTO: &str = r#"
 from moto import server
 from moto.rds.models import DBInstance
 DBInstance.read_replica_source_db_instance_identifier = property(lambda it: it.source_db_instance_identifier if it.is_replica else None)
-server.main()";
+DBInstance.status_infos = property(lambda it: [dict(StatusType="read replication", Normal=True, Status="replicating")] if it.is_replica else None)
+server.main()"#;
+
+const PACKAGES: [&str; 4] = [
+    "moto==5.2.1",
+    "awscli==1.45.11",
+    "flask==3.1.3",
+    "flask-cors==6.0.5",
+];
+
+#[test]
+#[ignore = "slow: tests/run.sh --long runs it"]
+fn only_a_replica_that_replicates_and_instances_that_serve_pass() {
+    if let Some(bin) = python::environment(&PACKAGES) {
+        run_cases("aws_states.py", &bin);
+    }
+}
 
 #[tokio::test]
 #[ignore = "slow: tests/run.sh --long runs it"]
 async fn a_replica_is_promoted_and_a_group_only_grows() {
-    let Some(bin) = python::environment(&[
-        "moto==5.2.1",
-        "awscli==1.45.11",
-        "flask==3.1.3",
-        "flask-cors==6.0.5",
-    ]) else {
+    let Some(bin) = python::environment(&PACKAGES) else {
         return;
     };
     let home = tempfile::tempdir().unwrap();
@@ -43,6 +55,7 @@ async fn a_replica_is_promoted_and_a_group_only_grows() {
     let settings = [
         ("HTTPS_PROXY", format!("http://{address}")),
         ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
+        ("STATE_DIRECTORY", dir.display().to_string()),
         ("HOME", dir.display().to_string()),
         ("PATH", format!("{}:{}", dir.display(), bin.display())),
     ];

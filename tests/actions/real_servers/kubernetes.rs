@@ -1,7 +1,7 @@
 //! A deployment in a real API server. No pod runs, so the test reports them as available.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use quorate::core::ActionCall;
@@ -113,13 +113,29 @@ async fn a_deployment_is_scaled_and_waited_for() {
     create(
         rbac,
         "roles",
-        json!({ "rules": [rule("get", "deployments"), rule("patch", "deployments/scale")] }),
+        json!({ "rules": [rule("patch", "deployments/scale")] }),
     );
     create(
         rbac,
         "rolebindings",
         json!({ "roleRef": { "kind": "Role", "name": "app" }, "subjects": [{ "kind": "User", "name": "quorate" }] }),
     );
+
+    // This token could scale, but would never see the pods.
+    let began = Instant::now();
+    loop {
+        let detail = expect(&actions, check(ACTION), Fail).await;
+        if detail.contains("cannot get resource") {
+            break;
+        }
+        assert!(began.elapsed() < START_TIMEOUT, "{detail}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let rights =
+        json!({ "rules": [rule("get", "deployments"), rule("patch", "deployments/scale")] });
+    output(curl(&format!(
+        "/apis/{rbac}/v1/namespaces/default/roles/app -X PATCH -H 'Content-Type: application/merge-patch+json' -d '{rights}'"
+    )));
     super::until_it_passes(&actions, check(ACTION)).await;
     assert_eq!(replicas(), 1);
 

@@ -1,8 +1,9 @@
-//! The files of `deploy/actions/examples`, run against their servers on loopback.
+//! The examples of `deploy`, run against their servers on loopback.
 
 mod aws;
 mod kubernetes;
 mod patroni;
+mod providers;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -42,6 +43,13 @@ fn output(mut command: Command) -> String {
         String::from_utf8_lossy(&stderr)
     );
     String::from_utf8(stdout).unwrap().trim().to_owned()
+}
+
+/// Runs a Python script beside this file. Its argument is the directory with the examples to test.
+fn run_cases(script: &str, bin: &Path) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let command = format!("python3 -B tests/actions/real_servers/{script} deploy");
+    println!("{}", output(shell(root, bin, &command)));
 }
 
 /// It gets its signal when it is dropped, and shows the end of its log if the test fails.

@@ -140,6 +140,14 @@ async fn two_clusters_swap_their_roles() {
         site.set_pause(false);
     }
 
+    // Such a standby still streams.
+    east.sql("select pg_wal_replay_pause()");
+    for call in [gate("patroni-standby"), check("patroni-streaming")] {
+        let detail = expect(&actions, call, Fail).await;
+        assert!(detail.contains("/xlog/paused is true"), "{detail}");
+    }
+    east.sql("select pg_wal_replay_resume()");
+
     for (old, new, is_back, rows) in [(&west, &east, false, "2"), (&east, &west, true, "4")] {
         let directed = |call| if is_back { back(call) } else { call };
         until_it_passes(&actions, directed(run("patroni-streaming"))).await;
@@ -165,4 +173,10 @@ async fn two_clusters_swap_their_roles() {
     expect(&actions, run("patroni-demote"), Unknown).await;
     expect(&actions, run("patroni-promote"), Pass).await;
     assert_eq!(east.write_row(), "5");
+
+    east.set_pause(true);
+    let detail = expect(&actions, back(run("patroni-demote")), Fail).await;
+    // A paused Patroni would leave its server running when it ends.
+    east.set_pause(false);
+    assert!(detail.contains("/pause is true"), "{detail}");
 }

@@ -185,7 +185,7 @@ def every_member_needs_an_agent() -> None:
 
 def a_wrong_password_fails_the_checks_and_is_no_outage() -> None:
     for verb in ("fence", "promote"):
-        check(verb, EAST, FAILED, "denies access", PATRONI_CREDENTIALS="quorate:wrong")
+        check(verb, EAST, FAILED, "denies access (not authenticated)", PATRONI_CREDENTIALS="quorate:wrong")
         check(verb, EAST, FAILED, "password", PGPASSWORD="wrong")
     check("alive", WEST, UNKNOWN, "password", PGPASSWORD="wrong")
     check("alive", WEST)
@@ -196,9 +196,25 @@ def a_paused_cluster_is_refused_and_not_changed() -> None:
         config = cluster.change(pause=True)
         check(verb, EAST, FAILED, "paused")
         run(verb, EAST, 2, FAILED, "paused")
+        check("catch-up", EAST, FAILED, f"paused in {cluster.region}")
         check("lag", EAST, gate)
         assert cluster.config() == config
         cluster.change(pause=None)
+
+
+def a_replica_proves_no_life_while_patroni_is_paused() -> None:
+    hosts, leader, replica = WEST.hosts, WEST.leader().host, WEST.replica().host
+    WEST.change(pause=True)
+    # Nothing listens on port 1.
+    WEST.hosts = f"{leader},{replica}:1"
+    check("alive", WEST)
+    WEST.hosts = f"{leader}:1,{replica}"
+    check("alive", WEST, UNKNOWN, "promotes none")
+    WEST.change(pause=None)
+    check("alive", WEST)
+    WEST.hosts = replica
+    check("fence", EAST, FAILED, "with 503 (state: running, role: replica)")
+    WEST.hosts = hosts
 
 
 def a_standby_that_could_not_take_writes_is_refused() -> None:
@@ -226,6 +242,7 @@ def a_standby_that_could_not_take_writes_is_refused() -> None:
 
     EAST.change(standby_cluster={"primary_slot_name": "missing"})
     check("promote", EAST, FAILED, "receives nothing")
+    check("catch-up", EAST, UNKNOWN, "receives nothing")
     EAST.change(standby_cluster={"primary_slot_name": "other_region"})
     await_readiness(EAST)
 
@@ -391,6 +408,7 @@ CASES = [
     every_member_needs_an_agent,
     a_wrong_password_fails_the_checks_and_is_no_outage,
     a_paused_cluster_is_refused_and_not_changed,
+    a_replica_proves_no_life_while_patroni_is_paused,
     a_standby_that_could_not_take_writes_is_refused,
     a_standby_with_fewer_connections_passes_only_after_patroni_has_raised_them,
     a_member_that_the_arguments_lack_is_refused,

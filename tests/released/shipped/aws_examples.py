@@ -8,7 +8,12 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-AWS = '#!/bin/sh\necho "$@" >> "$0.calls"\necho "$ANSWER"\n'
+# A query that asks for them also gets the days of backups, and the status of a replica that works.
+AWS = """#!/bin/sh
+echo "$@" >> "$0.calls"
+echo "$ANSWER"
+case "$*" in *StatusInfos*) echo 7; echo replicating ;; esac
+"""
 REPLICA = "available arn:aws:rds:eu-west-1:123456789012:db:app-west"
 # The program, the call, and what AWS says of the instance or group.
 CASES = (
