@@ -8,7 +8,7 @@ use crate::cluster::stage::{POLICY, Regions};
 use crate::common::cluster::{
     Answer, CLUSTER, Cluster, PROVIDER, Place, SOON, ZONE, make_person, rfc2136, until,
 };
-use crate::common::dns_server::{DnsServer, update_zone};
+use crate::common::dns_server::{DnsServer, KEY_NAME, SECRET, update_zone};
 use crate::common::hold_proxy::HoldProxy;
 
 const NAME: &str = "quorate-test.example.test";
@@ -37,6 +37,15 @@ fn step(report: &Value, subject: &str) -> String {
     let found = found.unwrap_or_else(|| panic!("no {subject}: {report:#}"));
     let text = |key: &str| found[key].as_str().expect("a text");
     format!("{}: {}", text("outcome"), text("detail"))
+}
+
+#[track_caller]
+fn assert_shares(report: &Value, line: &str) {
+    let text = report["shareable_report"].as_str().expect("a text");
+    assert!(text.lines().any(|found| found == line), "{text}");
+    for private in [ZONE, KEY_NAME, SECRET, "127.0.", "cluster="] {
+        assert!(!text.contains(private), "{text}");
+    }
 }
 
 fn is_clean(server: &DnsServer) -> bool {
@@ -100,6 +109,7 @@ async fn a_test_observes_the_grade_and_outlives_its_leader() {
         step(&report, "policy").contains("may not cover"),
         "{report:#}"
     );
+    assert_shares(&report, "check permissions: fail (REFUSED)");
     let policy = report["policy"][0]["text"].as_str().expect("a policy");
     for name in ["app", "quorate-test-2", "_quorate.quorate-test-2"] {
         assert!(
@@ -117,6 +127,8 @@ async fn a_test_observes_the_grade_and_outlives_its_leader() {
     assert_eq!(report["node"], leader);
     assert!(report["publication_ms"].is_u64(), "{report:#}");
     assert!(step(&report, "outdated-write").contains("answered NXRRSet"));
+    assert_shares(&report, "check permissions: pass");
+    assert_shares(&report, "step outdated-write: pass (NXRRSet)");
     assert_eq!(last_outcome(&cluster), "\"done\" null");
     update_zone(
         server.address(),
@@ -160,6 +172,7 @@ async fn a_test_that_goes_wrong_removes_its_own_records_only() {
         "{report:#}"
     );
     assert_eq!(report["observed_grade"], "A");
+    assert_shares(&report, "step publication: fail");
     assert!(is_clean(&server));
 
     // The person gives up. Until then, a second test of the name is refused.

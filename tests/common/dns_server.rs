@@ -210,7 +210,7 @@ impl DnsServer {
         }
     }
 
-    /// Replaces a text in BIND's configuration, and has it read that again.
+    /// Replaces a text in the server's configuration, and has it read that again.
     pub fn reconfigure(&self, from: &str, to: &str) {
         let file = self.dir.path().join("conf");
         let text = fs::read_to_string(&file).expect("its configuration");

@@ -221,6 +221,96 @@ async fn the_printed_policy_allows_the_switch_and_no_more() {
     }
 }
 
+#[tokio::test]
+async fn a_check_adds_one_line_to_the_log_of_bind() {
+    let Some(server) = DnsServer::bind(ZONE, &["www"]) else {
+        return;
+    };
+    let provider = rfc2136(&server, KEY_NAME, SECRET);
+    for _ in 0..10 {
+        provider.check_permissions(&record(ZONE, "www")).await;
+    }
+    let log = server.log();
+    let lines = log.lines().filter(|line| line.contains(" client "));
+    assert_eq!(
+        lines.count(),
+        10 + 1,
+        "the zone's control comes once: {log}"
+    );
+}
+
+#[tokio::test]
+async fn knot_must_allow_record_and_fence_in_one_rule() {
+    let rule = |id: &str, rtype: &str| {
+        format!(
+            "  - id: {id}\n    key: {KEY_NAME}\n    action: update\n    update-type: [{rtype}]\n"
+        )
+    };
+    let rules = format!("acl:\n{}{}", rule("quorate", "A"), rule("fence", "TXT"));
+    let Some(server) = DnsServer::granting(Kind::Knot, ZONE, &rules) else {
+        return;
+    };
+    server.reconfigure("acl: [quorate]", "acl: [quorate, fence]");
+    let provider = rfc2136(&server, KEY_NAME, SECRET);
+    let refusal = async {
+        loop {
+            let last = provider
+                .check_permissions(&record(ZONE, "www"))
+                .await
+                .pop()
+                .unwrap();
+            if last.detail.contains("in one update") {
+                return last.outcome;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    assert_eq!(
+        tokio::time::timeout(Duration::from_secs(20), refusal).await,
+        Ok(Fail)
+    );
+}
+
+#[tokio::test]
+async fn ovh_is_not_asked_again_for_what_the_key_may_not_read() {
+    let fake = FakeOvh::start(ZONE).await;
+    fake.set_grants(&[("GET", "/domain/zone/*/record")]);
+    fake.set_credential("validated", false);
+    let provider = ovh(&fake);
+    for _ in 0..3 {
+        let found = provider.check_permissions(&record(ZONE, "app")).await;
+        assert_eq!(
+            outcomes(&found),
+            [("permissions", Unknown), ("zone", Unknown)]
+        );
+    }
+    let mut calls = fake.take_log();
+    calls.retain(|call| call.contains("/status") || call.contains("/currentCredential"));
+    assert_eq!(calls.len(), 2, "{calls:?}");
+}
+
+#[tokio::test]
+async fn a_key_that_only_edits_at_ovh_fails_for_another_number_of_values() {
+    let fake = FakeOvh::start(ZONE).await;
+    fake.seed(ZONE, "app", "A", "192.0.2.10", 60);
+    fake.seed(ZONE, "app", "A", "192.0.2.11", 60);
+    fake.set_grants(&[("GET", "/*"), ("PUT", "/*")]);
+    let regions = [("one", 1), ("two", 2), ("three", 3)].map(|(name, count)| {
+        let values = (0..count)
+            .map(|host| RecordValue::A([192, 0, 2, host].into()))
+            .collect();
+        (name.parse().unwrap(), RrSet { ttl: 60, values })
+    });
+    let found = ovh(&fake)
+        .check_region_values(&record(ZONE, "app"), &regions)
+        .await;
+    assert_eq!(outcomes(&found), [("values", Fail); 2]);
+    assert!(
+        found[0].detail.contains("`DELETE") && found[1].detail.contains("`POST"),
+        "{found:?}"
+    );
+}
+
 fn ovh(fake: &FakeOvh) -> Ovh {
     let config = OvhConfig {
         endpoint: fake.url().parse().unwrap(),

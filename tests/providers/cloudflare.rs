@@ -11,13 +11,14 @@ use quorate::providers::{Finding, Grade, Provider, ProviderError};
 use quorate::secret::Secret;
 use serde_json::json;
 
-use crate::common::fake_cloudflare::{FakeCloudflare, Scope, TOKEN, ZONE_ID};
+use crate::common::fake_cloudflare::{ACCOUNT_TOKENS, ALL, FakeCloudflare, Scope, TOKEN, ZONE_ID};
 use crate::common::fault_proxy::FaultProxy;
 use crate::common::python;
 use crate::providers::changes::{
     ADDRESSES, EU, FENCE, US, ZONE, change, epoch_of, nothing, record, rrset, switch, unquoted, www,
 };
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
+use crate::providers::odd_answers;
 use crate::providers::over_http::{OverHttp, Refusals, refusal};
 
 const WWW: &str = "www.example.test";
@@ -28,6 +29,10 @@ struct AtCloudflare {
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
+    Some(Box::new(start().await))
+}
+
+async fn start() -> AtCloudflare {
     let fake = FakeCloudflare::start(ZONE).await;
     fake.seed(WWW, "A", EU, 60, &json!({}));
     let refused = |status, code, message: &str| {
@@ -49,7 +54,7 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
             forbidden: refused(403, 10_000, "Authentication error"),
         },
     };
-    Some(Box::new(AtCloudflare { fake, http }))
+    AtCloudflare { fake, http }
 }
 
 impl AtCloudflare {
@@ -120,6 +125,10 @@ impl Subject for AtCloudflare {
 
     async fn sent(&self) -> usize {
         self.http.sent()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
+        self.http.proxy.take_log()
     }
 
     async fn caught(&self) {
@@ -469,4 +478,83 @@ async fn permissions_are_checked_without_changing_anything() {
         policy[0].text.contains("Zone / DNS / Edit") && policy[0].text.contains(ZONE),
         "{policy:?}"
     );
+}
+
+async fn passes(cloudflare: &Cloudflare) -> bool {
+    let findings = cloudflare.check_permissions(&www()).await;
+    findings
+        .iter()
+        .all(|found| found.outcome == RuleOutcome::Pass)
+}
+
+/// The clock runs during calls, or they would time out.
+async fn skip_time(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn a_token_of_an_account_fails_one_authentication_at_most() {
+    for (token, failures) in ACCOUNT_TOKENS.into_iter().zip([0, 1]) {
+        let fake = FakeCloudflare::start(ZONE).await;
+        let token = Secret::new(token);
+        let cloudflare = Cloudflare::new(&CloudflareConfig {
+            token,
+            ..config(&fake)
+        })
+        .unwrap();
+        futures::future::join_all((0..20).map(|_| passes(&cloudflare))).await;
+        switch(&cloudflare, &www(), &[US], 1).await.unwrap();
+        assert!(passes(&cloudflare).await);
+        assert_eq!(fake.failed_authentications(), failures);
+    }
+}
+
+#[tokio::test]
+async fn a_refused_token_is_tried_ever_more_rarely_and_works_once_it_is_repaired() {
+    // Only a refused read makes the switch wait.
+    for (status, scopes, seconds) in [("expired", ALL, 60), ("active", &[Scope::DnsRead], 0)] {
+        let (fake, cloudflare) = fenced().await;
+        fake.set_token_status(status);
+        fake.set_scopes(scopes);
+        for _ in 0..40 {
+            assert!(!passes(&cloudflare).await);
+            skip_time(Duration::from_secs(5)).await;
+        }
+        let failures = fake.failed_authentications();
+        assert!((5..=9).contains(&failures), "{failures}");
+
+        fake.set_token_status("active");
+        fake.set_scopes(ALL);
+        skip_time(Duration::from_secs(seconds)).await;
+        switch(&cloudflare, &www(), &[US], 2).await.unwrap();
+        assert!(passes(&cloudflare).await);
+    }
+}
+
+#[tokio::test]
+async fn a_record_that_another_product_manages_fails_the_check() {
+    let fake = FakeCloudflare::start(ZONE).await;
+    fake.seed(WWW, "A", EU, 60, &json!({ "meta": { "read_only": true } }));
+    let cloudflare = Cloudflare::new(&config(&fake)).unwrap();
+    let error = switch(&cloudflare, &www(), &[US], 1).await.unwrap_err();
+    assert!(!error.retryable(), "{error}");
+    let last = cloudflare.check_permissions(&www()).await.pop().unwrap();
+    assert_eq!(
+        (&*last.subject, last.outcome),
+        (subject::RECORD, RuleOutcome::Fail)
+    );
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let at = start().await;
+    let proofs = [
+        (("GET", "/tokens/verify"), "credentials"),
+        (at.http.read, "zone"),
+        (at.http.write, "permissions"),
+    ];
+    let answers = odd_answers::of_cloudflare();
+    odd_answers::assert_none_passes(&at, &at.http.proxy, &proofs, &answers).await;
 }

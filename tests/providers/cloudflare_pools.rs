@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use crate::common::fake_cloudflare::{ALL, FakeCloudflare, Scope, TOKEN, ZONE_ID};
 use crate::common::fault_proxy::{Fault, FaultProxy, Reply};
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth, epoch_of};
+use crate::providers::odd_answers;
 use crate::providers::over_http::{self, Refusals};
 
 const ZONE: &str = "example.test";
@@ -208,6 +209,10 @@ impl Subject for AtCloudflare {
 
     async fn sent(&self) -> usize {
         self.patches()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
     }
 
     async fn caught(&self) {
@@ -546,4 +551,24 @@ async fn permissions_are_checked_without_changing_anything() {
     ] {
         assert!(policy[0].text.contains(text), "{policy:?}");
     }
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let at = AtCloudflare::start(&json!({})).await;
+    let proofs = [(READ, "zone"), (WRITE, "permissions")];
+    let answers = odd_answers::of_cloudflare();
+    odd_answers::assert_none_passes(&at, &at.proxy, &proofs, &answers).await;
+}
+
+#[tokio::test]
+async fn a_load_balancer_that_is_gone_fails_the_check() {
+    let at = AtCloudflare::start(&json!({})).await;
+    at.fake.remove_balancer(SHOP);
+    let findings = at.pools().check_permissions(&record(SHOP)).await;
+    assert!(
+        findings
+            .iter()
+            .any(|found| found.outcome == RuleOutcome::Fail)
+    );
 }

@@ -188,10 +188,14 @@ impl Subject for Stage {
     }
 
     async fn sent(&self) -> usize {
+        self.take_calls().iter().filter(|it| *it == "write").count()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
         let file = self.book.dir().join("log");
         let log = fs::read_to_string(&file).unwrap_or_default();
         let _ = fs::remove_file(file);
-        log.lines().filter(|line| *line == "write").count()
+        log.lines().map(str::to_owned).collect()
     }
 
     async fn caught(&self) {
@@ -400,5 +404,30 @@ async fn only_a_program_that_writes_in_steps_can_be_unfinished() {
             Err(ProviderError::Unfinished { .. }) if !is_atomic => {}
             other => panic!("{other:?}"),
         }
+    }
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let Some(stage) = Stage::new() else { return };
+    for (fault, words) in [
+        ("empty", "no answer to a read"),
+        ("garbage", "no answer to a read"),
+        ("signal", "by a signal"),
+        ("1", "with 1"),
+        ("65", "with 65"),
+        ("69", "with 69"),
+        ("75", "with 75"),
+        ("77", "with 77"),
+    ] {
+        fs::write(stage.book.dir().join(fault_file(Operation::Read)), fault).unwrap();
+        let findings = stage.provider().check_permissions(&pool()).await;
+        let [found] = &findings[..] else {
+            panic!("{fault}: {findings:?}")
+        };
+        assert!(
+            found.outcome != quorate::core::RuleOutcome::Pass && found.detail.contains(words),
+            "{found:?}"
+        );
     }
 }

@@ -11,6 +11,7 @@ use crate::common::fake_ovh::balancer::FakeFarm;
 use crate::common::fake_ovh::{APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY, FakeOvh};
 use crate::common::fault_proxy::{Fault, FaultProxy};
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
+use crate::providers::odd_answers;
 use crate::providers::ovh;
 
 const BALANCER: &str = "ip-203.0.113.1";
@@ -26,6 +27,10 @@ struct AtBalancer {
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
+    Some(Box::new(start().await))
+}
+
+async fn start() -> AtBalancer {
     let fake = FakeOvh::start("example.test").await;
     fake.seed_farm(
         BALANCER,
@@ -42,7 +47,7 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
     // Deployments end at once, so that the truth is never pending.
     fake.balancer(BALANCER, |balancer| balancer.takes = Duration::ZERO);
     let proxy = FaultProxy::start(fake.http).await;
-    Some(Box::new(AtBalancer { fake, proxy }))
+    AtBalancer { fake, proxy }
 }
 
 fn record(name: &str) -> Record {
@@ -171,6 +176,10 @@ impl Subject for AtBalancer {
         ovh::sent(&self.proxy)
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.proxy.caught().await;
     }
@@ -184,4 +193,16 @@ impl Subject for AtBalancer {
             .map(str::to_owned)
             .into()
     }
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let at = start().await;
+    let proofs = [
+        (("GET", "/currentCredential"), "permissions"),
+        (READ, "zone"),
+        (("GET", "/pendingChanges"), "staged"),
+    ];
+    let answers = odd_answers::of_ovh();
+    odd_answers::assert_none_passes(&at, &at.proxy, &proofs, &answers).await;
 }

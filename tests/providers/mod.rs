@@ -9,7 +9,10 @@ mod budget;
 mod careless;
 mod cases;
 mod changes;
+mod check_cost;
 mod contract;
+mod odd_answers;
+mod no_proof;
 mod over_http;
 mod scratch;
 mod table;
@@ -27,6 +30,7 @@ mod powerdns;
 mod rfc2136;
 mod route53;
 mod route53_checks;
+mod route53_protections;
 mod webhook;
 
 use cases::CASES;

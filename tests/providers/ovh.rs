@@ -11,6 +11,7 @@ use crate::common::dns_server::dig;
 use crate::common::fake_ovh::{APPLICATION_KEY, APPLICATION_SECRET, CONSUMER_KEY, FakeOvh};
 use crate::common::fault_proxy::{Fault, FaultProxy, Reply};
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
+use crate::providers::odd_answers;
 use crate::providers::over_http::{self, Refusals};
 
 const ZONE: &str = "example.test";
@@ -26,10 +27,14 @@ struct AtOvh {
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
+    Some(Box::new(start().await))
+}
+
+async fn start() -> AtOvh {
     let fake = FakeOvh::start(ZONE).await;
     fake.seed(ZONE, "www", "A", "203.0.113.10", 60);
     let proxy = FaultProxy::start(fake.http).await;
-    Some(Box::new(AtOvh { fake, proxy }))
+    AtOvh { fake, proxy }
 }
 
 fn record(name: &str) -> Record {
@@ -184,6 +189,10 @@ impl Subject for AtOvh {
         sent(&self.proxy)
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.proxy.caught().await;
     }
@@ -197,4 +206,20 @@ impl Subject for AtOvh {
             .map(str::to_owned)
             .into()
     }
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let at = start().await;
+    let proofs = [
+        (("GET", "/currentCredential"), "permissions"),
+        (("GET", "/record"), "zone"),
+        (("GET", "/status"), "zone"),
+    ];
+    let answers = [
+        odd_answers::of_ovh(),
+        vec![odd_answers::answer(200, r#"{"isDeployed":false}"#, "")],
+    ]
+    .concat();
+    odd_answers::assert_none_passes(&at, &at.proxy, &proofs, &answers).await;
 }

@@ -117,6 +117,7 @@ async fn records_are_read_by_name_if_several_ids_are_refused() {
 async fn a_key_with_a_star_for_the_zone_passes_the_check() {
     let (fake, provider, records, _) = zone().await;
     fake.set_grants(&[
+        ("GET", "/domain/zone/*/status"),
         ("GET", "/domain/zone/*/record"),
         ("GET", "/domain/zone/*/record/*"),
         ("POST", "/domain/zone/*/record"),

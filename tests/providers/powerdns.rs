@@ -15,6 +15,7 @@ use crate::providers::changes::{
     ADDRESSES, EU, FENCE, US, ZONE, change, nothing, record, rrset, switch, unquoted, www,
 };
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
+use crate::providers::odd_answers;
 use crate::providers::over_http::{OverHttp, Refusals, refusal};
 
 const WWW: &str = "www.example.test";
@@ -36,6 +37,10 @@ pub fn server() -> Option<PowerDnsServer> {
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
+    Some(Box::new(start().await?))
+}
+
+async fn start() -> Option<AtPowerDns> {
     let server = server()?;
     let refused = |status, text: &str| refusal(status, "text/plain", text);
     let http = OverHttp {
@@ -48,7 +53,7 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
             forbidden: refused(403, "Forbidden"),
         },
     };
-    Some(Box::new(AtPowerDns { server, http }))
+    Some(AtPowerDns { server, http })
 }
 
 fn config(api: SocketAddr) -> PowerDnsConfig {
@@ -120,6 +125,10 @@ impl Subject for AtPowerDns {
 
     async fn sent(&self) -> usize {
         self.http.sent()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
+        self.http.proxy.take_log()
     }
 
     async fn caught(&self) {
@@ -200,11 +209,15 @@ async fn aliases_new_records_disabled_values_and_refusals() {
             .collect::<Vec<_>>()
     };
     let all = powerdns.check_permissions(&www()).await;
-    assert_eq!(all.len(), 4);
-    assert!(
-        all.iter()
-            .all(|finding| finding.outcome == RuleOutcome::Pass),
-        "{all:?}"
+    let wanted = [
+        (subject::CREDENTIALS, RuleOutcome::Pass),
+        (subject::ZONE, RuleOutcome::Pass),
+        (subject::PERMISSIONS, RuleOutcome::Unknown),
+        ("serial", RuleOutcome::Pass),
+    ];
+    assert_eq!(
+        outcomes(&all),
+        wanted.map(|(subject, outcome)| (subject.to_owned(), outcome))
     );
     // Without SOA-EDIT-API, secondaries do not notice a switch. That is no fault of the key, but it is reported.
     server.sql("DELETE FROM domainmetadata WHERE kind = 'SOA-EDIT-API';");
@@ -217,6 +230,9 @@ async fn aliases_new_records_disabled_values_and_refusals() {
         serial.outcome == RuleOutcome::Unknown && serial.hint.contains("SOA-EDIT-API DEFAULT"),
         "{findings:?}"
     );
+    server.sql("UPDATE domains SET type = 'SLAVE';");
+    let secondary = outcomes(&powerdns.check_permissions(&www()).await);
+    assert_eq!(secondary[1], (subject::ZONE.to_owned(), RuleOutcome::Fail));
     let gone = powerdns.check_permissions(&away).await;
     assert_eq!(
         outcomes(&gone),
@@ -234,4 +250,16 @@ async fn aliases_new_records_disabled_values_and_refusals() {
     );
     assert!(!format!("{findings:?}{wrong:?}").contains("wrong-key"));
     assert!(wrong.policy(&[www()])[0].text.contains("rfc2136"));
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let Some(at) = start().await else { return };
+    let proofs = [(at.http.read, "zone")];
+    let answers = [
+        odd_answers::answer(200, r#"{"rrsets":[]}"#, "kind"),
+        odd_answers::answer(200, r#"{"rrsets":[],"kind":"Slave"}"#, "Slave"),
+        odd_answers::answer(422, r#"{"error":"Backend error"}"#, "Backend error"),
+    ];
+    odd_answers::assert_none_passes(&at, &at.http.proxy, &proofs, &answers).await;
 }

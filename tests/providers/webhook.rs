@@ -19,6 +19,7 @@ use crate::common::fault_proxy::FaultProxy;
 use crate::providers::book::Book;
 use crate::providers::changes::{ADDRESSES, EU, US, nothing, record, switch, www};
 use crate::providers::contract::{Handle, Operation, Subject, Trouble, Truth};
+use crate::providers::odd_answers;
 use crate::providers::over_http::{OverHttp, Refusals, refusal};
 
 const SECRET: &str = "fake-webhook-secret-0815";
@@ -72,6 +73,10 @@ struct AtEndpoint {
 }
 
 pub async fn subject() -> Option<Box<dyn Subject>> {
+    Some(Box::new(start().await?))
+}
+
+async fn start() -> Option<AtEndpoint> {
     let endpoint = Endpoint::start()?;
     let refused = |status, text: &str| refusal(status, "text/plain", text);
     let http = OverHttp {
@@ -84,7 +89,7 @@ pub async fn subject() -> Option<Box<dyn Subject>> {
             forbidden: refused(403, "no"),
         },
     };
-    Some(Box::new(AtEndpoint { endpoint, http }))
+    Some(AtEndpoint { endpoint, http })
 }
 
 fn config(address: SocketAddr) -> WebhookConfig {
@@ -159,6 +164,10 @@ impl Subject for AtEndpoint {
 
     async fn sent(&self) -> usize {
         self.http.sent()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
+        self.http.proxy.take_log()
     }
 
     async fn caught(&self) {
@@ -329,4 +338,20 @@ fn the_guide_shows_the_verification_of_the_example() {
     let start = example.find("def is_genuine").unwrap();
     let function = example[start..].split("\n\n\n").next().unwrap();
     assert!(guide.contains(function), "providers.md lacks\n{function}");
+}
+
+#[tokio::test]
+async fn no_odd_answer_passes_the_check() {
+    let Some(at) = start().await else { return };
+    let proofs = [(CALL, "zone")];
+    let answers = [
+        odd_answers::answer(200, r#"{"receipt":"done"}"#, "values"),
+        odd_answers::answer(
+            200,
+            r#"{"values":["not one value"]}"#,
+            "no answer to a read",
+        ),
+        odd_answers::answer(423, "the zone is locked", "the zone is locked"),
+    ];
+    odd_answers::assert_none_passes(&at, &at.http.proxy, &proofs, &answers).await;
 }

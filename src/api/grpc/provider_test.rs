@@ -98,6 +98,8 @@ fn parse(request: &v1::TestProviderRequest) -> Result<ProviderTest, Status> {
 }
 
 fn publish(test: &ProviderTest, report: ProviderTestReport, node: u64) -> v1::ProviderTestReport {
+    let passed = report.has_passed();
+    let shareable_report = report.shareable_text();
     let findings = report.findings.into_iter().map(|found| {
         finding(DrillFinding {
             stops: found.outcome == RuleOutcome::Fail,
@@ -116,12 +118,13 @@ fn publish(test: &ProviderTest, report: ProviderTestReport, node: u64) -> v1::Pr
             .fence_name
             .map(|name| name.to_string())
             .unwrap_or_default(),
-        passed: report.observed_grade.is_some() && !findings.iter().any(|found| found.stops),
+        passed,
         expected_grade: report.expected_grade.to_string(),
         observed_grade: report.observed_grade.map(|grade| grade.to_string()),
         publication_ms: report.publication.map(millis),
         findings,
         left: report.left,
         policy: report.policy.iter().map(grant).collect(),
+        shareable_report,
     }
 }

@@ -9,6 +9,7 @@
 
 mod clean_up;
 mod report;
+mod shareable;
 mod steps;
 
 use std::sync::Arc;
@@ -133,7 +134,8 @@ impl<L: Log> Leader<L> {
         let mut scratch = self.scratch_record(test.record.clone(), 0)?;
         let mut report = ProviderTestReport::new(&scratch);
         let _ = progress.send(format!("checking that {} is free", test.record.name));
-        report.findings = self.under_lease(self.obstacles(&scratch)).await?;
+        let obstacles = self.obstacles(&scratch, &mut report.checks);
+        report.findings = self.under_lease(obstacles).await?;
         if !report.findings.is_empty() || test.plan_only || progress.is_closed() {
             self.explain_permissions(&scratch, &mut report);
             return Ok(report);
@@ -182,8 +184,8 @@ impl<L: Log> Leader<L> {
         })
     }
 
-    /// Why the test must not begin. Empty if it may.
-    async fn obstacles(&self, scratch: &ScratchRecord) -> Vec<Finding> {
+    /// Why the test must not begin. Empty if it may. `checks` gets all findings on the permissions.
+    async fn obstacles(&self, scratch: &ScratchRecord, checks: &mut Vec<Finding>) -> Vec<Finding> {
         let ScratchRecord {
             record, provider, ..
         } = scratch;
@@ -203,6 +205,7 @@ impl<L: Log> Leader<L> {
         }
 
         let mut findings = provider.check_permissions(record).await;
+        checks.clone_from(&findings);
         findings.retain(|finding| finding.outcome == RuleOutcome::Fail);
         if !findings.is_empty() {
             return findings;

@@ -15,6 +15,7 @@ pub(super) mod subject {
     pub const PUBLICATION: &str = "publication";
     pub const OUTDATED_WRITE: &str = "outdated-write";
     pub const GRADE: &str = "grade";
+    pub const TTL: &str = "ttl";
     pub const POLICY: &str = "policy";
     pub const CLEAN_UP: &str = "clean-up";
 }
@@ -32,6 +33,8 @@ pub struct ProviderTestReport {
     pub observed_grade: Option<Grade>,
     /// From the start of the switch until every nameserver answered it.
     pub publication: Option<Duration>,
+    /// What the check of the permissions found before the first write. The steps show whether it was right.
+    pub checks: Vec<Finding>,
     pub findings: Vec<Finding>,
     /// What the test could not remove, in words.
     pub left: Vec<String>,
@@ -49,11 +52,16 @@ impl ProviderTestReport {
             expected_grade: scratch.provider.grade(),
             observed_grade: None,
             publication: None,
+            checks: vec![],
             findings: vec![],
             left: vec![],
             policy: vec![],
             is_creation_refused: false,
         }
+    }
+
+    pub fn has_passed(&self) -> bool {
+        self.observed_grade.is_some() && self.failures().next().is_none()
     }
 
     fn failures(&self) -> impl Iterator<Item = &Finding> {

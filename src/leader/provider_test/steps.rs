@@ -13,8 +13,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{ProviderTestReport, failure, subject};
 use super::{FIRST, OUTDATED, SWITCHED, ScratchRecord, TestProgress};
+use crate::high_ttl::with_higher_ttl;
 use crate::{Leader, LeadershipLost, Log};
-use quorate_core::{NameserverLine, RrSet, human_duration};
+use quorate_core::{HighTtl, NameserverLine, RrSet, human_duration};
 use quorate_providers::{
     ConditionalWrite, FenceReading, Finding, Grade, HeldWrite, ProviderError, Reading,
 };
@@ -38,6 +39,8 @@ pub(super) struct Steps<'a, L> {
     report: &'a mut ProviderTestReport,
     /// Whether a write was sent whose result is unknown.
     may_land_later: bool,
+    /// The highest TTLs that came back.
+    ttl: HighTtl,
 }
 
 /// What the provider did with a write that was held back.
@@ -62,6 +65,10 @@ impl<'a, L: Log> Steps<'a, L> {
             progress,
             report,
             may_land_later: false,
+            ttl: HighTtl {
+                written: scratch.rrset(FIRST).ttl,
+                ..HighTtl::default()
+            },
         }
     }
 
@@ -69,6 +76,13 @@ impl<'a, L: Log> Steps<'a, L> {
     pub(super) async fn run(mut self) -> bool {
         if let Err(finding) = self.run_steps().await {
             self.report.findings.push(finding);
+        }
+        if let Some(ttl) = self.ttl.if_higher() {
+            self.report.findings.push(Finding::fail(
+                subject::TTL,
+                format!("{ttl}: users would need that long to follow a switch"),
+                "lower the minimum TTL at the provider; if it cannot be lower, set `min_ttl` for a program, or give your records this TTL",
+            ));
         }
         self.may_land_later
     }
@@ -176,9 +190,11 @@ impl<'a, L: Log> Steps<'a, L> {
             return Err(failure(step, &error));
         }
         let found = self.read(step).await?;
-        if found.rrset.as_ref() == Some(&change.rrset)
+        let accepted = with_higher_ttl(&change.rrset, &found);
+        if found.rrset.as_ref() == Some(&accepted)
             && found.fence == FenceReading::Present(change.fence.clone())
         {
+            self.ttl.at_provider = self.ttl.at_provider.max(Some(accepted.ttl));
             return Ok(found);
         }
         Err(Finding::fail(
@@ -266,7 +282,7 @@ impl<'a, L: Log> Steps<'a, L> {
 
     /// The time from `began` until every nameserver answers `wanted`.
     async fn wait_for_nameservers(
-        &self,
+        &mut self,
         wanted: &RrSet,
         began: Instant,
     ) -> Result<Duration, Finding> {
@@ -289,8 +305,16 @@ impl<'a, L: Log> Steps<'a, L> {
         let first_round = Instant::now();
         let mut next_progress = first_round + PROGRESS_INTERVAL;
         loop {
-            let mut late = self.leader.context.nameservers.ask(record, wanted).await;
-            late.retain(|line| !line.agrees);
+            let nameservers = &self.leader.context.nameservers;
+            let mut late = vec![];
+            for reply in nameservers.ask_with_ttls(record, wanted).await {
+                if let Some(ttl) = reply.higher_ttl {
+                    let answered = Some((ttl, reply.line.server));
+                    self.ttl.at_nameserver = self.ttl.at_nameserver.take().max(answered);
+                } else if !reply.line.agrees {
+                    late.push(reply.line);
+                }
+            }
             let Some(first) = late.iter().find(|line| line.contradicts()).or(late.first()) else {
                 return Ok(began.elapsed());
             };

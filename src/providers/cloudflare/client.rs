@@ -6,13 +6,15 @@
 use std::{fmt, time::Duration};
 
 use reqwest::{Method, Url, header};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
+use tokio::sync::OnceCell;
 
+use super::backoff::Backoff;
 use super::kind::LIMIT;
 use crate::ProviderError;
 use crate::http::{self, Answer, BaseUrl, CallKind, Meter, sensitive};
 use quorate_base::secret::Secret;
-use quorate_core::excerpt;
+use quorate_core::{excerpt, human_duration};
 
 /// "Record does not exist".
 const NO_SUCH_RECORD: i64 = 81_044;
@@ -20,6 +22,21 @@ const NO_SUCH_RECORD: i64 = 81_044;
 const IDENTICAL: [i64; 2] = [81_057, 81_058];
 /// "Rate limited". It usually comes with status 429, but not always.
 const RATE_LIMITED: i64 = 971;
+/// The token is malformed, unknown, or lacks a permission.
+const BAD_TOKEN: [i64; 7] = [1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001];
+/// "Too many authentication failures". It ends by itself, and says nothing about this token.
+const LOCKED_OUT: i64 = 10_502;
+/// "Object not found", from the API of load balancers.
+const NO_SUCH_OBJECT: i64 = 1_001;
+/// "No route for that URI" and "Could not route to the path". The call has not reached the object's API.
+const NO_ROUTE: [i64; 2] = [7_000, 7_003];
+
+/// How newer tokens of accounts begin. Older ones look like those of users.
+const ACCOUNT_TOKEN_PREFIX: &str = "cfat_";
+/// The longest pause before a refused read is sent again. A failover may wait for it.
+const LONGEST_READ_PAUSE: Duration = Duration::from_mins(1);
+/// The same for the write of a check. The write of a switch never pauses.
+const LONGEST_CHECK_PAUSE: Duration = Duration::from_mins(5);
 
 /// Why a call has no result.
 #[derive(Debug, Clone)]
@@ -46,6 +63,16 @@ pub(crate) struct Refusal {
     retry_after: Option<Duration>,
     /// Method and path.
     call: String,
+    /// Set if this is an earlier answer, and the call pauses for at most so long.
+    longest_pause: Option<Duration>,
+}
+
+/// `GET /user/tokens/verify`
+#[derive(Debug, Deserialize)]
+pub(super) struct UserToken {
+    pub(super) status: String,
+    #[serde(default)]
+    pub(super) expires_on: Option<String>,
 }
 
 /// The format of every answer.
@@ -84,6 +111,8 @@ pub(crate) struct Client {
     pub(super) meter: Meter,
     base: BaseUrl,
     token: Secret,
+    is_account_token: OnceCell<bool>,
+    backoff: Backoff,
 }
 
 impl Client {
@@ -96,8 +125,82 @@ impl Client {
             http: http::client(timeout)?,
             meter: Meter::for_zones(LIMIT.per),
             base,
+            is_account_token: OnceCell::new_with(
+                token
+                    .expose()
+                    .starts_with(ACCOUNT_TOKEN_PREFIX)
+                    .then_some(true),
+            ),
+            backoff: Backoff::default(),
             token,
         })
+    }
+
+    /// Describes a token that Cloudflare has just accepted. `None` if it belongs to an account.
+    ///
+    /// For such a token this call is a failed authentication, so it is sent once at most.
+    pub(super) async fn user_token(&self) -> Result<Option<UserToken>, CallError> {
+        let verify = || self.get::<UserToken>("/user/tokens/verify", &[]);
+        let mut first_answer = None;
+        let is_account_token = self.is_account_token.get_or_try_init(|| async {
+            match verify().await {
+                Err(CallError::Refused(refusal))
+                    if refusal.is_final() && refusal.has(&BAD_TOKEN) =>
+                {
+                    Ok(true)
+                }
+                Err(error) => Err(error),
+                Ok(token) => {
+                    first_answer = Some(token);
+                    Ok(false)
+                }
+            }
+        });
+        if *is_account_token.await? || first_answer.is_some() {
+            return Ok(first_answer);
+        }
+        verify().await.map(Some)
+    }
+
+    /// The calls of [`Self::user_token`].
+    pub(super) fn calls_for_token(&self) -> u32 {
+        u32::from(self.is_account_token.get() != Some(&true))
+    }
+
+    /// Sends a write that Cloudflare must refuse.
+    pub(super) async fn try_write(
+        &self,
+        method: Method,
+        path: &str,
+        body: &serde_json::Value,
+    ) -> Result<(), CallError> {
+        self.require_no_pause(&format!("{method} {path}"), LONGEST_CHECK_PAUSE)?;
+        self.call::<IgnoredAny>(method, path, &[], Some(body))
+            .await
+            .map(drop)
+    }
+
+    fn require_no_pause(&self, call: &str, longest_pause: Duration) -> Result<(), CallError> {
+        match self.backoff.recent_refusal(call, longest_pause) {
+            Some(refusal) => Err(CallError::Refused(Refusal {
+                longest_pause: Some(longest_pause),
+                ..refusal
+            })),
+            None => Ok(()),
+        }
+    }
+
+    fn note_answer(&self, call: &str, answer: &Answer) {
+        if answer.is_success() {
+            return self.backoff.forget(call);
+        }
+        match read::<IgnoredAny>(answer, call) {
+            Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => {
+                self.backoff.note_refusal(call, refusal)
+            }
+            Err(CallError::Refused(refusal)) if refusal.is_temporary() => {}
+            _ => self.backoff.forget(call),
+        }
     }
 
     /// Sends one call, and returns the result and `CF-RAY`. The path begins with `/`.
@@ -122,7 +225,10 @@ impl Client {
         method: Method,
         url: Url,
         body: Option<&serde_json::Value>,
-    ) -> Result<Answer, http::CallError> {
+    ) -> Result<Answer, CallError> {
+        if method == Method::GET {
+            self.require_no_pause(call, LONGEST_READ_PAUSE)?;
+        }
         let request = || {
             let token = sensitive(&format!("Bearer {}", self.token.expose()))?;
             let request = self
@@ -136,6 +242,7 @@ impl Client {
             })
         };
         let answer = self.meter.send(call, request).await?;
+        self.note_answer(call, &answer);
         if let Some((calls, valid_for)) = remaining_calls(&answer.headers) {
             self.meter.budget.note_remaining(calls, valid_for);
         }
@@ -257,6 +364,7 @@ impl Refusal {
             ray: ray(answer),
             retry_after: http::retry_after(&answer.headers, LIMIT.per),
             call: call.to_owned(),
+            longest_pause: None,
         }
     }
 
@@ -264,37 +372,56 @@ impl Refusal {
         self.errors.iter().any(|(code, _)| codes.contains(code))
     }
 
+    fn is_temporary(&self) -> bool {
+        matches!(self.status, 408 | 409 | 429 | 500..) || self.has(&[RATE_LIMITED, LOCKED_OUT])
+    }
+
+    /// Whether Cloudflare has refused the call's content, and for no other reason than these.
+    fn has_only(&self, codes: &[i64]) -> bool {
+        matches!(self.status, 200 | 400 | 404 | 409)
+            && self.has(codes)
+            && self.errors.iter().all(|(code, _)| codes.contains(code))
+    }
+
     /// Whether a record id of the call no longer exists.
     pub(crate) fn is_gone(&self) -> bool {
-        self.has(&[NO_SUCH_RECORD])
+        self.has_only(&[NO_SUCH_RECORD])
     }
 
-    /// Whether a record to be created exists already.
-    pub(crate) fn is_duplicate(&self) -> bool {
-        self.has(&IDENTICAL)
+    /// Whether a record id of the call no longer exists, or a record to be created exists already.
+    pub(crate) fn is_conflict(&self) -> bool {
+        self.has_only(&[NO_SUCH_RECORD, IDENTICAL[0], IDENTICAL[1]])
     }
 
-    /// Whether the object in the path does not exist.
+    /// Whether the load balancer in the path does not exist.
+    pub(crate) fn is_balancer_gone(&self) -> bool {
+        self.status == 404 && self.has_only(&[NO_SUCH_OBJECT])
+    }
+
+    /// Whether Cloudflare itself has refused the call for good. A gateway's page has no codes.
+    pub(crate) fn is_final(&self) -> bool {
+        !self.errors.is_empty() && !self.is_temporary()
+    }
+
+    /// Whether the API in the path exists, and misses something that the call names.
     pub(crate) fn is_missing(&self) -> bool {
-        self.status == 404
+        self.status == 404 && self.is_final() && !self.has(&NO_ROUTE)
     }
 
     /// Whether the token lacks a permission.
     pub(crate) fn lacks_a_permission(&self) -> bool {
-        self.status == 403
+        self.status == 403 && !self.is_temporary()
     }
 
     /// Whether the token is unknown, expired, or lacks a permission. Cloudflare does not always say which.
     pub(crate) fn is_about_the_token(&self) -> bool {
-        matches!(self.status, 401 | 403)
-            || self.has(&[1_000, 6_003, 6_111, 9_106, 9_109, 10_000, 10_001])
+        !self.is_temporary() && (matches!(self.status, 401 | 403) || self.has(&BAD_TOKEN))
     }
 
     /// What to do about the error; `None` if it may be temporary.
     fn hint(&self) -> Option<&'static str> {
         match self.status {
-            408 | 409 | 429 | 500.. => None,
-            _ if self.has(&[RATE_LIMITED]) => None,
+            _ if self.is_temporary() => None,
             _ if self.is_about_the_token() => Some(
                 "check in the dashboard (My Profile, API Tokens) that the token is active, has the permissions that \
                  `quoratectl provider policy` prints, covers this zone, and that its client IP filter lets this node in",
@@ -319,6 +446,13 @@ impl fmt::Display for Refusal {
         }
         if let Some(ray) = &self.ray {
             write!(f, " (CF-RAY {ray})")?;
+        }
+        if let Some(pause) = self.longest_pause {
+            write!(
+                f,
+                "; to avoid a lock-out, this node waits up to {} before it asks again",
+                human_duration(pause)
+            )?;
         }
         Ok(())
     }

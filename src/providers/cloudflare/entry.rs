@@ -35,9 +35,16 @@ pub(super) struct Entry {
     /// Settings for proxied names and aliases, which are written back unchanged.
     #[serde(default)]
     pub(super) settings: Option<Value>,
+    #[serde(default)]
+    meta: Value,
 }
 
 impl Entry {
+    /// Whether another of Cloudflare's products manages it.
+    pub(super) fn is_read_only(&self) -> bool {
+        self.meta["read_only"] == true
+    }
+
     /// Whether it is behind Cloudflare's proxy, and so answers with Cloudflare's addresses and TTL.
     pub(super) fn proxied(&self) -> bool {
         self.proxied == Some(true)

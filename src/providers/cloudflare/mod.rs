@@ -23,6 +23,7 @@
 //!
 //! It never sends a batch twice, and never changes whether a record is proxied.
 
+mod backoff;
 mod client;
 mod entry;
 #[cfg(feature = "testing")]
@@ -50,7 +51,7 @@ use super::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
     Scratch,
 };
-use crate::budget::{Budget, Price, Prices};
+use crate::budget::{Budget, CheckPrice, Price, Prices};
 use client::{CallError, Client};
 use entry::{Batch, Entry};
 pub(crate) use kind::KIND;
@@ -169,7 +170,7 @@ impl Cloudflare {
             .call::<BatchResult>(Method::POST, &path, &[], Some(&body))
             .await;
         done.map_err(|error| match error {
-            CallError::Refused(refusal) if refusal.is_gone() || refusal.is_duplicate() => {
+            CallError::Refused(refusal) if refusal.is_conflict() => {
                 ProviderError::Stale(format!("{record} was written since it was read: {refusal}"))
             }
             other => other.into_provider_error(CallKind::Write),
@@ -241,6 +242,14 @@ impl Provider for Cloudflare {
 
     fn grants_whole_zones(&self) -> bool {
         true
+    }
+
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice {
+            read: 1,
+            rights: 2 + self.client.calls_for_token(),
+            refused_writes: 1,
+        }
     }
 
     fn grade(&self) -> Grade {

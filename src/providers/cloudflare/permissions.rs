@@ -4,9 +4,10 @@
 //! impossible id. Cloudflare refuses it either way, and its error says whether a permission or the record is missing.
 
 use reqwest::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::client::{Refusal, UserToken};
+use super::entry::Entry;
 use super::{CallError, CallKind, Client, Cloudflare};
 use crate::{Finding, Grant, inspect, subject};
 use quorate_core::{Record, excerpt};
@@ -14,76 +15,80 @@ use quorate_core::{Record, excerpt};
 /// No object has this id, because ids are random.
 pub(super) const IMPOSSIBLE_ID: &str = "00000000000000000000000000000000";
 
-/// `GET /user/tokens/verify`
-#[derive(Debug, Deserialize)]
-struct Token {
-    status: String,
-    #[serde(default)]
-    expires_on: Option<String>,
-}
-
 impl Cloudflare {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
-        let mut findings = vec![token_finding(&self.client).await];
         let found = match self.find(record).await {
-            Ok(found) => {
-                findings.push(Finding::pass(
-                    subject::ZONE,
-                    format!("Cloudflare serves {} to this token", record.zone),
-                ));
-                found
-            }
-            Err(error) => {
-                findings.push(Finding::from_error(subject::ZONE, &error));
-                return findings;
-            }
+            Ok(found) => found,
+            Err(error) => return vec![Finding::from_error(subject::ZONE, &error)],
         };
-        let path = format!("/zones/{}/dns_records/batch", found.zone);
-        let impossible = json!({ "deletes": [{ "id": IMPOSSIBLE_ID }] });
-        findings.push(
-            match self
-                .client
-                .call::<Value>(Method::POST, &path, &[], Some(&impossible))
-                .await
-            {
-                Err(CallError::Refused(refusal)) if refusal.is_gone() || refusal.is_missing() => {
-                    Finding::pass(
-                        subject::PERMISSIONS,
-                        format!(
-                            "the token may edit {}, with the record and its fence",
-                            record.zone
-                        ),
-                    )
-                }
-                Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
-                    subject::PERMISSIONS,
-                    format!("the token may not edit {}: {refusal}", record.zone),
-                    "give it Zone / DNS / Edit for this zone: `quoratectl provider policy`",
-                ),
-                Err(error) => Finding::from_error(
-                    subject::PERMISSIONS,
-                    &error.into_provider_error(CallKind::Read),
-                ),
-                Ok(_) => Finding::bug(
-                    subject::PERMISSIONS,
-                    "Cloudflare accepted the deletion of a record that does not exist",
-                ),
-            },
-        );
+        let mut findings = vec![
+            token_finding(&self.client).await,
+            Finding::pass(
+                subject::ZONE,
+                format!("Cloudflare serves {} to this token", record.zone),
+            ),
+            self.may_edit(record, &found.zone).await,
+        ];
+        if found.entries.iter().any(Entry::is_read_only) {
+            findings.push(Finding::fail(
+                subject::RECORD,
+                format!("Cloudflare marks {record} as `read_only`, so no token can change it"),
+                "remove the name from the product that manages it, such as Workers or R2",
+            ));
+        }
         findings
+    }
+
+    async fn may_edit(&self, record: &Record, zone: &str) -> Finding {
+        let path = format!("/zones/{zone}/dns_records/batch");
+        let impossible = json!({ "deletes": [{ "id": IMPOSSIBLE_ID }] });
+        match self
+            .client
+            .try_write(Method::POST, &path, &impossible)
+            .await
+        {
+            Err(CallError::Refused(refusal)) if refusal.is_gone() => Finding::pass(
+                subject::PERMISSIONS,
+                format!(
+                    "the token may edit {}, with the record and its fence",
+                    record.zone
+                ),
+            ),
+            Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
+                subject::PERMISSIONS,
+                format!("the token may not edit {}: {refusal}", record.zone),
+                "give it Zone / DNS / Edit for this zone: `quoratectl provider policy`",
+            ),
+            Err(CallError::Refused(refusal)) if refusal.is_missing() => unproven(&refusal),
+            Err(error) => Finding::from_error(
+                subject::PERMISSIONS,
+                &error.into_provider_error(CallKind::Read),
+            ),
+            Ok(()) => Finding::bug(
+                subject::PERMISSIONS,
+                "Cloudflare accepted the deletion of a record that does not exist",
+            ),
+        }
     }
 }
 
-/// Whether Cloudflare knows the token.
+/// A refusal that may be about the impossible id, and may have come before Cloudflare looked at the permissions.
+pub(super) fn unproven(refusal: &Refusal) -> Finding {
+    Finding::unknown(
+        subject::PERMISSIONS,
+        format!("only a write can show whether the token may edit: {refusal}"),
+        "compare the token with `quoratectl provider policy`",
+    )
+}
+
+/// The finding on a token with which a read has just succeeded.
 pub(super) async fn token_finding(client: &Client) -> Finding {
-    match client.get::<Token>("/user/tokens/verify", &[]).await {
-        Ok(token) => token_status(&token),
-        // Tokens of accounts, not of persons, are verified elsewhere.
-        Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::unknown(
+    match client.user_token().await {
+        Ok(Some(token)) => token_status(&token),
+        Ok(None) => Finding::pass(
             subject::CREDENTIALS,
-            "this is no token of a user",
-            "that is normal for a token of an account; the next findings show what it may do",
+            "Cloudflare accepts the token, which is no user's; the dashboard shows when it ends",
         ),
         Err(error) => Finding::from_error(
             subject::CREDENTIALS,
@@ -92,7 +97,7 @@ pub(super) async fn token_finding(client: &Client) -> Finding {
     }
 }
 
-fn token_status(token: &Token) -> Finding {
+fn token_status(token: &UserToken) -> Finding {
     let until = token
         .expires_on
         .as_deref()

@@ -28,7 +28,7 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::protocol;
-use crate::budget::Budget;
+use crate::budget::{Budget, CheckPrice};
 use crate::http::{CallError, CallKind};
 use crate::scratch::require_unchanged;
 use crate::{
@@ -173,6 +173,10 @@ impl Provider for Exec {
 
     fn budget(&self) -> Option<&Budget> {
         Some(&self.budget)
+    }
+
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice::ONLY_A_READ
     }
 
     fn grade(&self) -> Grade {

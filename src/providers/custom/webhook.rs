@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::protocol;
-use crate::budget::Budget;
+use crate::budget::{Budget, CheckPrice};
 use crate::http::{self, Answer, BaseUrl, CallKind, Meter, now};
 use crate::{
     ConditionalWrite, Finding, Grade, Grant, Provider, ProviderError, Reading, Receipt, Result,
@@ -129,6 +129,10 @@ impl Provider for Webhook {
 
     fn budget(&self) -> Option<&Budget> {
         Some(&self.meter.budget)
+    }
+
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice::ONLY_A_READ
     }
 
     fn grade(&self) -> Grade {

@@ -345,6 +345,11 @@ impl Refusal {
         }
     }
 
+    /// Whether OVH itself says that the object does not exist. A gateway's page has no message.
+    pub(super) fn is_missing(&self) -> bool {
+        self.status == 404 && !self.message.is_empty()
+    }
+
     /// What to do about the error; `None` if it may be temporary.
     fn hint(&self) -> Option<String> {
         let hint = match (self.status, self.code.as_str()) {

@@ -13,6 +13,7 @@ pub mod fuzz;
 mod kind;
 mod load_balancer;
 mod oauth2;
+mod optional_reads;
 mod permissions;
 mod records;
 mod scratch;
@@ -33,10 +34,11 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
 };
-use crate::budget::{Budget, Price, Prices};
+use crate::budget::{Budget, CheckPrice, Price, Prices};
 use client::{CallError, Client, Credentials};
 pub use client::{Endpoint, EndpointError};
 pub(crate) use kind::KIND;
+use optional_reads::RefusedReads;
 pub use permissions::policy;
 use quorate_base::secret::Secret;
 use quorate_core::{DomainName, Epoch, Fence, Record, RegionName, RrSet};
@@ -98,6 +100,9 @@ pub struct Ovh {
     client: Client,
     reads: ZoneCalls<Record, Result<Staged>>,
     writes: ZoneCalls<ConditionalWrite, Result<Receipt>>,
+    refused_reads: RefusedReads,
+    /// How many servers each farm had at its last read.
+    farm_sizes: Mutex<BTreeMap<Record, u32>>,
     /// One lock per load balancer, held during a write.
     balancer_locks: Mutex<BTreeMap<DomainName, Arc<tokio::sync::Mutex<()>>>>,
     /// The fences that this node staged and has not published.
@@ -129,6 +134,8 @@ impl Ovh {
             client,
             reads: ZoneCalls::new(Gathering::BRIEF),
             writes: ZoneCalls::new(WRITES_GATHER),
+            refused_reads: RefusedReads::default(),
+            farm_sizes: Mutex::default(),
             balancer_locks: Mutex::default(),
             unpublished: Mutex::default(),
             deploy_within: load_balancer::DEPLOY_WITHIN,
@@ -178,6 +185,12 @@ impl Ovh {
             config.timeout,
         );
         Ok(Self::with_client(client.map_err(OvhError::Client)?))
+    }
+
+    fn farm_sizes(&self) -> MutexGuard<'_, BTreeMap<Record, u32>> {
+        self.farm_sizes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn unpublished(&self) -> MutexGuard<'_, BTreeMap<Record, Fence>> {
@@ -258,6 +271,26 @@ impl Provider for Ovh {
         }
     }
 
+    fn check_price(&self, record: &Record) -> CheckPrice {
+        // Only a consumer key has rules to read.
+        let rules = u32::from(!self.client.is_service_account());
+        if record.rtype.is_in_dns() {
+            CheckPrice {
+                read: CALLS_BY_NAME,
+                rights: CALLS_BY_NAME + 1 + 2 * rules,
+                refused_writes: 0,
+            }
+        } else {
+            // The farm, its list of servers, and each server. A farm that can fail over has two at least.
+            let read = 2 + self.farm_sizes().get(record).copied().unwrap_or(2);
+            CheckPrice {
+                read,
+                rights: 2 * read + 1 + rules,
+                refused_writes: 0,
+            }
+        }
+    }
+
     fn grade(&self) -> Grade {
         Grade::C
     }
@@ -315,7 +348,7 @@ impl Provider for Ovh {
         regions: &[(RegionName, RrSet)],
     ) -> Vec<Finding> {
         if record.rtype.is_in_dns() {
-            vec![]
+            self.value_count_findings(record, regions).await
         } else {
             self.server_findings(record, regions).await
         }

@@ -3,12 +3,18 @@
 //! `GET /auth/currentCredential` lists the rules of the calling key, whatever they are. A rule has a method and a path.
 //! A `*` anywhere in the path matches any text, also with several segments (external-dns, its OVH tutorial). `X/*` does not cover `X`.
 
+use std::cmp::Ordering;
+
 use serde::Deserialize;
 
-use super::{CallError, Endpoint, Ovh, entry::Entry, load_balancer};
+use super::entry::{Entry, Status};
+use super::records::require_no_errors;
+use super::{CallError, Endpoint, Ovh, load_balancer};
 use crate::http::CallKind;
 use crate::{Finding, Grant, Result, inspect, subject};
-use quorate_core::{DomainName, Record, clock_difference, excerpt};
+use quorate_core::{DomainName, Record, RegionName, RrSet, clock_difference, excerpt};
+
+const OWN_CREDENTIAL: &str = "/auth/currentCredential";
 
 /// The parts of `GET /auth/currentCredential` that matter here.
 #[derive(Debug, Deserialize)]
@@ -82,7 +88,7 @@ impl Ovh {
 
     /// The findings on the consumer key and the clock, and the key's rules if it may read them.
     pub(super) async fn key_findings(&self) -> (Vec<Finding>, Option<Vec<Rule>>) {
-        match self.get::<Credential>("/auth/currentCredential", &[]).await {
+        match self.get_optional::<Credential>(OWN_CREDENTIAL).await {
             Ok(credential) => {
                 let clock = self.client.seconds_ahead().map(clock_finding);
                 (
@@ -108,15 +114,94 @@ impl Ovh {
         ]
     }
 
-    /// OVH accepts edits of a zone with an error, and goes on serving the old one.
+    /// Whether OVH publishes the zone. Only its status shows that.
     async fn zone_finding(&self, zone: &DomainName) -> Finding {
-        match self.check_deployed(zone).await {
-            Ok(_) => Finding::pass(
+        let path = format!("/domain/zone/{zone}/status");
+        let status: Status = match self.get_optional(&path).await {
+            Ok(status) => status,
+            Err(CallError::Refused(refusal)) if self.lacks_right(&refusal) => {
+                return Finding::unknown(
+                    subject::ZONE,
+                    format!("only a write can show whether OVH publishes {zone}: {refusal}"),
+                    format!("grant `GET {path}`: `quoratectl provider policy`"),
+                );
+            }
+            Err(error) => {
+                return Finding::from_error(
+                    subject::ZONE,
+                    &error.into_provider_error(CallKind::Read),
+                );
+            }
+        };
+        match require_no_errors(zone, &status) {
+            Err(error) => Finding::from_error(subject::ZONE, &error),
+            Ok(()) if status.is_deployed => Finding::pass(
                 subject::ZONE,
                 format!("{} serves {zone}", self.client.endpoint()),
             ),
-            Err(error) => Finding::from_error(subject::ZONE, &error),
+            Ok(()) => Finding::unknown(
+                subject::ZONE,
+                format!("OVH answers `isDeployed: false` for {zone}, and names no error"),
+                "that is normal for some minutes after a change; if it stays, look at the zone at OVH",
+            ),
         }
+    }
+
+    /// A key that only edits in place cannot switch to a region with more or fewer values than the record has.
+    pub(super) async fn value_count_findings(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
+        if self.client.is_service_account() {
+            return vec![];
+        }
+        match self.missing_rules(record, regions).await {
+            Ok(findings) => findings,
+            Err(error) if error.retryable() => vec![Finding::from_error(subject::VALUES, &error)],
+            // The permission check meets a permanent error too, and reports it.
+            Err(_) => vec![],
+        }
+    }
+
+    async fn missing_rules(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Result<Vec<Finding>> {
+        let credential = self.get_optional::<Credential>(OWN_CREDENTIAL).await;
+        let rules = credential
+            .map_err(|error| error.into_provider_error(CallKind::Read))?
+            .rules;
+        let base = format!("/domain/zone/{}/record", record.zone);
+        let may_create = rules.iter().any(|rule| rule.covers("POST", &base));
+        let may_remove = |id: &u64| {
+            rules
+                .iter()
+                .any(|rule| rule.covers("DELETE", &format!("{base}/{id}")))
+        };
+        if may_create && may_remove(&0) {
+            return Ok(vec![]);
+        }
+
+        let (ids, _) = self.ids(record).await?;
+        let finding = |(region, rrset): &(RegionName, RrSet)| {
+            let (amount, rule) = match rrset.values.len().cmp(&ids.len()) {
+                Ordering::Greater if !may_create => ("more", format!("POST {base}")),
+                Ordering::Less if !ids.iter().all(may_remove) => {
+                    ("fewer", format!("DELETE {base}/*"))
+                }
+                _ => return None,
+            };
+            Some(Finding::fail(
+                subject::VALUES,
+                format!(
+                    "{region} has {amount} values than the record, and the consumer key lacks `{rule}`"
+                ),
+                "make a consumer key with that rule as well: `quoratectl provider policy`",
+            ))
+        };
+        Ok(regions.iter().filter_map(finding).collect())
     }
 
     /// OVH's ids for the record and its fence.

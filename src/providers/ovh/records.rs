@@ -259,7 +259,7 @@ impl Ovh {
         {
             Ok(_) => Ok(()),
             Err(CallError::Refused(refusal))
-                if refusal.status == 404 && path.contains("/record/") =>
+                if refusal.is_missing() && path.contains("/record/") =>
             {
                 Err(ProviderError::Stale(format!(
                     "a record was deleted after the read: {refusal}"
@@ -284,14 +284,7 @@ impl Ovh {
         else {
             return Ok("deployment unknown");
         };
-        let errors = status.errors.unwrap_or_default();
-        if !errors.is_empty() {
-            let message = format!(
-                "OVH does not publish zone {zone}: {}",
-                excerpt(&errors.join("; "))
-            );
-            return Err(ProviderError::permanent(message, "repair the zone at OVH"));
-        }
+        require_no_errors(zone, &status)?;
         Ok(if status.is_deployed {
             "deployed"
         } else {
@@ -301,8 +294,12 @@ impl Ovh {
 
     /// Checks, just before a refresh, that it will publish the right record and fence.
     fn confirm(&self, change: &ConditionalWrite, part: Part, staged: Staged) -> Result<Staged> {
+        // A TTL that OVH has raised must not hold back the values. The leader reports it.
+        let mut rrset = self.normalize(&change.rrset);
+        let staged_ttl = staged.reading.rrset.as_ref().map_or(0, |found| found.ttl);
+        rrset.ttl = rrset.ttl.max(staged_ttl);
         let wanted = Reading {
-            rrset: Some(self.normalize(&change.rrset)),
+            rrset: Some(rrset),
             fence: fence_with(change, part),
         };
         if Sabotage::NoFence.active() || staged.reading == wanted {
@@ -365,4 +362,17 @@ pub(super) fn canonical(record: &Record, entries: Vec<Entry>) -> Result<Vec<Entr
     entries
         .collect::<Result<_, String>>()
         .map_err(|error| ProviderError::unwritable(record, &error))
+}
+
+/// OVH accepts edits of a zone with an error, and goes on serving the old one.
+pub(super) fn require_no_errors(zone: &DomainName, status: &Status) -> Result<()> {
+    let errors = status.errors.as_deref().unwrap_or_default();
+    if errors.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "OVH does not publish zone {zone}: {}",
+        excerpt(&errors.join("; "))
+    );
+    Err(ProviderError::permanent(message, "repair the zone at OVH"))
 }

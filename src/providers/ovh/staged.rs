@@ -101,7 +101,7 @@ impl Ovh {
                     .await
                     .map(|value| vec![Item { value }])
             } else {
-                self.get::<Vec<Item>>(&path, &[]).await
+                self.get_optional::<Vec<Item>>(&path).await
             };
             match read {
                 Ok(items) if items.len() == ids.len() => {

@@ -15,6 +15,7 @@
 #[path = "../../../tests/fuzz/targets/powerdns.rs"]
 pub mod fuzz;
 mod kind;
+mod permissions;
 mod scratch;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -24,14 +25,15 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::budget::Budget;
+use super::budget::{Budget, CheckPrice};
 use super::conditional_write::{require_dns, zone_file_text};
 use super::http::{self, Answer, BaseUrl, CallKind, Meter};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
-    Receipt, Result, Scratch, inspect, subject,
+    Receipt, Result, Scratch,
 };
 pub(crate) use kind::KIND;
+pub use permissions::policy;
 use quorate_base::dns::text::{quote, unquote};
 use quorate_base::secret::Secret;
 use quorate_core::{DomainName, Record, RecordValue, RrSet, excerpt};
@@ -71,6 +73,8 @@ pub struct PowerDns {
 #[derive(Debug, Deserialize)]
 struct Zone {
     rrsets: Vec<WireSet>,
+    #[serde(default)]
+    kind: String,
     /// How changes through the API increase the zone's serial; empty if they do not.
     #[serde(default)]
     soa_edit_api: String,
@@ -97,6 +101,7 @@ struct WireValue {
 struct ZoneRrset {
     ttl: u32,
     values: Vec<String>,
+    zone_kind: String,
     soa_edit_api: String,
 }
 
@@ -248,6 +253,7 @@ fn found(body: &[u8], name: &DomainName, rtype: &str) -> serde_json::Result<Zone
     let soa_edit_api = zone.soa_edit_api;
     let Some(set) = zone.rrsets.into_iter().find(at) else {
         return Ok(ZoneRrset {
+            zone_kind: zone.kind,
             soa_edit_api,
             ..ZoneRrset::default()
         });
@@ -261,6 +267,7 @@ fn found(body: &[u8], name: &DomainName, rtype: &str) -> serde_json::Result<Zone
     Ok(ZoneRrset {
         ttl: set.ttl,
         values,
+        zone_kind: zone.kind,
         soa_edit_api,
     })
 }
@@ -336,6 +343,14 @@ impl Provider for PowerDns {
         true
     }
 
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice {
+            read: 3,
+            rights: 1,
+            refused_writes: 0,
+        }
+    }
+
     fn grade(&self) -> Grade {
         Grade::C
     }
@@ -363,72 +378,10 @@ impl Provider for PowerDns {
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
-        match self.find(record).await {
-            Ok((found, _)) => vec![
-                Finding::pass(subject::CREDENTIALS, "the server accepts the API key"),
-                Finding::pass(
-                    subject::ZONE,
-                    format!("{} serves {}", self.config.base_url, record.zone),
-                ),
-                Finding::pass(
-                    subject::PERMISSIONS,
-                    "an API key of PowerDNS may do anything, the record and its fence included",
-                ),
-                serial(&record.zone, &found.soa_edit_api),
-            ],
-            Err(error @ ProviderError::Permanent { .. })
-                if error.to_string().contains(" answered 40") =>
-            {
-                let subject = if error.to_string().contains(" answered 404") {
-                    subject::ZONE
-                } else {
-                    subject::CREDENTIALS
-                };
-                vec![Finding::from_error(subject, &error)]
-            }
-            Err(error) => vec![Finding::from_error(subject::CREDENTIALS, &error)],
-        }
+        self.permission_findings(record).await
     }
 
     fn policy(&self, records: &[Record]) -> Vec<Grant> {
         policy(records)
     }
-}
-
-/// Whether secondaries notice a switch.
-fn serial(zone: &DomainName, soa_edit_api: &str) -> Finding {
-    const SERIAL: &str = "serial";
-    if soa_edit_api.is_empty() {
-        let detail = "the zone has no SOA-EDIT-API: its serial stays the same, so secondaries do not transfer the new values";
-        return Finding::unknown(
-            SERIAL,
-            detail,
-            format!("if it has secondaries: `pdnsutil set-meta {zone} SOA-EDIT-API DEFAULT`"),
-        );
-    }
-    Finding::pass(
-        SERIAL,
-        format!(
-            "a switch increases the zone's serial (SOA-EDIT-API is {})",
-            excerpt(soa_edit_api)
-        ),
-    )
-}
-
-/// The server's configuration, and a warning that an API key is no least privilege.
-pub fn policy(records: &[Record]) -> Vec<Grant> {
-    let zones: Vec<_> = inspect::zones(records)
-        .into_iter()
-        .map(ToString::to_string)
-        .collect();
-    vec![Grant {
-        place: "pdns.conf, if the API must be used".to_owned(),
-        text: format!(
-            "# An API key may do anything to any zone of the server. To limit a node to {}, use the\n\
-                 # type rfc2136 with TSIG-ALLOW-DNSUPDATE, which also has grade A.\n\
-                 api=yes\nwebserver=yes\nwebserver-address=127.0.0.1\n\
-                 webserver-allow-from=127.0.0.1        # TLS ends in a proxy on this machine\n",
-            zones.join(", ")
-        ),
-    }]
 }

@@ -33,7 +33,9 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) use kind::KIND;
 pub use permissions::policy;
 
+use self::permissions::Controls;
 use self::spare::SpareConnections;
+use super::budget::CheckPrice;
 use super::shared_calls::ZoneCalls;
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
@@ -82,6 +84,7 @@ pub struct Rfc2136 {
     batch_connections: Semaphore,
     spare_connections: SpareConnections,
     waiting_writes: ZoneCalls<batch::Write, batch::Outcome>,
+    controls: Controls,
 }
 
 impl Rfc2136 {
@@ -97,6 +100,7 @@ impl Rfc2136 {
             batch_connections: Semaphore::new(batch::CONNECTIONS),
             spare_connections: SpareConnections::default(),
             waiting_writes: ZoneCalls::new(batch::GATHERING),
+            controls: Controls::default(),
         })
     }
 
@@ -436,6 +440,14 @@ impl Rfc2136 {
 impl Provider for Rfc2136 {
     fn kind(&self) -> &'static str {
         KIND.name
+    }
+
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice {
+            read: 3,
+            rights: 2,
+            refused_writes: 1,
+        }
     }
 
     fn grade(&self) -> Grade {

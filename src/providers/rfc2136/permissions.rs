@@ -8,18 +8,59 @@
 //! RFC 2136 §3.2 and §3.3 put the prerequisites first. With such a server `NXRRSET` means nothing. So the check also
 //! tries a random name that no key needs to change. If the server lets that through, it follows the standard's order,
 //! or the key may change the whole zone. Only a write could tell which.
+//!
+//! BIND logs each of these updates as failed. So record and fence share one, as in a switch, and the answer for the
+//! random name (the control) serves the whole zone for a while.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use hickory_proto::op::{Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigError;
 use hickory_proto::rr::{DNSClass, RData, Record as WireRecord, RecordType as WireType, rdata};
+use tokio::time::Instant;
 
 use super::{Rfc2136, SET_BOTH_CLOCKS};
 use crate::{Finding, Grant, ProviderError, inspect, subject};
 use quorate_base::dns::tsig::{FUDGE, Reply};
 use quorate_base::dns::wire::{self, Connection, LookupResult};
 use quorate_core::{DomainName, Record};
+
+/// The server's answer for a name that no key needs to change.
+#[derive(Debug, Clone, Copy)]
+enum Control {
+    /// So it checks the permissions first.
+    Refused,
+    LetThrough,
+}
+
+impl Control {
+    fn lifetime(self) -> Duration {
+        match self {
+            // Only other software at the server changes the order.
+            Self::Refused => Duration::from_hours(24),
+            // The finding asks the operator to allow the key less.
+            Self::LetThrough => Duration::from_hours(1),
+        }
+    }
+}
+
+/// The last control of each zone.
+#[derive(Debug, Default)]
+pub(super) struct Controls(Mutex<BTreeMap<DomainName, (Instant, Control)>>);
+
+impl Controls {
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<DomainName, (Instant, Control)>> {
+        let mut controls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        controls.retain(|_, (at, control)| at.elapsed() < control.lifetime());
+        controls
+    }
+}
+
+/// The name and the type of an RRset.
+type Place = (DomainName, WireType);
 
 /// The server's answer to an UPDATE whose prerequisite cannot hold.
 enum ProbeResult {
@@ -35,10 +76,7 @@ impl Rfc2136 {
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
         let (_permit, mut connection) = match self.connect().await {
             Ok(connection) => connection,
-            Err(error) => {
-                let hint = "check `server`, and that this node may reach it";
-                return vec![Finding::unknown(subject::ZONE, error.to_string(), hint)];
-            }
+            Err(error) => return vec![Finding::from_error(subject::ZONE, &error)],
         };
         let zone = self.zone_findings(&mut connection, record).await;
         let (mut findings, known) =
@@ -80,6 +118,10 @@ impl Rfc2136 {
             record.zone
         );
         findings.push(match wire::read_answer(&question, &reply.message, true) {
+            Ok(_) if !reply.authentic => self.unanswered(
+                subject::ZONE,
+                "the answer is not signed although the question was",
+            ),
             Ok(LookupResult::Records { data, .. }) if matches!(data[..], [RData::SOA(_)]) => {
                 let serial = data.iter().find_map(|data| {
                     if let RData::SOA(soa) = data {
@@ -122,41 +164,64 @@ impl Rfc2136 {
     }
 
     fn unanswered(&self, subject: &'static str, error: &str) -> Finding {
-        Finding::unknown(subject, format!("{}: {error}", self.server), "try again")
+        Finding::inconclusive(subject, format!("{}: {error}", self.server))
     }
 
     async fn update_findings(&self, connection: &mut Connection, record: &Record) -> Vec<Finding> {
-        let random_name = format!("quorate-{}.{}", nonce(), record.zone);
-        let random_name = random_name
-            .parse::<DomainName>()
-            .map_err(|error| error.to_string());
-        let mut results = vec![];
-        for place in [
-            random_name.map(|name| (name, WireType::TXT)),
-            wire::wire_type(record.rtype).map(|rtype| (record.name.clone(), rtype)),
-            Ok((record.fence_name(), WireType::TXT)),
-        ] {
-            let probed = match place {
-                Ok((name, rtype)) => self.probe(connection, record, &name, rtype).await,
-                Err(error) => Err(error),
-            };
-            results.push(probed.unwrap_or_else(|error| {
-                ProbeResult::Other(self.unanswered(subject::PERMISSIONS, &error))
-            }));
-        }
-        let mut results = results.into_iter();
-        let conclusive = !matches!(results.next(), Some(ProbeResult::Permitted));
-        let key = self.key.name();
-        let names = [
-            format!("{} {}", record.name, record.rtype),
-            format!("{} TXT", record.fence_name()),
+        let rtype = match wire::wire_type(record.rtype) {
+            Ok(rtype) => rtype,
+            Err(error) => {
+                return vec![Finding::from_error(
+                    subject::RECORD,
+                    &super::not_in_dns(error),
+                )];
+            }
+        };
+        let places = [
+            (record.name.clone(), rtype),
+            (record.fence_name(), WireType::TXT),
         ];
-        let finding = |(probed, what): (ProbeResult, String)| match probed {
-            ProbeResult::Permitted if conclusive => Finding::pass(
+        let results = match self.probe(connection, record, &places).await {
+            ProbeResult::Permitted => [ProbeResult::Permitted, ProbeResult::Permitted],
+            ProbeResult::Other(finding) => return vec![finding],
+            // The refusal does not say which of the two the key lacks.
+            ProbeResult::Refused(error) => match [
+                self.probe(connection, record, &places[..1]).await,
+                self.probe(connection, record, &places[1..]).await,
+            ] {
+                // Knot wants a single rule to allow the whole update.
+                [ProbeResult::Permitted, ProbeResult::Permitted] => {
+                    return vec![
+                        self.refused(&format!("{record} and its fence in one update"), &error),
+                    ];
+                }
+                results => results,
+            },
+        };
+
+        let mut findings = vec![];
+        for (result, (name, rtype)) in results.into_iter().zip(&places) {
+            let what = format!("{name} {rtype}");
+            findings.push(match result {
+                ProbeResult::Permitted => match self.control(connection, record).await {
+                    Ok(control) => self.permitted(&what, control),
+                    Err(finding) => finding,
+                },
+                ProbeResult::Refused(error) => self.refused(&what, &error),
+                ProbeResult::Other(finding) => finding,
+            });
+        }
+        findings.dedup();
+        findings
+    }
+
+    fn permitted(&self, what: &str, control: Control) -> Finding {
+        match control {
+            Control::Refused => Finding::pass(
                 subject::PERMISSIONS,
-                format!("the key `{key}` may change {what}"),
+                format!("the key `{}` may change {what}", self.key.name()),
             ),
-            ProbeResult::Permitted => Finding::unknown(
+            Control::LetThrough => Finding::unknown(
                 subject::PERMISSIONS,
                 format!(
                     "{what}: only a write can show it, because {} checks the prerequisites first or allows every name",
@@ -164,33 +229,79 @@ impl Rfc2136 {
                 ),
                 "if the key may change the whole zone, allow it less: `quoratectl provider policy`",
             ),
-            ProbeResult::Refused(ProviderError::Permanent { message, hint }) => Finding::fail(
-                subject::PERMISSIONS,
-                format!("the key `{key}` may not change {what}: {message}"),
-                hint,
-            ),
-            ProbeResult::Refused(error) => Finding::from_error(subject::PERMISSIONS, &error),
-            ProbeResult::Other(finding) => finding,
-        };
-        results.zip(names).map(finding).collect()
+        }
     }
 
-    /// Sends an UPDATE of one RRset whose prerequisite cannot hold.
+    fn refused(&self, what: &str, error: &ProviderError) -> Finding {
+        let finding = Finding::from_error(subject::PERMISSIONS, error);
+        let key = self.key.name();
+        Finding {
+            detail: format!("the key `{key}` may not change {what}: {}", finding.detail),
+            ..finding
+        }
+    }
+
+    /// The zone's control. The error is an answer that shows neither order.
+    async fn control(
+        &self,
+        connection: &mut Connection,
+        record: &Record,
+    ) -> Result<Control, Finding> {
+        if let Some((_, control)) = self.controls.recent().get(&record.zone) {
+            return Ok(*control);
+        }
+        let name = random_name(&record.zone)
+            .map_err(|error| self.unanswered(subject::PERMISSIONS, &error))?;
+        let control = match self
+            .probe(connection, record, &[(name, WireType::TXT)])
+            .await
+        {
+            ProbeResult::Refused(_) => Control::Refused,
+            ProbeResult::Permitted => Control::LetThrough,
+            ProbeResult::Other(finding) => return Err(finding),
+        };
+        self.controls
+            .recent()
+            .insert(record.zone.clone(), (Instant::now(), control));
+        Ok(control)
+    }
+
+    /// Sends an UPDATE of these RRsets whose prerequisite cannot hold.
     async fn probe(
         &self,
         connection: &mut Connection,
         record: &Record,
-        name: &DomainName,
-        rtype: WireType,
+        places: &[Place],
+    ) -> ProbeResult {
+        let answer = self.try_probe(connection, record, places).await;
+        answer.unwrap_or_else(|error| {
+            ProbeResult::Other(self.unanswered(subject::PERMISSIONS, &error))
+        })
+    }
+
+    async fn try_probe(
+        &self,
+        connection: &mut Connection,
+        record: &Record,
+        places: &[Place],
     ) -> Result<ProbeResult, String> {
-        let mut message = impossible(record, name, rtype)?;
+        let mut message = impossible(record, places)?;
         let reply = self.exchange(connection, &mut message).await?;
         if reply.message.metadata.id != message.metadata.id {
             return Err("the answer belongs to another message".to_owned());
         }
         Ok(match (reply.message.metadata.response_code, reply.error) {
-            (ResponseCode::NXRRSet | ResponseCode::NXDomain, None) if reply.authentic => {
-                ProbeResult::Permitted
+            (ResponseCode::NXRRSet, None) if reply.authentic => ProbeResult::Permitted,
+            // The prerequisite's name does not exist, but RFC 2136 §3.2.3 demands another code for that.
+            (ResponseCode::NXDomain, None) if reply.authentic => {
+                ProbeResult::Other(Finding::unknown(
+                    subject::PERMISSIONS,
+                    format!(
+                        "only a write can show them: {} answered NXDOMAIN instead of NXRRSET",
+                        self.server
+                    ),
+                    "run `quoratectl provider test`",
+                ))
             }
             (ResponseCode::Refused | ResponseCode::NotAuth, _) => {
                 ProbeResult::Refused(self.refusal(&reply, record))
@@ -234,20 +345,34 @@ fn nonce() -> String {
     hex::encode(rand::random::<[u8; 16]>())
 }
 
-/// An UPDATE that changes nothing: its prerequisite names an RRset that does not exist, and it deletes a value that
-/// does not exist.
-fn impossible(record: &Record, name: &DomainName, rtype: WireType) -> Result<Message, String> {
+fn random_name(zone: &DomainName) -> Result<DomainName, String> {
+    let name = format!("quorate-{}.{zone}", nonce());
+    name.parse::<DomainName>()
+        .map_err(|error| error.to_string())
+}
+
+/// An UPDATE that changes nothing: its prerequisite names an RRset that does not exist, and it deletes values that
+/// do not exist.
+fn impossible(record: &Record, places: &[Place]) -> Result<Message, String> {
     let mut message = Message::query();
     message.metadata.id = rand::random();
     message.metadata.op_code = OpCode::Update;
     message.metadata.recursion_desired = false;
     message.add_query(Query::query(wire::wire_name(&record.zone)?, WireType::SOA));
-    let absent: DomainName = format!("quorate-{}.{}", nonce(), record.zone)
-        .parse()
-        .map_err(|error| format!("{error}"))?;
-    let text = || super::short_text(nonce());
+    let absent = wire::wire_name(&random_name(&record.zone)?)?;
     // "RRset exists (value dependent)", §2.4.2.
-    message.add_answers([WireRecord::from_rdata(wire::wire_name(&absent)?, 0, text())]);
+    message.add_answers([WireRecord::from_rdata(
+        absent,
+        0,
+        super::short_text(nonce()),
+    )]);
+    for (name, rtype) in places {
+        message.add_authorities([delete_absent_value(name, *rtype)?]);
+    }
+    Ok(message)
+}
+
+fn delete_absent_value(name: &DomainName, rtype: WireType) -> Result<WireRecord, String> {
     let value = match rtype {
         // Reserved addresses (RFC 1112 §4, RFC 6666) and a reserved name (RFC 2606), which no region can have.
         WireType::A => RData::A(rdata::A(Ipv4Addr::from_bits(
@@ -261,13 +386,12 @@ fn impossible(record: &Record, name: &DomainName, rtype: WireType) -> Result<Mes
                 .parse::<DomainName>()
                 .map_err(|error| error.to_string())?,
         )?)),
-        _ => text(),
+        _ => super::short_text(nonce()),
     };
     // "Delete an RR from an RRset", §2.5.4: ignored if there is no such RR.
     let mut delete = WireRecord::from_rdata(wire::wire_name(name)?, 0, value);
     delete.dns_class = DNSClass::NONE;
-    message.add_authorities([delete]);
-    Ok(message)
+    Ok(delete)
 }
 
 /// What to paste, for each zone of the records.

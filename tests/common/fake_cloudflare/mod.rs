@@ -7,6 +7,7 @@
 
 mod balancers;
 mod limit;
+mod lock_out;
 mod records;
 
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,10 +17,13 @@ use serde_json::{Value, json};
 use crate::common::fake_http::{Call, FakeHttp, Reply};
 use balancers::Balancing;
 use limit::Limit;
+use lock_out::LockOut;
 pub use records::FakeRecord;
 use records::made;
 
 pub const TOKEN: &str = "fake-cloudflare-token-0815";
+/// Tokens of the account with the same permissions, in the newer and the older format.
+pub const ACCOUNT_TOKENS: [&str; 2] = ["cfat_fake-0815", "fake-account-token-0815"];
 pub const ZONE_ID: &str = "023e105f4ecef8ad9ca31a8372d0c353";
 pub const ACCOUNT_ID: &str = "9a7806061c88ada191ed06f989cc3dac";
 const ROOT: &str = "/client/v4";
@@ -66,6 +70,7 @@ struct State {
     /// The number of accepted changes of load balancers.
     changes: usize,
     limit: Limit,
+    lock_out: LockOut,
 }
 
 impl State {
@@ -102,6 +107,7 @@ impl FakeCloudflare {
             balancing: Balancing::default(),
             changes: 0,
             limit: Limit::default(),
+            lock_out: LockOut::default(),
         }));
         let shared = Arc::clone(&state);
         let http = FakeHttp::start(move |call| {
@@ -198,6 +204,10 @@ impl FakeCloudflare {
         self.state().token_status = status;
     }
 
+    pub fn failed_authentications(&self) -> usize {
+        self.state().lock_out.failures.len()
+    }
+
     /// The most calls that five minutes have had.
     pub fn most_calls(&self) -> usize {
         self.state().limit.most
@@ -264,6 +274,11 @@ const NO_ROUTE: Refused = (
 );
 
 fn answer(call: &Call, state: &mut State) -> Result<Value, Refused> {
+    state.lock_out.admit()?;
+    route(call, state).inspect_err(|refused| state.lock_out.note(refused))
+}
+
+fn route(call: &Call, state: &mut State) -> Result<Value, Refused> {
     let Some(token) = call.header("authorization").strip_prefix("Bearer ") else {
         return Err((
             400,
@@ -271,7 +286,9 @@ fn answer(call: &Call, state: &mut State) -> Result<Value, Refused> {
             "Missing X-Auth-Key, X-Auth-Email or Authorization headers",
         ));
     };
-    if token != TOKEN || state.token_status != "active" {
+    let is_known =
+        token == TOKEN || (ACCOUNT_TOKENS.contains(&token) && !call.path.contains("/user/"));
+    if !is_known || state.token_status != "active" {
         return Err((401, 1_000, "Invalid API Token"));
     }
     let path = call.path.strip_prefix(ROOT).ok_or(NO_ROUTE)?;

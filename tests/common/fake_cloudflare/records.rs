@@ -16,6 +16,7 @@ pub struct FakeRecord {
     pub proxied: bool,
     pub comment: Value,
     pub tags: Value,
+    pub meta: Value,
 }
 
 /// `/zones/{zone}/dns_records…`
@@ -67,6 +68,11 @@ pub(super) fn of_zone(call: &Call, rest: &[&str], state: &mut State) -> Result<V
 }
 
 const GONE: Refused = (404, 81_044, "Record does not exist.");
+const READ_ONLY: Refused = (
+    400,
+    1_043,
+    "Unable to edit this record as this has been configured as read only.",
+);
 
 /// One transaction: deletes, patches, puts, posts. If anything fails, nothing is changed.
 fn batch(body: &Value, state: &mut State) -> Result<Value, Refused> {
@@ -83,11 +89,14 @@ fn batch(body: &Value, state: &mut State) -> Result<Value, Refused> {
 fn carry_out(body: &Value, state: &mut State) -> Result<Value, Refused> {
     let items = |key: &str| body[key].as_array().cloned().unwrap_or_default();
     let position = |state: &State, item: &Value| {
-        state
-            .records
-            .iter()
+        let mut records = state.records.iter();
+        let at = records
             .position(|record| item["id"] == json!(record.id))
-            .ok_or(GONE)
+            .ok_or(GONE)?;
+        if state.records[at].meta["read_only"] == true {
+            return Err(READ_ONLY);
+        }
+        Ok(at)
     };
     let mut done = json!({ "deletes": [], "patches": [], "puts": [], "posts": [] });
     let mut say = |key: &str, record: &FakeRecord| {
@@ -196,6 +205,7 @@ pub(super) fn made(body: &Value, state: &mut State) -> Result<FakeRecord, Refuse
         proxied,
         comment: body["comment"].clone(),
         tags,
+        meta: body.get("meta").cloned().unwrap_or(json!({})),
     })
 }
 
@@ -203,6 +213,6 @@ fn shown(record: &FakeRecord) -> Value {
     json!({
         "id": record.id, "type": record.rtype, "name": record.name, "content": record.content, "ttl": record.ttl,
         "proxied": record.proxied, "proxiable": record.rtype != "TXT", "comment": record.comment, "tags": record.tags,
-        "settings": {}, "meta": {}, "created_on": "2026-01-01T00:00:00Z", "modified_on": "2026-01-01T00:00:00Z",
+        "settings": {}, "meta": record.meta, "created_on": "2026-01-01T00:00:00Z", "modified_on": "2026-01-01T00:00:00Z",
     })
 }

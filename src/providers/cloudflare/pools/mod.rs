@@ -44,7 +44,7 @@ use reqwest::Method;
 use super::client::{CallError, Client};
 use super::zones::Zones;
 use super::{CloudflareConfig, LONGEST_REQUEST};
-use crate::budget::{Budget, Price, Prices};
+use crate::budget::{Budget, CheckPrice, Price, Prices};
 use crate::http::CallKind;
 use crate::shared_calls::{Gathering, ZoneCalls};
 use crate::{
@@ -214,6 +214,16 @@ impl CloudflarePools {
     }
 }
 
+fn no_balancer(record: &Record) -> ProviderError {
+    ProviderError::permanent(
+        format!(
+            "Cloudflare has no load balancer {} in {}",
+            record.name, record.zone
+        ),
+        "create it in the dashboard (Traffic, Load Balancing), with the pools of one region",
+    )
+}
+
 /// Refuses a record that no load balancer can have.
 fn require_pool(record: &Record) -> Result<()> {
     if record.rtype == RecordType::Pool {
@@ -251,6 +261,16 @@ impl Provider for CloudflarePools {
         }
     }
 
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        let read = if self.configured.is_some() { 1 } else { 2 };
+        // Permissions and values share their read.
+        CheckPrice {
+            read,
+            rights: read + 1 + self.client.calls_for_token(),
+            refused_writes: 1,
+        }
+    }
+
     fn grade(&self) -> Grade {
         Grade::C
     }
@@ -285,12 +305,7 @@ impl Provider for CloudflarePools {
             .check_values(|value| matches!(value, RecordValue::Member(_) | RecordValue::Part(_)))?;
         let before = self.find(record).await?;
         change.require_condition(&before.reading)?;
-        let balancer = before.balancer.ok_or_else(|| {
-            ProviderError::permanent(
-                format!("Cloudflare has no load balancer {} in {}", record.name, record.zone),
-                "create it in the dashboard (Traffic, Load Balancing), with the pools of one region",
-            )
-        })?;
+        let balancer = before.balancer.ok_or_else(|| no_balancer(record))?;
         let wanted = balancer.patch(&before.pools, change)?;
         let path = format!("/zones/{}/load_balancers/{}", before.zone, balancer.id);
         let body = serde_json::json!(wanted);

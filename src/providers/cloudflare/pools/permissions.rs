@@ -1,11 +1,11 @@
 //! Checks without changing anything what a token may do with load balancers, and prints the permissions that it needs.
 
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::super::permissions::{IMPOSSIBLE_ID, token_finding, token_policy};
-use super::{BalancerState, CallError, CallKind, CloudflarePools};
-use crate::{Finding, Grant, ProviderError, subject};
+use super::super::permissions::{IMPOSSIBLE_ID, token_finding, token_policy, unproven};
+use super::{BalancerState, CallError, CallKind, CloudflarePools, no_balancer};
+use crate::{Finding, Grant, subject};
 use quorate_core::{Record, RegionName, RrSet, excerpt};
 
 /// The subject of the finding on the account's pools.
@@ -16,14 +16,11 @@ const STEERING: &str = "steering";
 impl CloudflarePools {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
     pub(super) async fn permission_findings(&self, record: &Record) -> Vec<Finding> {
-        let mut findings = vec![token_finding(&self.client).await];
         let found = match self.find(record).await {
             Ok(found) => found,
-            Err(error) => {
-                findings.push(Finding::from_error(subject::ZONE, &error));
-                return findings;
-            }
+            Err(error) => return vec![Finding::from_error(subject::ZONE, &error)],
         };
+        let mut findings = vec![token_finding(&self.client).await];
         findings.push(Finding::pass(
             subject::ZONE,
             format!(
@@ -41,6 +38,9 @@ impl CloudflarePools {
             Finding::pass(POOLS, format!("the account has {}", found.pools.in_words()))
         });
         findings.push(self.may_edit(record, &found.zone).await);
+        if found.balancer.is_none() {
+            findings.push(Finding::from_error(subject::RECORD, &no_balancer(record)));
+        }
         findings.extend(steering(&found));
         findings
     }
@@ -51,13 +51,17 @@ impl CloudflarePools {
         record: &Record,
         regions: &[(RegionName, RrSet)],
     ) -> Vec<Finding> {
-        // If the load balancer cannot be read, the permission check says so.
-        let Ok(BalancerState {
-            balancer: Some(balancer),
-            pools,
-            ..
-        }) = self.find(record).await
-        else {
+        let BalancerState {
+            balancer, pools, ..
+        } = match self.find(record).await {
+            Ok(found) => found,
+            Err(error) if error.retryable() => {
+                return vec![Finding::from_error(subject::VALUES, &error)];
+            }
+            // The permission check meets a permanent error too, and reports it.
+            Err(_) => return vec![],
+        };
+        let Some(balancer) = balancer else {
             return vec![];
         };
         let (mut known, mut findings) = (vec![], vec![]);
@@ -73,12 +77,19 @@ impl CloudflarePools {
                 }
             }
         }
-        if !known.is_empty() {
-            findings.push(Finding::pass(
-                subject::VALUES,
-                format!("each pool of {} is known", known.join(", ")),
-            ));
+        if known.is_empty() {
+            return findings;
         }
+        let known = known.join(", ");
+        findings.push(if self.configured.is_some() {
+            Finding::unknown(
+                subject::VALUES,
+                format!("pool_ids has each pool of {known}; only a write shows whether Cloudflare has them"),
+                "compare the ids with the dashboard",
+            )
+        } else {
+            Finding::pass(subject::VALUES, format!("each pool of {known} is known"))
+        });
         findings
     }
 
@@ -86,11 +97,7 @@ impl CloudflarePools {
     async fn may_edit(&self, record: &Record, zone: &str) -> Finding {
         let path = format!("/zones/{zone}/load_balancers/{IMPOSSIBLE_ID}");
         let change = json!({ "description": "" });
-        match self
-            .client
-            .call::<Value>(Method::PATCH, &path, &[], Some(&change))
-            .await
-        {
+        match self.client.try_write(Method::PATCH, &path, &change).await {
             Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
                 subject::PERMISSIONS,
                 format!(
@@ -99,18 +106,19 @@ impl CloudflarePools {
                 ),
                 "give it Zone / Load Balancers / Edit for this zone: `quoratectl provider policy`",
             ),
-            Err(error) => match error.into_provider_error(CallKind::Read) {
-                // Any other error is about the id, so the permissions suffice.
-                ProviderError::Permanent { .. } => Finding::pass(
-                    subject::PERMISSIONS,
-                    format!(
-                        "the token may edit load balancers of {}, pools and fence in one call",
-                        record.zone
-                    ),
+            Err(CallError::Refused(refusal)) if refusal.is_balancer_gone() => Finding::pass(
+                subject::PERMISSIONS,
+                format!(
+                    "the token may edit load balancers of {}, pools and fence in one call",
+                    record.zone
                 ),
-                other => Finding::from_error(subject::PERMISSIONS, &other),
-            },
-            Ok(_) => Finding::bug(
+            ),
+            Err(CallError::Refused(refusal)) if refusal.is_final() => unproven(&refusal),
+            Err(error) => Finding::from_error(
+                subject::PERMISSIONS,
+                &error.into_provider_error(CallKind::Read),
+            ),
+            Ok(()) => Finding::bug(
                 subject::PERMISSIONS,
                 "Cloudflare accepted a change of a load balancer that does not exist",
             ),

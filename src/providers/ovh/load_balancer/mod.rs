@@ -105,7 +105,10 @@ impl PreparedWrite {
 impl Ovh {
     pub(super) async fn read_farm(&self, record: &Record) -> Result<Reading> {
         let place = FarmPath::parse(record)?;
-        Ok(self.published(record, self.farm(&place).await?.reading(&place)?))
+        let farm = self.farm(&place).await?;
+        let size = u32::try_from(farm.servers.len()).unwrap_or(u32::MAX);
+        self.farm_sizes().insert(record.clone(), size);
+        Ok(self.published(record, farm.reading(&place)?))
     }
 
     pub(super) async fn write_farm(&self, change: &ConditionalWrite) -> Result<Receipt> {
@@ -459,7 +462,7 @@ impl Ovh {
             .await
         {
             Ok(_) => Ok(()),
-            Err(CallError::Refused(refusal)) if refusal.status == 404 => Err(ProviderError::Stale(
+            Err(CallError::Refused(refusal)) if refusal.is_missing() => Err(ProviderError::Stale(
                 format!("a farm or server was deleted after the read: {refusal}"),
             )),
             Err(error) => Err(error.into_provider_error(CallKind::Write)),

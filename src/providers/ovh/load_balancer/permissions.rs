@@ -72,7 +72,7 @@ impl Ovh {
         findings
     }
 
-    /// Checks that the farm has the regions' servers. If it cannot be read, [`Self::farm_findings`] says why.
+    /// Checks that the farm has the regions' servers. [`Self::farm_findings`] reports a permanent error of the read.
     pub(in super::super) async fn server_findings(
         &self,
         record: &Record,
@@ -81,8 +81,12 @@ impl Ovh {
         let Ok(place) = FarmPath::parse(record) else {
             return vec![];
         };
-        let Ok(farm) = self.farm(&place).await else {
-            return vec![];
+        let farm = match self.farm(&place).await {
+            Ok(farm) => farm,
+            Err(error) if error.retryable() => {
+                return vec![Finding::from_error(subject::VALUES, &error)];
+            }
+            Err(_) => return vec![],
         };
         let region_finding =
             |(region, rrset): &(RegionName, RrSet)| match farm.servers_of(&place, rrset) {

@@ -40,7 +40,7 @@ fn the_policy_names_each_owner_once_and_no_more_types_than_are_changed() {
 fn a_permission_check_has_a_prerequisite_and_deletes_single_values_only() {
     for rtype in [WireType::A, WireType::AAAA, WireType::CNAME, WireType::TXT] {
         let record = record("app.example.com", RecordType::A);
-        let message = impossible(&record, &record.name, rtype).unwrap();
+        let message = impossible(&record, &[(record.name.clone(), rtype)]).unwrap();
         let [condition] = message.answers.as_slice() else {
             panic!("one condition: {message:?}")
         };
@@ -79,16 +79,15 @@ fn clocks_may_differ_as_far_as_tsig_allows() {
     }
 }
 
-/// This server knows the key, serves the zone, and accepts every update whatever its prerequisites are.
+/// The findings at a server that knows the key, and gives these codes to the update of the record and to the control.
+/// It signs only its first `signed` answers.
 #[cfg(feature = "testing")]
-#[tokio::test]
-async fn a_server_that_ignores_prerequisites_fails_the_check() {
+async fn findings_at_server(codes: [ResponseCode; 2], mut signed: usize) -> Vec<Finding> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use crate::rfc2136::Rfc2136Config;
     use quorate_base::secret::Secret;
-    use quorate_core::RuleOutcome;
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = Rfc2136Config {
@@ -113,8 +112,20 @@ async fn a_server_that_ignores_prerequisites_fails_the_check() {
                 let apex = message.queries[0].name().clone();
                 let soa = rdata::SOA::new(apex.clone(), apex.clone(), 7, 1, 1, 1, 1);
                 message.add_answers([WireRecord::from_rdata(apex, 60, RData::SOA(soa))]);
+            } else {
+                let is_control = message.authorities[0]
+                    .name
+                    .to_string()
+                    .starts_with("quorate-");
+                message.metadata.response_code = codes[usize::from(is_control)];
             }
-            let answer = key.sign_answer(&mut message, &mac);
+            let answer = if signed > 0 {
+                signed -= 1;
+                key.sign_answer(&mut message, &mac)
+            } else {
+                message.signature = None;
+                message.to_vec().unwrap()
+            };
             stream
                 .write_u16(answer.len().try_into().unwrap())
                 .await
@@ -126,27 +137,43 @@ async fn a_server_that_ignores_prerequisites_fails_the_check() {
         .permission_findings(&record("app.example.com", RecordType::A))
         .await;
     serving.abort();
-    let of = |wanted: &str| {
-        findings
-            .iter()
-            .filter(|found| found.subject == wanted)
-            .collect::<Vec<_>>()
-    };
-    assert!(
-        of(subject::ZONE)[0].detail.contains("serial 7"),
-        "{findings:?}"
-    );
-    assert_eq!(
-        of(subject::PERMISSIONS),
-        [] as [&Finding; 0],
-        "{findings:?}"
-    );
-    let conditions = of("conditions");
-    assert!(
-        !conditions.is_empty()
-            && conditions
-                .iter()
-                .all(|found| found.outcome == RuleOutcome::Fail),
-        "{findings:?}"
-    );
+    findings
+}
+
+#[cfg(feature = "testing")]
+#[tokio::test]
+async fn only_a_signed_nxrrset_beside_a_refused_control_passes() {
+    use ResponseCode::{FormErr, NXDomain, NXRRSet, NoError, NotImp, Refused, ServFail, YXRRSet};
+    use quorate_core::RuleOutcome::{Fail, Pass, Unknown};
+    const ALL: usize = usize::MAX;
+
+    for (codes, signed, outcome, words) in [
+        ([NXRRSet, Refused], ALL, Pass, "may change"),
+        ([NXRRSet, Refused], 0, Unknown, "not signed"),
+        ([NXRRSet, Refused], 1, Unknown, "without a signature"),
+        ([NXRRSet, NXRRSet], ALL, Unknown, "only a write"),
+        ([NXRRSet, ServFail], ALL, Unknown, "ServFail"),
+        ([NXRRSet, FormErr], ALL, Fail, "FormErr"),
+        ([NXRRSet, NoError], ALL, Fail, "prerequisite does not hold"),
+        ([NoError, NoError], ALL, Fail, "prerequisite does not hold"),
+        ([NXDomain, Refused], ALL, Unknown, "NXDOMAIN"),
+        ([YXRRSet, Refused], ALL, Unknown, "YXRRSet"),
+        ([ServFail, Refused], ALL, Unknown, "ServFail"),
+        ([NotImp, Refused], ALL, Fail, "NotImp"),
+        ([Refused, Refused], ALL, Fail, "REFUSED"),
+    ] {
+        let findings = findings_at_server(codes, signed).await;
+        let last = findings.last().unwrap();
+        let is_granted =
+            |found: &Finding| found.subject == subject::PERMISSIONS && found.outcome == Pass;
+        assert!(
+            last.outcome == outcome && last.detail.contains(words),
+            "{codes:?}: {findings:#?}"
+        );
+        assert_eq!(
+            findings.iter().any(is_granted),
+            outcome == Pass,
+            "{codes:?}"
+        );
+    }
 }

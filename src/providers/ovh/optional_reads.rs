@@ -1,0 +1,50 @@
+//! Reads that a switch can do without. If the credentials lack the right to one, it is not sent again for an hour.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::Ovh;
+use super::client::{CallError, Refusal};
+
+const RETRY_DELAY: Duration = Duration::from_hours(1);
+
+/// When and how OVH has refused each path.
+#[derive(Debug, Default)]
+pub(super) struct RefusedReads(Mutex<BTreeMap<String, (Instant, Refusal)>>);
+
+impl RefusedReads {
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Refusal)>> {
+        let mut refused = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.retain(|_, (at, _)| at.elapsed() < RETRY_DELAY);
+        refused
+    }
+}
+
+impl Ovh {
+    pub(super) async fn get_optional<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<T, CallError> {
+        if let Some((_, refusal)) = self.refused_reads.recent().get(path) {
+            return Err(CallError::Refused(refusal.clone()));
+        }
+        let answer = self.get(path, &[]).await;
+        if let Err(CallError::Refused(refusal)) = &answer
+            && self.lacks_right(refusal)
+        {
+            let refused = (Instant::now(), refusal.clone());
+            self.refused_reads.recent().insert(path.to_owned(), refused);
+        }
+        answer
+    }
+
+    /// Whether OVH knows the credentials, and does not grant them this call.
+    pub(super) fn lacks_right(&self, refusal: &Refusal) -> bool {
+        refusal.code == "NOT_GRANTED_CALL"
+            || (refusal.status == 403 && self.client.is_service_account())
+    }
+}
