@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
-use quorate::notify::Message;
+use quorate::notify::{Message, SendError};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::TcpStream;
@@ -77,6 +78,19 @@ fn install(dir: &Path, proxy: SocketAddr) -> Option<String> {
     Some(channel)
 }
 
+/// On a busy machine Python can need longer to start than a channel allows. A node sends the message again then, and so does this.
+async fn patiently(send: impl AsyncFn() -> Result<(), SendError>) -> Result<(), SendError> {
+    let began = Instant::now();
+    loop {
+        match send().await {
+            Err(SendError::Unavailable(why))
+                if why.contains("was killed after") && began.elapsed() < Duration::from_mins(3) => {
+            }
+            result => return result,
+        }
+    }
+}
+
 #[tokio::test]
 async fn the_recipe_reaches_each_service_and_text_stays_text() {
     let calls = Arc::new(Mutex::new(Vec::<Call>::new()));
@@ -101,10 +115,11 @@ async fn the_recipe_reaches_each_service_and_text_stays_text() {
     };
     for (tag, host, pointer) in SERVICES {
         let channel = channels(&settings.replace("telegram", tag), "").remove(0);
-        channel
-            .send(&cluster, &[message(false), odd.clone()])
-            .await
-            .expect(tag);
+        let send = async || {
+            calls.lock().unwrap().clear();
+            channel.send(&cluster, &[message(false), odd.clone()]).await
+        };
+        patiently(send).await.expect(tag);
 
         let [call] = <[Call; 1]>::try_from(calls.lock().unwrap().split_off(0)).expect(tag);
         assert_eq!(call.header("host"), host);
@@ -122,7 +137,7 @@ async fn the_recipe_reaches_each_service_and_text_stays_text() {
         );
     }
 
-    let refusal = channels(&settings, "")[0].test(&cluster, 1).await;
+    let refusal = patiently(async || channels(&settings, "")[0].test(&cluster, 1).await).await;
     let why = refusal.unwrap_err().to_string();
     assert!(
         why.contains("ended with 1") && !why.contains("TOKEN"),
