@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use super::{Leader, LeadershipLost, Log};
 use quorate_aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
 use quorate_core::{
-    Action, Lag, LogTime, RegionName, ReplicationSample, ServiceName, ServiceState, State,
+    Action, LogTime, LoggedSample, RegionName, ReplicationSample, ServiceName, State,
 };
 
 /// The interval between two readings of the meters.
@@ -49,6 +49,7 @@ impl<L: Log> Leader<L> {
             }
 
             let mut samples = vec![];
+            let is_dated_by_log = self.log.with_state(State::dates_heartbeats);
             for Candidate {
                 service,
                 region,
@@ -66,7 +67,11 @@ impl<L: Log> Leader<L> {
                     region,
                     through,
                     replica,
-                    lag,
+                    lag: if is_dated_by_log {
+                        lag
+                    } else {
+                        meters.in_own_term(lag)
+                    },
                 });
             }
             let now = self.tenure.now();
@@ -91,8 +96,9 @@ impl<L: Log> Leader<L> {
             term: self.term(),
             clock,
             // The earliest possible instant gives the greatest lag.
-            earliest: Arc::new(move |heartbeat| {
-                tenure.log_time_at(*clocks.when(heartbeat.term, heartbeat.at)?.start())
+            gap: Arc::new(move |heartbeat| {
+                let earliest = *clocks.when(heartbeat.term, heartbeat.at)?.start();
+                Some(tenure.behind(heartbeat.at, earliest))
             }),
         }
     }
@@ -107,6 +113,10 @@ impl<L: Log> Leader<L> {
             .max()?;
         if term == self.term() {
             return Some(failing);
+        }
+        if self.log.with_state(State::dates_heartbeats) {
+            // The log keeps the earlier date.
+            return Some(self.tenure.now());
         }
         // The latest possible instant gives the greatest lag.
         self.tenure
@@ -150,20 +160,11 @@ fn candidates(state: &State) -> Vec<Candidate> {
                     through,
                     read,
                 },
-                failing: logged_outage(service, &region.name),
+                failing: service
+                    .last_sample(&region.name)
+                    .and_then(LoggedSample::outage),
             });
         }
     }
     candidates
-}
-
-fn logged_outage(service: &ServiceState, region: &RegionName) -> Option<(u64, LogTime)> {
-    let logged = service.last_sample(region)?;
-    match logged.sample.lag {
-        Lag::Seen {
-            failing: Some(failing),
-            ..
-        } => Some((logged.stamp.term, failing)),
-        Lag::Seen { failing: None, .. } | Lag::Unknown(_) | Lag::Strong => None,
-    }
 }

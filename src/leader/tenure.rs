@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -46,6 +47,15 @@ impl Tenure {
             .0
             .checked_sub(before)
             .map(LogTime)
+    }
+
+    /// How far this term's log time is behind a clock that showed `at` at this instant.
+    pub(super) fn behind(&self, at: LogTime, instant: Instant) -> Duration {
+        let other = at.after(self.started.saturating_duration_since(instant));
+        other.since(
+            self.start
+                .after(instant.saturating_duration_since(self.started)),
+        )
     }
 
     /// Whether this leader authorised the switch. Otherwise an earlier one may have written.
@@ -118,6 +128,8 @@ struct RecordWrites {
     replaced: Option<String>,
     /// Whether this leader has proposed to log that nothing was sent. The entry may be committed although it got no answer.
     is_declared_unsent: bool,
+    /// Whether a higher TTL in the next reading is the provider's doing.
+    expects_high_ttl: bool,
 }
 
 impl WriteOutcomes {
@@ -168,6 +180,18 @@ impl WriteOutcomes {
         self.with(record, |writes| {
             writes.is_declared_unsent && writes.outcome == WriteOutcome::NotWritten
         })
+    }
+
+    pub(super) fn expect_high_ttl(&self, record: &Record, is_expected: bool) {
+        if is_expected != self.expects_high_ttl(record) {
+            self.with(record, |writes| writes.expects_high_ttl = is_expected);
+        }
+    }
+
+    pub(super) fn expects_high_ttl(&self, record: &Record) -> bool {
+        self.lock()
+            .get(record)
+            .is_some_and(|writes| writes.expects_high_ttl)
     }
 
     pub(super) fn nothing_sent(&self) -> bool {

@@ -154,14 +154,8 @@ fn used_tables(state: &State) -> BTreeMap<Table, bool> {
             .filter_map(|region| state.current_sample(service, &region.name).ok());
         let is_unmeasured = samples.any(|logged| {
             matches!(logged.sample.replica, Replica::Unknown(_))
-                || matches!(
-                    logged.sample.lag,
-                    Lag::Unknown(_)
-                        | Lag::Seen {
-                            failing: Some(_),
-                            ..
-                        }
-                )
+                || matches!(logged.sample.lag, Lag::Unknown(_))
+                || logged.sample.lag.failing().is_some()
         });
         for table in service.config().tables() {
             *tables.entry(table.clone()).or_default() |= is_unmeasured;

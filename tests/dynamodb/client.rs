@@ -180,7 +180,7 @@ fn meter(world: &World, term: u64) -> (LagMonitor, ReplicationLink) {
         cluster: "prod".parse().unwrap(),
         term,
         clock,
-        earliest: Arc::new(|_| None),
+        gap: Arc::new(|_| None),
     };
     let mut meters = LagMonitor::new(
         Arc::new(world.dynamodb()),
@@ -264,11 +264,11 @@ async fn unmeasured_lag_is_unknown_and_an_outage_keeps_its_bound() {
         "an outage that goes on changes nothing"
     );
 
-    // A leader that has never seen the clock of the first cannot date its heartbeats.
+    // A leader that has never seen the clock of the first leaves the date of its heartbeats to the log.
     let (second, link) = meter(&world, 6);
     until(
         "the second leader has looked",
-        || matches!(&reading(&second, &link).1, Lag::Unknown(why) if why.contains("an earlier leader")),
+        || matches!(&reading(&second, &link).1, Lag::Inherited { heartbeat, .. } if heartbeat.at == seen && heartbeat.gap.is_none()),
     )
     .await;
     world.paris.set_health(Health::Well);

@@ -351,3 +351,26 @@ async fn a_replica_that_is_not_active_holds_the_switch() {
     stage.cluster.serves("east", 2);
     stage.cluster.check_hashes();
 }
+
+/// No process that runs at the failover has seen the table alive.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_are_restarted_in_the_disaster_take_the_lag_from_the_log() {
+    let Some(world) = World::replicated().await else {
+        return;
+    };
+    let Some(mut stage) = Stage::set(world, "max_replication_lag = '30s'\n").await else {
+        return;
+    };
+    stage.until_lag("the lag is measured", |lag| lag["lag_ms"].is_u64());
+    for id in 1..=3 {
+        stage.cluster.node(id).kill();
+    }
+    stage.world.paris.set_health(Db::Hangs);
+    stage.regions.west.set(Health::BlackHole);
+    for id in 1..=2 {
+        stage.cluster.node(id).start();
+    }
+    stage.cluster.serves("east", 2);
+    let lost = stage.lost_writes("2");
+    assert!(lost["bound_ms"].as_u64() > Some(0), "{lost}");
+}

@@ -22,7 +22,7 @@ use self::writer::{HeartbeatState, write_heartbeats};
 use super::client::ITEM_TIMEOUT;
 use super::{Description, Heartbeat, HeartbeatKey, Tables, status::explain_status};
 use crate::AwsError;
-use quorate_core::{ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
+use quorate_core::{ArrivedHeartbeat, ClusterId, Lag, LogTime, Replica, SAMPLE_TTL, Table};
 
 /// How often a usable replica is asked for its status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,22 +50,8 @@ pub struct HeartbeatAuthor {
     pub term: u64,
     /// The leader's log time.
     pub clock: Arc<dyn Fn() -> LogTime + Send + Sync>,
-    /// The earliest time on that clock at which another leader can have stamped this heartbeat, if that is known.
-    pub earliest: Arc<dyn Fn(Heartbeat) -> Option<LogTime> + Send + Sync>,
-}
-
-impl HeartbeatAuthor {
-    /// When a heartbeat was written, in this leader's log time.
-    fn date(&self, heartbeat: Heartbeat) -> Result<LogTime, &'static str> {
-        if heartbeat.term == self.term {
-            return Ok(heartbeat.at);
-        }
-        // A heartbeat from the future is one of another cluster with the same name.
-        let earliest = (self.earliest)(heartbeat).filter(|at| *at <= (self.clock)());
-        earliest.ok_or(
-            "only heartbeats of an earlier leader have arrived, and this node did not run then",
-        )
-    }
+    /// How far the clock that stamped another leader's heartbeat is ahead of that one at most, if this process knows.
+    pub gap: Arc<dyn Fn(Heartbeat) -> Option<Duration> + Send + Sync>,
 }
 
 /// What the tasks of a monitor share.
@@ -76,6 +62,17 @@ struct Meter {
     every: Duration,
     /// Signals results that should not wait for the next reading.
     news: Notify,
+}
+
+impl Meter {
+    fn seen(&self, seen: LogTime, failing: Option<LogTime>) -> Lag {
+        // A heartbeat can arrive although its write was not answered. The region took writes until the next one then.
+        let next = seen.after(self.every.max(ITEM_TIMEOUT));
+        Lag::Seen {
+            seen,
+            failing: failing.map(|since| if since > seen { since } else { next }),
+        }
+    }
 }
 
 /// Measures any number of links. Dropping it stops its tasks.
@@ -130,8 +127,33 @@ impl LagMonitor {
     pub fn reading(&self, link: &ReplicationLink) -> Option<(Replica, Lag)> {
         let observed = self.readers.get(link)?.latest();
         let heartbeats = self.writers.get(&link.source())?.latest();
-        let lag = observed.lag(&link.read, &heartbeats, self.meter.every)?;
+        let lag = observed.lag(&link.read, &heartbeats, &self.meter)?;
         Some((observed.replica?, lag))
+    }
+
+    /// A reading for cluster version 0, whose log cannot date the heartbeat of an earlier leader.
+    pub fn in_own_term(&self, lag: Lag) -> Lag {
+        let Lag::Inherited {
+            heartbeat: ArrivedHeartbeat { at, gap, .. },
+            failing,
+        } = lag
+        else {
+            return lag;
+        };
+        // A heartbeat from the future is one of another cluster with the same name.
+        let Some(gap) = gap.filter(|gap| at.before(*gap) <= (self.meter.author.clock)()) else {
+            return Lag::Unknown(
+                "only heartbeats of an earlier leader have arrived, and this node did not run then"
+                    .to_owned(),
+            );
+        };
+        // In a young cluster the stamp would lie before log time 0. Moving the outage with it keeps the lag.
+        let shift = LogTime::default().after(gap).since(at);
+        if failing.is_none() && !shift.is_zero() {
+            return Lag::Unknown("no heartbeat of this leader has arrived".to_owned());
+        }
+        self.meter
+            .seen(at.before(gap), failing.map(|since| since.after(shift)))
     }
 
     /// Waits until a link has its first result, or a source begins or ceases to take heartbeats.
@@ -188,8 +210,8 @@ impl<T: Clone + Send + Sync + 'static> Background<T> {
 /// What a reader found in its region.
 #[derive(Debug, Default, Clone)]
 struct ReplicaState {
-    /// When the newest heartbeat was written, or why that is not known. `None` until the first read has ended.
-    newest: Option<Result<LogTime, String>>,
+    /// The newest heartbeat, or why it is not known. `None` until the first read has ended.
+    newest: Option<Result<ArrivedHeartbeat, String>>,
     /// When the region answered last.
     answered: Option<Instant>,
     replica: Option<Replica>,
@@ -206,9 +228,15 @@ impl ReplicaState {
             Ok(heartbeat) => {
                 self.answered = Some(Instant::now());
                 // If somebody deletes or overwrites the item, the lag becomes unknown, and not zero.
-                let newest = heartbeat.map_or(Err("no heartbeat has arrived"), |heartbeat| {
-                    author.date(heartbeat)
-                });
+                let newest = match heartbeat {
+                    None => Err("no heartbeat has arrived"),
+                    Some(it) if it.term > author.term => Err("its heartbeat is of a later term"),
+                    Some(it) => Ok(ArrivedHeartbeat {
+                        term: it.term,
+                        at: it.at,
+                        gap: (author.gap)(it),
+                    }),
+                };
                 self.newest = Some(newest.map_err(str::to_owned));
             }
             // The newest heartbeat stays, and gets older.
@@ -217,7 +245,7 @@ impl ReplicaState {
         }
     }
 
-    fn lag(&self, region: &str, heartbeats: &HeartbeatState, every: Duration) -> Option<Lag> {
+    fn lag(&self, region: &str, heartbeats: &HeartbeatState, meter: &Meter) -> Option<Lag> {
         if self.is_strongly_consistent {
             return Some(Lag::Strong);
         }
@@ -239,14 +267,13 @@ impl ReplicaState {
                     SAMPLE_TTL.as_secs()
                 ))
             }
-            Ok(seen) => {
-                // A heartbeat can arrive although its write was not answered. The region took writes until the next one then.
-                let next = seen.after(every.max(ITEM_TIMEOUT));
-                Lag::Seen {
-                    seen: *seen,
-                    failing: failing.map(|since| if since > *seen { since } else { next }),
-                }
+            Ok(heartbeat) if heartbeat.term == meter.author.term => {
+                meter.seen(heartbeat.at, failing)
             }
+            Ok(heartbeat) => Lag::Inherited {
+                heartbeat: *heartbeat,
+                failing,
+            },
         })
     }
 }

@@ -6,8 +6,8 @@
 //!                          └─ which one has arrived? ──────────▶ every other region ◀─────────┘
 //! ```
 //! Quorate measures the lag itself, because AWS's own metric goes missing in an outage, which does not mean "no lag".
-//! It asks the surviving region, never the one that is down. Each heartbeat has the leader's log time and term. A later
-//! leader works out when that was by its own clock (`leader/term_clocks.rs`), so the lag survives an election.
+//! It asks the surviving region, never the one that is down. Each heartbeat has the leader's log time and term. The log
+//! dates it for later leaders (`core/health/heartbeat_trail.rs`), so the lag survives an election.
 //!
 //! The gates in `core::replication` decide whether a replica is good enough.
 

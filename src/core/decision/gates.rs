@@ -10,10 +10,12 @@ use crate::decision::evidence::LagBound;
 use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::{Intent, Switch};
+use crate::health::heartbeat_trail::{Downfall, Trail};
 use crate::health::replication::{Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL};
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::Region;
 use crate::model::stamp::Stamp;
+use crate::model::version::Version;
 use crate::state::{ServiceState, State};
 
 /// A sample without news is logged again after this long.
@@ -25,8 +27,14 @@ const VERDICT_SLACK: Duration = Duration::from_secs(10);
 /// A table and its application may die this far apart in one outage. If heartbeats failed earlier, the region has served
 /// without them, and nobody knows what it wrote.
 const OUTAGE_SPREAD: Duration = Duration::from_secs(25);
+const UNDATED: &str = "only a heartbeat of an earlier leader has arrived, and neither the log nor the clocks show its age";
 
 impl State {
+    /// Whether the log dates the heartbeats of earlier leaders. Before that, each leader does it as far as it can.
+    pub fn dates_heartbeats(&self) -> bool {
+        self.version.number >= Version::V1
+    }
+
     /// Keeps the samples of tables that some service has.
     pub(crate) fn record_replication_samples(
         &mut self,
@@ -34,28 +42,45 @@ impl State {
         samples: &[ReplicationSample],
     ) {
         for sample in samples {
-            let Some(state) = self.services.get_mut(&sample.service) else {
-                continue;
-            };
-            let has_table = state
-                .config()
-                .region(&sample.region)
-                .is_some_and(|region| region.dynamodb.is_some());
-            if has_table && state.config().region(&sample.through).is_some() {
-                let last_known = match sample.lag {
-                    Lag::Unknown(_) => state
-                        .last_sample(&sample.region)
-                        .and_then(LoggedSample::known_lag),
-                    Lag::Seen { .. } | Lag::Strong => None,
-                };
-                let logged = LoggedSample {
-                    sample: sample.clone().bounded(),
-                    stamp,
-                    last_known,
-                };
-                state.readings.note_table(logged);
+            if let Some(logged) = self.place_sample(stamp, sample)
+                && let Some(service) = self.services.get_mut(&sample.service)
+            {
+                service.readings.note_table(logged);
             }
         }
+    }
+
+    /// The sample with what the log knew before. `None` if no service has its table.
+    fn place_sample(&self, stamp: Stamp, sample: &ReplicationSample) -> Option<LoggedSample> {
+        let service = self.services.get(&sample.service)?;
+        let active = service.config().region(&sample.through)?;
+        service.config().region(&sample.region)?.dynamodb.as_ref()?;
+
+        let earlier = service.last_sample(&sample.region);
+        let mut logged = LoggedSample {
+            sample: sample.clone().bounded(),
+            stamp,
+            last_known: None,
+            trail: Trail::default(),
+        };
+        if self.dates_heartbeats() {
+            logged.follow(earlier, self.downfall(service, active, stamp));
+        }
+        if logged.known_lag().is_none() {
+            logged.last_known = earlier.and_then(LoggedSample::known_lag);
+        }
+        Some(logged)
+    }
+
+    fn downfall(&self, service: &ServiceState, region: &Region, now: Stamp) -> Option<Downfall> {
+        let verdict = service.down_since(&region.name)?;
+        let [began_ago, dead_for] = self.outage_ages(service, region, now);
+        Some(Downfall {
+            verdict,
+            confirmation: quickest_confirmation(service, &region.name),
+            began_ago,
+            dead_for,
+        })
     }
 
     /// Whether the leader should log this sample at `now`: it has news, or the logged one grows old.
@@ -122,29 +147,34 @@ impl State {
             Ok(logged) => logged,
             Err(why) => return unknown(why),
         };
-        let (seen, failing) = match &logged.sample.lag {
-            Lag::Unknown(why) => {
-                let with_last = |lag| Sentence::LastKnownLag {
-                    why: why.clone(),
-                    lag,
-                };
-                return unknown(logged.last_known.map_or_else(|| why.into(), with_last));
-            }
-            Lag::Strong => {
-                return LagBound {
-                    bound: Some(Duration::ZERO),
-                    text: Sentence::StronglyConsistent,
-                };
-            }
-            Lag::Seen { seen, failing } => (*seen, *failing),
+        if logged.sample.lag == Lag::Strong {
+            return LagBound {
+                bound: Some(Duration::ZERO),
+                text: Sentence::StronglyConsistent,
+            };
+        }
+        let Some(timeline) = logged.timeline() else {
+            let why = match &logged.sample.lag {
+                Lag::Unknown(why) => why,
+                _ => UNDATED,
+            };
+            let with_last = |lag| Sentence::LastKnownLag {
+                why: why.to_owned(),
+                lag,
+            };
+            return unknown(logged.last_known.map_or_else(|| why.into(), with_last));
         };
         let active = &logged.sample.through;
-        let (until, age) = match (failing, service.down_since(active)) {
+        let [sampled, now] = [logged.stamp.at, self.log_time].map(|at| timeline.convert(at));
+        let down = service
+            .down_since(active)
+            .map(|verdict| timeline.down(verdict));
+        let (until, age) = match (timeline.failing, down) {
             // The region may have written between this sample and its death.
-            (None, Some(down)) if logged.stamp.at < down => {
+            (None, Some(down)) if sampled < down => {
                 (down, Sentence::OlderThanVerdict(active.clone()))
             }
-            (None, _) => (logged.stamp.at, Sentence::Old),
+            (None, _) => (sampled, Sentence::Old),
             (Some(failing), Some(down))
                 if failing.after(service.detection_time(active)) >= down =>
             {
@@ -158,9 +188,9 @@ impl State {
             // The region served on after its table stopped taking heartbeats, so its later writes count too.
             (Some(_), Some(down)) => (down, Sentence::MuchOlderThanOutage),
             (Some(failing), None) => {
-                let silent = self.log_time.since(failing);
+                let silent = now.since(failing);
                 (
-                    self.log_time,
+                    now,
                     Sentence::OldAndRefused {
                         region: active.clone(),
                         silent,
@@ -168,7 +198,7 @@ impl State {
                 )
             }
         };
-        let bound = until.since(seen);
+        let bound = until.since(timeline.seen);
         let text = Sentence::Heartbeat {
             region: table.region.clone(),
             bound,
@@ -305,18 +335,22 @@ fn limit_hold(result: &mut RuleResult, limit: Duration, end: LogTime, now: LogTi
 
 /// How long before the verdict on a region its table may have failed, in the same outage.
 fn same_outage_span(service: &ServiceState, region: &RegionName) -> Duration {
+    quickest_confirmation(service, region).saturating_add(OUTAGE_SPREAD)
+}
+
+/// The least time from a region's first failure to its verdict.
+fn quickest_confirmation(service: &ServiceState, region: &RegionName) -> Duration {
     let policy = &service.config().policy;
     let confirmation = |probe| {
         policy
             .confirm_interval(probe)
             .saturating_mul(policy.fall.saturating_sub(1))
     };
-    let quickest = service
+    service
         .probes(region)
         .map(|(probe, _)| confirmation(probe))
         .min()
-        .unwrap_or_default();
-    quickest.saturating_add(OUTAGE_SPREAD)
+        .unwrap_or_default()
 }
 
 impl ServiceState {

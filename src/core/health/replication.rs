@@ -10,13 +10,13 @@
 //!            └──── lag ────┘ what was written after `seen` may not have arrived: the bound of what the switch loses
 //! ```
 //!
-//! Both stamps of a sample are in the log time of the sample's own term. A leader converts what it has from a predecessor, and adds
-//! the time between the terms. So such a stamp is earlier than the one that the predecessor wrote.
+//! `heartbeat_trail` dates the heartbeat of an earlier leader. In cluster version 0 the leader converts it to its own log time, if it can.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::heartbeat_trail::{ArrivedHeartbeat, Downfall, Timeline, Trail};
 use crate::model::names::{LogTime, NodeId, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::model::text::file_duration;
@@ -82,6 +82,15 @@ pub enum Lag {
     /// The table is strongly consistent across regions, so it loses no acknowledged write.
     #[serde(rename = "0")]
     Strong,
+    /// One of an earlier leader arrived. From cluster version 1 on.
+    #[serde(rename = "i")]
+    Inherited {
+        #[serde(rename = "h")]
+        heartbeat: ArrivedHeartbeat,
+        /// As in `Seen`, in the log time of the sample's term.
+        #[serde(rename = "f")]
+        failing: Option<LogTime>,
+    },
 }
 
 /// A node writes heartbeats too seldom for a service's `max_replication_lag`.
@@ -130,6 +139,8 @@ pub struct LoggedSample {
     /// While the lag is unknown: what it was when it was last known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_known: Option<Duration>,
+    #[serde(default, skip_serializing_if = "Trail::is_empty")]
+    pub(crate) trail: Trail,
 }
 
 /// What rules and operators distinguish of a [`Lag`].
@@ -143,12 +154,22 @@ enum LagClass {
         seen: LogTime,
         failing: LogTime,
     },
+    Inherited(ArrivedHeartbeat, Option<LogTime>),
 }
 
 impl Lag {
+    /// Since when the active region has taken no heartbeats.
+    pub fn failing(&self) -> Option<LogTime> {
+        match self {
+            Self::Seen { failing, .. } | Self::Inherited { failing, .. } => *failing,
+            Self::Unknown(_) | Self::Strong => None,
+        }
+    }
+
     fn class(&self, limit: Option<Duration>, now: LogTime) -> LagClass {
         match self {
             Self::Unknown(_) => LagClass::Unknown,
+            Self::Inherited { heartbeat, failing } => LagClass::Inherited(*heartbeat, *failing),
             Self::Seen {
                 seen,
                 failing: Some(failing),
@@ -166,27 +187,66 @@ impl Lag {
 }
 
 impl LoggedSample {
+    /// Continues the trail of the sample before.
+    pub(crate) fn follow(&mut self, earlier: Option<&Self>, downfall: Option<Downfall>) {
+        let Self { trail, stamp, .. } = self;
+        if let Some(earlier) = earlier {
+            trail.clone_from(&earlier.trail);
+            // It may be of cluster version 0.
+            trail.advance(earlier.stamp);
+        }
+        trail.advance(*stamp);
+        match self.sample.lag {
+            Lag::Unknown(_) => {}
+            Lag::Strong | Lag::Seen { failing: None, .. } => trail.begin_again(*stamp),
+            Lag::Seen { seen, failing } => {
+                let own = ArrivedHeartbeat {
+                    term: stamp.term,
+                    at: seen,
+                    gap: Some(Duration::ZERO),
+                };
+                trail.date(*stamp, own, failing, downfall);
+            }
+            Lag::Inherited { heartbeat, failing } => {
+                trail.date(*stamp, heartbeat, failing, downfall)
+            }
+        }
+    }
+
+    /// `None` if it has no heartbeat whose age is known.
+    pub(crate) fn timeline(&self) -> Option<Timeline> {
+        self.trail.timeline.or(match self.sample.lag {
+            Lag::Seen { seen, failing } => Some(Timeline::of_own(seen, failing)),
+            Lag::Inherited { .. } | Lag::Unknown(_) | Lag::Strong => None,
+        })
+    }
+
+    /// If the active region takes no heartbeats: a term, and when that began by its clock.
+    pub fn outage(&self) -> Option<(u64, LogTime)> {
+        let own = self
+            .sample
+            .lag
+            .failing()
+            .map(|since| (self.stamp.term, since));
+        own.or(self.trail.outage)
+    }
+
     /// The lag when this sample was logged, or else the last one that was known then.
     pub(crate) fn known_lag(&self) -> Option<Duration> {
-        match self.sample.lag {
-            Lag::Unknown(_) => self.last_known,
-            Lag::Seen { seen, failing } => Some(failing.unwrap_or(self.stamp.at).since(seen)),
-            Lag::Strong => Some(Duration::ZERO),
+        if self.sample.lag == Lag::Strong {
+            return Some(Duration::ZERO);
         }
+        let lag = |it: Timeline| {
+            it.failing
+                .unwrap_or(it.convert(self.stamp.at))
+                .since(it.seen)
+        };
+        self.timeline().map(lag).or(self.last_known)
     }
 
     /// Whether the new sample is the first to say that the active region takes no heartbeats.
     pub(crate) fn misses_outage(&self, new: &ReplicationSample) -> bool {
-        let is_outage = |lag: &Lag| {
-            matches!(
-                lag,
-                Lag::Seen {
-                    failing: Some(_),
-                    ..
-                }
-            )
-        };
-        is_outage(&new.lag) && !is_outage(&self.sample.lag)
+        new.lag.failing().is_some() && self.sample.lag.failing().is_none()
     }
 
     /// Whether a new sample, taken at `now`, says something else to a rule or an operator than this one.

@@ -1,4 +1,4 @@
-//! When a node saw endpoints fail. A report may come minutes later, so it says how long ago that was. Only incidents read it.
+//! When a node saw endpoints fail. A report may come minutes later, so it says how long ago that was. No verdict reads it.
 
 use serde::{Deserialize, Serialize};
 

@@ -12,6 +12,7 @@ use crate::incident::clock::Moment;
 use crate::incident::impact::{HELD_AFTER, Impact};
 use crate::incident::periods::{Availability, Periods};
 use crate::model::names::{LogTime, RegionName, ServiceName, millis};
+use crate::model::service::Region;
 use crate::model::stamp::Stamp;
 use crate::state::command::Action;
 use crate::state::{ServiceState, State};
@@ -50,6 +51,24 @@ impl State {
             known: Duration::from_millis(now.elapsed.saturating_sub(from)),
             affected: track.affected.sum(from, now.elapsed),
         }
+    }
+
+    /// At the entry that is being applied: for how long a region has been failing, and for how long all of it has been dead.
+    pub(crate) fn outage_ages(
+        &self,
+        service: &ServiceState,
+        region: &Region,
+        stamp: Stamp,
+    ) -> [Option<Duration>; 2] {
+        let track = self.incidents.tracks.get(&service.config().name);
+        let Some(ledger) = track.and_then(|track| track.ledgers.get(&region.name)) else {
+            return [None; 2];
+        };
+        let mut clock = self.incidents.clock;
+        clock.advance(stamp);
+        let now = clock.moment(stamp.at).elapsed;
+        [ledger.down.open_since(), ledger.whole(region).open_since()]
+            .map(|since| Some(Duration::from_millis(now.saturating_sub(since?))))
     }
 
     pub(crate) fn follow_incidents(&mut self, stamp: Stamp, action: &Action) {

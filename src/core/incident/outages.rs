@@ -87,7 +87,8 @@ impl Ledger {
         }
     }
 
-    fn outages(&self, count: &Count<'_>, region: &Region) -> Outages {
+    /// When none of the region's servers could serve.
+    pub(super) fn whole(&self, region: &Region) -> Spans {
         let dead = |server: Option<IpAddr>| {
             let life = self.lives.iter().find(|life| life.server == server);
             life.map(|life| life.dead.clone()).unwrap_or_default()
@@ -97,7 +98,11 @@ impl Ledger {
             .reduce(|all, one| all.intersection(&one))
             .unwrap_or_default();
         whole.add(&dead(None));
+        whole
+    }
 
+    fn outages(&self, count: &Count<'_>, region: &Region) -> Outages {
+        let whole = self.whole(region);
         let mut outages = Outages {
             all: whole.clone(),
             whole,

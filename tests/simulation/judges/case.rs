@@ -22,7 +22,7 @@ use crate::simulation::world::servers::{Deployment, Health};
 pub const HANDOVER: u64 = 30_000 + 7_000;
 /// The longest pause after a provider's error, and a call that is still under way.
 const RETRY_PAUSE: u64 = 15_000 + 4_000;
-/// Each node checks each record and action once a minute, and the records take turns.
+/// Each node reads each zone and checks each action once a minute, and they take turns.
 pub const CHECK_PERIOD: u64 = 75_000;
 
 pub struct Case<'a> {
@@ -242,7 +242,8 @@ impl<'a> Case<'a> {
                 .service
                 .switches_since(self.ago(5_000))
                 .any(|switch| !switch.without_effect);
-        let is_table_ready = !self.had_fault(8_000, Fault::stops_replication)
+        let is_table_ready = (!self.had_fault(8_000, Fault::stops_replication)
+            || self.has_logged_disaster())
             && self.world.replication_delay() < 1_000;
         let is_gate_ready = !self.had_fault(5_000, |fault| matches!(fault, Fault::ActionFails(scope, action) if scope.covers(self.app) && action.name() == "lag"));
         let is_replica = self
@@ -267,6 +268,30 @@ impl<'a> Case<'a> {
             });
         (!self.file.has("table") || is_table_ready && !is_new)
             && (!self.file.has_gate() || is_gate_ready && is_replica && !is_new)
+    }
+
+    /// Whether a calm cluster saw the primary die with its table. Then the lag is known, whatever happens to the nodes later.
+    fn has_logged_disaster(&self) -> bool {
+        let faults = &self.world.faults;
+        let stops: Vec<_> = faults.times(Fault::stops_replication).collect();
+        let (Some(primary), [stop]) = (self.poll.primary, &stops[..]) else {
+            return false;
+        };
+        let calm = stop.start.saturating_sub(8_000)..stop.start + 3_000;
+        let mut troubles = faults.times(Fault::disturbs_consensus);
+        faults.has(&Fault::TableDown(primary))
+            && calm.end < self.now
+            && troubles.all(|time| time.start > calm.end + self.file.detection())
+            && self.world.nodes_changed_at < calm.start
+            && self.service.switches_since(calm.start).next().is_none()
+            && self
+                .deployment
+                .were_dead(self.file.of(primary), calm.end..self.now)
+            && self
+                .has_same_file(calm.start)
+                .and(self.had_version(calm.start))
+                .and(self.has_right_clocks())
+                .is_ok()
     }
 
     /// Whether only one thing has happened to the service and its cluster.
