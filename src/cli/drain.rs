@@ -291,7 +291,7 @@ fn describe(target: &Target, drain: &v1::Drain) -> String {
     };
     if !drain.unverified.is_empty() {
         text += &format!(
-            "without records, so Quorate does not see whether DNS follows: {}\n",
+            "without records, so the drain does not wait until DNS follows: {}\n",
             some_of(&drain.unverified)
         );
     }

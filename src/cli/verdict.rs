@@ -244,7 +244,7 @@ fn notes(service: &ServiceVerdict) -> Vec<String> {
         notes.push("no region gets a lease".to_owned());
     }
     if service.phase() == Phase::Answering {
-        notes.push("no records: Quorate does not see what DNS answers".to_owned());
+        notes.push("no records".to_owned());
     }
     if let Some(rollout) = &service.rollout
         && let status @ (RolloutStatus::Running | RolloutStatus::Paused) = rollout.status()

@@ -63,22 +63,26 @@ pub use self::decision::seal::{Hash, Sealed, array_sum, digest, hash, seal, seal
 pub use self::decision::sentence::Sentence;
 pub use self::decision::steady::{FLAPPING, RecentSwitches, failback_wait};
 pub use self::decision::switch::{Inherited, Intent, Switch, SwitchStatus};
+pub use self::delivery::high_ttl::HighTtl;
 pub use self::delivery::record::{OutsideChange, Progress, RecordDelivery, RecordReport};
 pub use self::delivery::records::Delivery;
 pub use self::findings::condition::{Condition, Severity};
 pub use self::findings::finding::Finding;
 pub use self::findings::kind::FindingKind;
 pub use self::health::degradation::Degradation;
+pub use self::health::dns_answers::{DnsReply, DnsRound};
 pub use self::health::gate::GateSample;
+pub use self::health::heartbeat_trail::ArrivedHeartbeat;
 pub use self::health::lapses::{Recent, Tolerance, WINDOWS};
 pub use self::health::opinion::{LoggedRun, NodeObservations, Opinion, Thresholds};
 pub use self::health::replication::{
     FASTEST_HEARTBEAT, Lag, LoggedSample, Replica, ReplicationSample, SAMPLE_TTL, SlowHeartbeat,
 };
 pub use self::health::report::{
-    ActionChecks, Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, ENDPOINTS_LIMIT, Endpoint,
-    NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT, RecordChecks, Report,
-    Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT, clean,
+    ActionChecks, Catalogue, DEPENDENCIES_LIMIT, DETAIL_LIMIT, DnsOpinion, ENDPOINTS_LIMIT,
+    Endpoint, NAMED_SERVICES_LIMIT, Observation, Outcome, REASON_LIMIT, REPORT_LIMIT, RecordChecks,
+    Report, Run, SELF_CHECK_LIMIT, SelfCheck, StoreMark, TABLES_LIMIT, TROUBLES_LIMIT, ZONES_LIMIT,
+    clean,
 };
 pub use self::health::timing::{ReportedSpell, SpellEnd, Timing};
 pub use self::health::verdict::{CurrentVerdict, Decided, Tally, Verdict};
@@ -113,6 +117,7 @@ pub use self::model::text::{
     innermost, is_host_and_port, join,
 };
 pub use self::model::version::{ClusterVersion, RulesVersion, UnknownVersion, Version};
+pub use self::model::watched_dns::{ValuesByType, WatchedDns};
 pub use self::model::window::{NOTATIONS, Window, WindowError, instant, leave_time, open_at};
 pub use self::rollout::plan::{
     GuardResult, Rollout, RolloutChange, RolloutPlan, RolloutStatus, Steps, StepsError,

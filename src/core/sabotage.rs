@@ -54,6 +54,8 @@ sabotages! {
     NoHandover = "no-handover",
     /// A late write that a provider without conditions carried out stays.
     KeepLateWrites = "keep-late-writes",
+    /// A TTL that comes back higher than it was written is accepted without a finding.
+    HideHighTtl = "hide-high-ttl",
     /// A service that is down everywhere holds the switches of all others.
     DeadServicesHold = "dead-services-hold",
     /// An operator must wait until the open switch is over.
@@ -126,6 +128,12 @@ sabotages! {
     SilentWriter = "silent-writer",
     /// A planned switch fences the primary without a look at the new region.
     NoPreflight = "no-preflight",
+    /// One site's word is enough for a finding about what DNS answers.
+    LoneDnsWitness = "lone-dns-witness",
+    /// A provider's health checks get no time to follow a switch.
+    ImpatientDnsWatch = "impatient-dns-watch",
+    /// The nodes do not ask for the names of a service without records.
+    NoDnsWatch = "no-dns-watch",
     /// This process is the release before, which does not know the newest cluster version. No rule is broken.
     LastRelease = "last-release",
     /// This process is the next release, with a version of its own that it takes after seconds. No rule is broken.

@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{NodeAnswer, NodeFindings, ProbeResult, RecordFindings, api_region, public_port};
 use quorate_core::{
-    Defect, Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, Site, State, Tally,
-    human_duration,
+    Defect, Intent, NodeId, Opinion, RegionName, Rule, RuleOutcome, RuleResult, ServiceState, Site,
+    State, Tally, human_duration,
 };
 use quorate_providers::Finding;
 
@@ -82,7 +82,7 @@ impl Rehearsal<'_> {
         findings.extend(self.records());
         match self.state.services().get(&self.intent.service) {
             Some(service) if !service.config().has_records() => {
-                findings.extend(self.health_checks());
+                findings.extend(self.health_checks(service));
             }
             Some(service) => {
                 findings.extend(self.nameservers());
@@ -128,12 +128,8 @@ impl Rehearsal<'_> {
     }
 
     /// For a service without records, the rest of a switch is the provider's work.
-    fn health_checks(&self) -> [DrillFinding; 2] {
-        let dns = Finding::unknown(
-            NAMESERVERS,
-            "none was asked: the service has no records, so Quorate does not see whether DNS follows the nodes",
-            "look at the provider's health checks; only a real switch shows that they move traffic",
-        );
+    fn health_checks(&self, service: &ServiceState) -> [DrillFinding; 2] {
+        let dns = crate::watched_dns::finding(NAMESERVERS, self.state, service);
         [public_port::finding(self.answers), dns].map(DrillFinding::of_cluster)
     }
 
@@ -350,8 +346,8 @@ impl Rehearsal<'_> {
                         hint,
                     )
                 } else {
-                    let hint =
-                        "it does not follow the provider: its clients would not see a switch";
+                    let hint = "if only its TTL is higher, its clients would see a switch late; \
+                        otherwise it does not follow the provider, and they would not see it";
                     Finding::fail(
                         NAMESERVERS,
                         format!("{detail}, not what the cluster wrote"),

@@ -16,6 +16,7 @@ mod neighbours;
 pub mod public_port;
 mod record;
 mod tables;
+mod watched_dns;
 pub mod write_check;
 
 use std::{
@@ -186,6 +187,9 @@ pub struct ProviderFindings {
     /// Use and limit of its calls. Only the leader knows them.
     #[serde(default)]
     pub budget: Option<Finding>,
+    /// What the regular checks of all nodes cost. Only the leader says it.
+    #[serde(default)]
+    pub check_cost: Option<Finding>,
 }
 
 /// What a provider is like.
@@ -420,6 +424,7 @@ impl InspectContext {
             records: vec![],
             policy: vec![],
             budget: None,
+            check_cost: None,
         };
         let Some(inspector) = self.providers.get(name) else {
             let findings = records.iter().map(|(service, record)| {

@@ -17,6 +17,7 @@ mod delivery;
 mod dispatch;
 mod gates;
 mod guards;
+mod high_ttl;
 mod lease;
 mod measure;
 mod nameservers;
@@ -48,6 +49,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use guards::Guards;
+pub use nameservers::NameserverReply;
 pub use pace::rest_after_reading;
 pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
 pub use reminders::Reminders;
@@ -59,8 +61,8 @@ pub use verdict_log::{VerdictChange, VerdictLog};
 use quorate_aws::dynamodb::Tables;
 use quorate_base::runtime::WallClock;
 use quorate_core::{
-    Action, ClusterId, Command, NameserverLine, NodeId, Position, Record, Report, Response, RrSet,
-    Sabotage, ServiceName, ServiceState, State, millis,
+    Action, ClusterId, Command, DnsRound, NameserverLine, NodeId, Position, Record, Report,
+    Response, RrSet, Sabotage, ServiceName, ServiceState, State, WatchedDns, millis,
 };
 use quorate_providers::Providers;
 
@@ -110,8 +112,23 @@ pub trait Nameservers: Send + Sync {
     /// Asks every nameserver of the record's zone once whether it answers `wanted`. Empty if DNS cannot show such values.
     async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine>;
 
+    /// The same, with the TTL of each answer that differs only by a higher one.
+    async fn ask_with_ttls(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverReply> {
+        let reply = |line| NameserverReply {
+            line,
+            higher_ttl: None,
+        };
+        let lines = self.ask(record, wanted).await;
+        lines.into_iter().map(reply).collect()
+    }
+
     /// What a wildcard answers for the record's name, in words, if these are other values than `wanted`.
     async fn wildcard_answer(&self, _: &Record, _wanted: &RrSet) -> Option<String> {
+        None
+    }
+
+    /// Asks for the names of a service without records. `None` if there is no DNS to ask.
+    async fn ask_watched(&self, _: &WatchedDns) -> Option<DnsRound> {
         None
     }
 

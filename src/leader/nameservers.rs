@@ -4,30 +4,45 @@ use async_trait::async_trait;
 
 use crate::Nameservers;
 use quorate_base::dns::nameservers::{Answer, NameserverAnswer, NameserverClient};
-use quorate_core::{NameserverLine, Record, RrSet};
+use quorate_core::{DnsRound, NameserverLine, Record, RrSet, WatchedDns};
+
+/// One nameserver's answer for one record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NameserverReply {
+    pub line: NameserverLine,
+    /// Its TTL, if the line disagrees only because that is higher than the wanted one.
+    pub higher_ttl: Option<u32>,
+}
 
 #[async_trait]
 impl Nameservers for NameserverClient {
     async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
+        let replies = self.ask_with_ttls(record, wanted).await;
+        replies.into_iter().map(|reply| reply.line).collect()
+    }
+
+    async fn ask_with_ttls(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverReply> {
         // Nameservers do not know pools, and the provider chooses what an alias answers.
         if !wanted.is_in_dns() {
             return vec![];
         }
-        let line = |answer: NameserverAnswer| {
+        let reply = |answer: NameserverAnswer| {
             let origin = if answer.is_from_wildcard {
                 ", from a wildcard"
             } else {
                 ""
             };
-            NameserverLine {
+            let higher_ttl = higher_ttl(&answer.answer, wanted);
+            let line = NameserverLine {
                 record: record.to_string(),
                 server: answer.server,
                 answer: format!("{}{origin}", describe(&answer.answer)),
                 agrees: answer.answer.agrees_with(wanted),
-            }
+            };
+            NameserverReply { line, higher_ttl }
         };
         let answers = self.ask_all_for(record, wanted).await;
-        answers.into_iter().map(line).collect()
+        answers.into_iter().map(reply).collect()
     }
 
     async fn wildcard_answer(&self, record: &Record, wanted: &RrSet) -> Option<String> {
@@ -49,9 +64,21 @@ impl Nameservers for NameserverClient {
         (!types.is_empty()).then(|| format!("records of type {}", types.join(" and ")))
     }
 
+    async fn ask_watched(&self, dns: &WatchedDns) -> Option<DnsRound> {
+        Some(self.ask_for_names(dns).await)
+    }
+
     async fn knows_name(&self, record: &Record) -> bool {
         self.has_name(record).await
     }
+}
+
+fn higher_ttl(answer: &Answer, wanted: &RrSet) -> Option<u32> {
+    let Answer::Values { ttl, .. } = *answer else {
+        return None;
+    };
+    let values = wanted.values.clone();
+    (ttl > wanted.ttl && answer.agrees_with(&RrSet { ttl, values })).then_some(ttl)
 }
 
 fn describe(answer: &Answer) -> String {

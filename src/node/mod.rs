@@ -13,6 +13,7 @@ mod certificates;
 mod channels;
 mod cluster;
 mod disk;
+mod dns_watch;
 mod fences;
 mod guards;
 mod handover;
@@ -368,6 +369,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     tasks.spawn(node.clone().check_records());
     tasks.spawn(node.clone().check_tables());
     tasks.spawn(node.clone().check_actions(deps.reloads.clone()));
+    tasks.spawn(node.clone().watch_dns(config.probes.clone()));
     tasks.spawn(node.clone().watch_links());
     tasks.spawn(reload::replace_secrets(
         deps.reloads.clone(),

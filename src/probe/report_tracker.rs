@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 use super::memory::Memory;
 use super::spells::Spells;
 use quorate_core::{
-    ActionChecks, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT, Recent,
-    RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, SpellEnd, TROUBLES_LIMIT,
-    Thresholds, Timing, Tolerance, Warnings, clean, millis,
+    ActionChecks, DnsOpinion, Endpoint, EndpointId, NodeId, Observation, Outcome, REPORT_LIMIT,
+    Recent, RecordChecks, Report, Run, SELF_CHECK_LIMIT, SelfCheck, ServiceName, SpellEnd,
+    TROUBLES_LIMIT, Thresholds, Timing, Tolerance, Warnings, clean, millis,
 };
 
 /// How many ended runs of one endpoint are kept until the state accepts them. Older ones are dropped: runs that change
@@ -246,6 +246,16 @@ impl ReportTracker {
     /// Sets what the checks of gates and steps found. The next report carries it if it changed.
     pub fn set_action_checks(&mut self, checks: BTreeMap<ServiceName, ActionChecks>) {
         self.self_check.actions = checks;
+    }
+
+    /// Sets what DNS answers for services without records. The next report carries it if it changed.
+    pub fn set_dns_opinions(&mut self, mut opinions: BTreeMap<ServiceName, DnsOpinion>) {
+        DnsOpinion::bound(&mut opinions);
+        self.self_check.dns = opinions;
+    }
+
+    pub fn is_blind(&self) -> bool {
+        self.blind_reason.is_some()
     }
 
     /// Sets when the node's certificate expires, if that is soon. The next report carries it if it changed.

@@ -19,8 +19,8 @@ use toml::de::DeValue;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, Table, Value};
 use quorate_core::validate::{
-    Draft, GateDraft, GuardDraft, ItemDraft, Path, ProbeDraft, Problem, QueryDraft, RecordDraft,
-    RegionDraft, StatusDraft, StepDraft, TableDraft, Warning, is_secret_header,
+    DnsDraft, Draft, GateDraft, GuardDraft, ItemDraft, Path, ProbeDraft, Problem, QueryDraft,
+    RecordDraft, RegionDraft, StatusDraft, StepDraft, TableDraft, Warning, is_secret_header,
 };
 use quorate_core::{Bounds, Number, Policy, RecordConflict, Region, Scalar, Service};
 
@@ -137,6 +137,7 @@ fn draft(file: &Table<'_, '_>) -> Draft {
         policy: file.table("policy", policy::read).unwrap_or_default(),
         gates: file.tables("gate", gate),
         steps: file.tables("step", step),
+        dns: file.table("dns", dns),
         guards: file.tables("guard", |table| GuardDraft {
             action: table.trimmed("action"),
             name: table.trimmed("name"),
@@ -148,6 +149,22 @@ fn draft(file: &Table<'_, '_>) -> Draft {
             interval: table.duration("interval"),
             unknown: table.word("unknown"),
         }),
+    }
+}
+
+fn dns(table: &Table<'_, '_>) -> DnsDraft {
+    let by_region = |values: &Table<'_, '_>| {
+        let entries = values.entries().into_iter();
+        entries
+            .map(|(region, value)| (region, value.texts()))
+            .collect()
+    };
+    DnsDraft {
+        zone: table.trimmed("zone"),
+        names: table.texts("names"),
+        values: table.table("values", by_region).unwrap_or_default(),
+        nameservers: table.texts("nameservers"),
+        max_delay: table.duration("max_delay"),
     }
 }
 

@@ -78,12 +78,12 @@ impl Provider {
         let printed = printed["text"].as_str().unwrap();
 
         // PowerDNS shares a check between records. So a copy of the script with another end shows what the first one sees.
-        let (script, _) = printed.split_once("  \"for _, r in").unwrap();
+        let (script, _) = printed.split_once("  \" for _, r in").unwrap();
         let witness = script
             .replace(&format!("{RECORD}."), &format!("seen.{ZONE}."))
             .replace("LUA A", "LUA TXT")
-            + "  \"local function seen(r) return r.votes .. (r.alive and '-alive' or '-dead') end\"\n  \
-               \"return seen(regions[1]) .. '/' .. seen(regions[2])\"\n)\n";
+            + "  \" local function seen(r) return r.votes .. (r.alive and '-alive' or '-dead') end\"\n  \
+               \" return seen(regions[1]) .. '/' .. seen(regions[2])\"\n)\n";
         server.load_zone(ZONE, &format!("{printed}{witness}"));
         Self(server)
     }
@@ -175,6 +175,77 @@ async fn powerdns_follows_the_nodes_and_keeps_the_decision_when_two_are_lost() {
     regions.east.set(Health::Closed);
     provider.sees("0-alive/2-dead", EAST);
     cluster.check_switches(&["adopt", "failover"]);
+}
+
+/// The record as `PowerDNS` 5 reads it, with nothing between its parts. The new parts end at spaces, so any release reads the same.
+fn joined_without_spaces(printed: &str) -> String {
+    let (head, parts) = printed.split_once("(\n").unwrap();
+    let code: String = parts.split('"').skip(1).step_by(2).collect();
+    let words: Vec<_> = code.split_whitespace().collect();
+    format!("{head}\"{}\"\n", words.join(" \" \""))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_record_that_powerdns_cannot_run_is_a_finding_until_the_printed_one_is_loaded() {
+    let Some(server) = PowerDnsServer::start(ZONE, &[]) else {
+        return;
+    };
+    server.load_zone(
+        ZONE,
+        &format!("{RECORD}. 30 IN LUA A \";endlocal function\"\n"),
+    );
+    let regions = Regions::start().await;
+    let place = place();
+    let ask = format!(
+        "{},127.0.0.1:{},127.0.0.1:{}",
+        place.public.unwrap(),
+        free_port(),
+        free_port()
+    );
+    let cluster = Cluster::single(place);
+    let findings = || cluster.app().map(|app| app["findings"].to_string());
+    apply(&cluster, &service(&regions), &[]).ok();
+    answers(&cluster, "west", ["up", "up"]);
+    assert!(findings().unwrap().contains("dns-unwatched/app"));
+
+    let watched = format!(
+        "{}[dns]\nzone = '{ZONE}'\nnames = ['{RECORD}']\nvalues = {{ west = ['{WEST}'], east = ['{EAST}'] }}\nnameservers = ['{}']\nmax_delay = '5s'\n",
+        service(&regions),
+        server.address()
+    );
+    apply(&cluster, &watched, &[]).ok();
+    until("the node has found the SERVFAIL", 2 * SOON, || {
+        findings().filter(|all| all.contains("wrong-answer/app") && all.contains("ServFail"))
+    });
+    let drill = || {
+        finding(
+            &cluster.ctl(&["switch", "drill", "app"]).json,
+            "nameservers",
+        )["outcome"]
+            .clone()
+    };
+    assert_eq!(drill(), "fail");
+
+    let file = cluster.file("app.toml", &watched).display().to_string();
+    let printed = quoratectl(&[
+        "service",
+        "health-checks",
+        &file,
+        "--for",
+        "powerdns",
+        "--ask",
+        &ask,
+    ])
+    .ok();
+    server.load_zone(
+        ZONE,
+        &joined_without_spaces(printed["text"].as_str().unwrap()),
+    );
+    assert_eq!(server.dig(RECORD, "A"), [WEST]);
+    until("the finding has ended", 2 * SOON, || {
+        findings().filter(|all| !all.contains("wrong-answer"))
+    });
+    assert_eq!(drill(), "pass");
 }
 
 fn connect(port: SocketAddr) -> TcpStream {

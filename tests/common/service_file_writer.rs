@@ -37,8 +37,27 @@ pub fn write(service: &Service) -> String {
             "region",
             service.regions.iter().map(region).collect::<Vec<_>>(),
         )
+        .with_some("dns", dns(service))
         .with("policy", policy);
     file.to_string()
+}
+
+fn dns(service: &Service) -> Option<Table> {
+    let dns = service.dns.as_ref()?;
+    let values = dns
+        .values
+        .iter()
+        .fold(Table::new(), |table, (region, values)| {
+            table.with(region.as_str(), texts(values.values().flatten()))
+        });
+    Some(
+        Table::new()
+            .with("zone", dns.zone.to_string())
+            .with("names", texts(&dns.names))
+            .with("values", values)
+            .with("nameservers", texts(&dns.nameservers))
+            .with("max_delay", span(dns.max_delay)),
+    )
 }
 
 /// Builds a table in one expression.

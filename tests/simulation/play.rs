@@ -142,7 +142,12 @@ impl Run {
             return Ok(());
         }
         let mut seen = self.clients.seen.borrow_mut();
-        let world = self.world.lock();
+        let mut world = self.world.lock();
+        for (app, service) in &seen.services {
+            if let Some(primary) = service.poll().primary {
+                world.run_health_checks(*app, primary);
+            }
+        }
         self.trace.follow(&world, &seen);
         self.facts.follow(&seen);
         self.bench.look(&world, &seen);
@@ -309,6 +314,7 @@ impl Run {
             Deed::SetRecord(app, provider, _)
             | Deed::AddValue(app, provider)
             | Deed::ForeignValue(app, provider)
+            | Deed::SetTtl(app, provider, _)
             | Deed::DeleteFence(app, provider)
             | Deed::RaiseFence(app, provider) => self.change_record(app, provider, deed),
             Deed::RepeatWrite(app) => self.change_record(app, Provider::UNCONDITIONAL, deed),
@@ -363,6 +369,7 @@ impl Run {
             Deed::SetRecord(_, _, servers) => record.edit(now(), file, servers, false),
             Deed::AddValue(..) => record.edit(now(), file, held.servers, true),
             Deed::ForeignValue(..) => record.edit(now(), file, Servers::NONE, true),
+            Deed::SetTtl(_, _, seconds) => record.set_ttl(now(), seconds),
             Deed::RepeatWrite(_) => record.repeat_earlier_write(now()),
             _ => {
                 record.fence_edited_at = Some(now());

@@ -24,9 +24,17 @@ pub struct Report {
 
 /// The invariants, and what else is judged.
 pub fn subjects() -> impl Iterator<Item = String> {
-    (1..=26)
-        .map(|number| number.to_string())
-        .chain(["agreement", "incidents", "notices", "previews"].map(str::to_owned))
+    (1..=26).map(|number| number.to_string()).chain(
+        [
+            "agreement",
+            "incidents",
+            "names",
+            "notices",
+            "previews",
+            "ttl",
+        ]
+        .map(str::to_owned),
+    )
 }
 
 fn subject_of(check: &str) -> &str {

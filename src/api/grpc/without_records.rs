@@ -22,7 +22,7 @@ pub(super) fn changes(
     let first = new.first_intent_without_records().map(|intent| intent.to);
     if !was_answered && let Some(region) = new.target().or(first.as_ref()) {
         let detail = format!(
-            "the nodes begin to answer that {region} is active; Quorate writes no record of {name}, and does not see what DNS answers"
+            "the nodes begin to answer that {region} is active; Quorate writes no record of {name}"
         );
         let hint =
             "`quoratectl service health-checks` prints what the DNS provider needs to ask them";
@@ -37,6 +37,25 @@ pub(super) fn changes(
             let hint = "run `quoratectl service health-checks` again: traffic cannot move to a region that the provider does not know";
             changes.push(change("mode", None, detail, hint, true));
         }
+    }
+
+    if new.config().dns.is_none() && (!was_answered || old.is_some_and(|old| old.dns.is_some())) {
+        let detail = format!(
+            "{name} has no [dns] table, so Quorate does not see what DNS answers, and a broken name raises no alarm"
+        );
+        let hint = "add the table that `quoratectl service health-checks` prints";
+        changes.push(change("mode", None, detail, hint, false));
+    }
+    if let Some((before, after)) = old
+        .and_then(|old| old.dns.as_ref())
+        .zip(new.config().dns.as_ref())
+        && (before.values != after.values || !after.names.is_subset(&before.names))
+    {
+        let detail = format!(
+            "the nodes expect other answers for {name}, and the records at the DNS provider stay as they are"
+        );
+        let hint = "apply what `quoratectl service health-checks` prints, or the nodes raise `wrong-answer`";
+        changes.push(change("mode", None, detail, hint, false));
     }
 
     // The nodes are only asked when the file has something new for them.

@@ -86,7 +86,11 @@ pub(super) fn after_failover(
     active: &str,
 ) -> Option<String> {
     let to = state.drill_intent(&service.config().name, None)?.to;
-    Some(if !service.config().has_records() {
+    Some(if service.config().dns.is_some() {
+        format!(
+            "{active} fails, the nodes answer that {to} is active, and watch whether DNS follows"
+        )
+    } else if !service.config().has_records() {
         format!(
             "{active} fails, the nodes answer that {to} is active. The service has no records, so Quorate does not see whether DNS follows"
         )

@@ -5,6 +5,8 @@
 
 mod powerdns;
 mod route53;
+mod route53_limits;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,6 +20,7 @@ use super::output::Screen;
 use quorate_core::validate::url::{self, Url};
 use quorate_core::{
     Check, DomainName, RecordType, RecordValue, Region, RegionName, Service, ServiceName, Target,
+    ValuesByType, WatchedDns,
 };
 use quorate_service_file as service_file;
 
@@ -58,14 +61,14 @@ pub struct Arguments {
     /// `route53` prints Terraform, `powerdns` lines of a zone file
     #[arg(long = "for", value_name = "PROVIDER", hide_possible_values = true)]
     format: Format,
-    /// The zone
+    /// The zone [default: from the file's dns table]
     #[arg(long)]
-    zone: DomainName,
-    /// A whole name that follows the active region; can be repeated
-    #[arg(long = "name", value_name = "NAME", required = true)]
+    zone: Option<DomainName>,
+    /// A whole name; can be repeated [default: from that table]
+    #[arg(long = "name", value_name = "NAME")]
     names: Vec<DomainName>,
-    /// An address, a name or alias:ZONE:NAME; can be repeated
-    #[arg(long = "value", value_name = "REGION=VALUE", required = true)]
+    /// An address, a name or alias:ZONE:NAME; likewise
+    #[arg(long = "value", value_name = "REGION=VALUE")]
     values: Vec<String>,
     /// The public port of every voting node, as the provider reaches it
     #[arg(long, value_name = "HOST:PORT,…", required = true, value_delimiter = ',',
@@ -92,7 +95,7 @@ struct Setup {
 
 struct RegionSetup {
     name: RegionName,
-    values: BTreeMap<RecordType, BTreeSet<RecordValue>>,
+    values: ValuesByType,
     check: OwnCheck,
 }
 
@@ -126,10 +129,36 @@ pub fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result<Exit, Failur
 
     let format = arguments.format;
     let setup = Setup::new(&service, arguments, screen)?;
-    let text = match format {
-        Format::Route53 => route53::terraform(&setup)?,
-        Format::Powerdns => powerdns::zone_lines(&setup)?,
+    let (mut text, comment, warnings) = match format {
+        Format::Route53 => (
+            route53::terraform(&setup)?,
+            '#',
+            route53_limits::warnings(&setup),
+        ),
+        Format::Powerdns => (powerdns::zone_lines(&setup)?, ';', vec![]),
     };
+
+    // The text has the warnings too: the person who applies it may not be the one who printed it.
+    let mut notes = String::new();
+    for warning in warnings {
+        notes += &format!("{warning}.\n");
+        screen.warn(warning);
+    }
+    if let Some(table) = watch::missing_table(&setup, service.dns.as_deref()) {
+        notes += &format!(
+            "The nodes notice a name that answers wrongly only if the service file has these lines:\n{table}"
+        );
+        screen.warn(format!(
+            "the nodes do not watch these names with these values: put the [dns] table from the top of the output into {file}, and apply it"
+        ));
+    }
+    if !notes.is_empty() {
+        let lines: Vec<_> = notes
+            .lines()
+            .map(|line| format!("{comment} {line}\n"))
+            .collect();
+        text = format!("{}\n{text}", lines.concat());
+    }
     screen.answer(&json!({ "service": service.name, "text": text }), |_| {
         text.clone()
     })
@@ -141,6 +170,21 @@ impl Setup {
         arguments: Arguments,
         screen: &mut Screen<'_>,
     ) -> Result<Self, Failure> {
+        let dns = service.dns.as_deref();
+        let missing = |option: &str| {
+            usage(format!("the file has no [dns] table, and {option} is missing"))
+                .hint("add [dns] with zone, names and values to the file: then the nodes also watch the names")
+        };
+        let zone = arguments
+            .zone
+            .or_else(|| Some(dns?.zone.clone()))
+            .ok_or_else(|| missing("--zone"))?;
+        let names = if arguments.names.is_empty() {
+            dns.ok_or_else(|| missing("--name"))?.names.clone()
+        } else {
+            arguments.names.into_iter().collect()
+        };
+
         let values = by_region(service, "--value", &arguments.values)?;
         let checks = by_region(service, "--check", &arguments.checks)?;
         let mut regions = vec![];
@@ -155,15 +199,18 @@ impl Setup {
             };
             regions.push(RegionSetup {
                 name: region.name.clone(),
-                values: typed_values(&region.name, &values[&region.name])?,
+                values: match (values[&region.name].as_slice(), dns) {
+                    ([], Some(dns)) => dns.values[&region.name].clone(),
+                    (texts, _) => typed_values(&region.name, texts)?,
+                },
                 check,
             });
         }
 
         let setup = Self {
             service: service.name.clone(),
-            zone: arguments.zone,
-            names: arguments.names.into_iter().collect(),
+            zone,
+            names,
             ttl: arguments.ttl,
             nodes: arguments.ask,
             regions,
@@ -282,11 +329,7 @@ fn by_region<'t>(
     Ok(sorted)
 }
 
-/// A value's form shows its type. An alias counts as an A record.
-fn typed_values(
-    region: &RegionName,
-    texts: &[&str],
-) -> Result<BTreeMap<RecordType, BTreeSet<RecordValue>>, Failure> {
+fn typed_values(region: &RegionName, texts: &[&str]) -> Result<ValuesByType, Failure> {
     if texts.is_empty() {
         return Err(
             usage(format!("{region} has no value")).hint(format!("add --value {region}=ADDRESS"))
@@ -294,14 +337,7 @@ fn typed_values(
     }
     let mut values: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for text in texts {
-        let rtype =
-            if text.starts_with("alias:") || text.chars().all(|c| c == '.' || c.is_ascii_digit()) {
-                RecordType::A
-            } else if text.contains(':') {
-                RecordType::Aaaa
-            } else {
-                RecordType::Cname
-            };
+        let rtype = WatchedDns::type_of(text);
         let value =
             RecordValue::parse(rtype, text).map_err(|why| usage(format!("--value: {why}")))?;
         if texts.len() > 1 && matches!(value, RecordValue::Alias(_) | RecordValue::Cname(_)) {

@@ -9,7 +9,7 @@ use crate::failure::{Failure, usage};
 use quorate_core::{RecordType, RecordValue};
 use quorate_proto::health_check_path;
 
-/// The longest text in a record (RFC 1035 §3.3). `PowerDNS` joins the texts with spaces, so none may end inside a URL.
+/// The longest text in a record (RFC 1035 §3.3). `PowerDNS` 4 joins the texts with spaces, so none may end inside a URL.
 const TEXT_LIMIT: usize = 255;
 
 /// `PowerDNS` has no function that returns the result of a check. But with `selector='all'` it returns both of two addresses if the
@@ -22,7 +22,9 @@ pub(super) fn zone_lines(setup: &Setup) -> Result<String, Failure> {
         "; Quorate's service {}: PowerDNS asks the nodes which region is active.\n\
          ; Each nameserver needs these lines in pdns.conf:\n\
          ;   enable-lua-records=yes\n\
-         ;   lua-records-exec-limit={}\n",
+         ;   lua-records-exec-limit={}\n\
+         ; From PowerDNS 5.1 on, a server that gets the records by its API, a DNS update or a zone transfer also needs:\n\
+         ;   enable-lua-record-updates=yes\n",
         setup.service,
         instruction_limit(setup)
     );
@@ -45,9 +47,14 @@ pub(super) fn zone_lines(setup: &Setup) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// The default of 1,000 Lua instructions is enough for a few checks only.
+/// The default of 1,000 Lua instructions is enough for a few checks only. Above the limit, `PowerDNS` 5 answers SERVFAIL.
 fn instruction_limit(setup: &Setup) -> usize {
-    (100 * setup.regions.len() * (setup.nodes.len() + 1)).max(1_000)
+    let checks = setup.regions.len() * (setup.nodes.len() + 1);
+    let values = setup
+        .regions
+        .iter()
+        .flat_map(|region| region.values.values().flatten());
+    (100 * checks + 2 * values.count()).max(1_000)
 }
 
 /// Every query uses every check: `PowerDNS` runs only those that were used lately, and a new one counts as failed.
@@ -93,6 +100,15 @@ fn script(setup: &Setup, rtype: RecordType) -> Result<Vec<String>, Failure> {
         ));
     }
     lines.push("return regions[1].values".to_owned());
+
+    // PowerDNS 5 joins the texts with nothing between them, so each brings its own space.
+    for line in lines
+        .iter_mut()
+        .skip(1)
+        .filter(|line| !line.starts_with(' '))
+    {
+        line.insert(0, ' ');
+    }
     Ok(lines)
 }
 

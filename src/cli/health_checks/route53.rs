@@ -6,8 +6,10 @@
 //! * `health-checks-how-route-53-chooses-records.html`: a failover pair answers its primary unless only its secondary is healthy. An
 //!   alias that evaluates its target is healthy if some record there is.
 //! * `dns-failover-complex-configs.html`: such an alias with a check of its own needs both to be healthy.
+//! * `dns-failover-determining-health-of-endpoints.html`: a new check counts as healthy until it has data. So nothing gets the id of
+//!   a check directly, but only from a `time_sleep` that begins again whenever one of its checks is new.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{OwnCheck, RULES, RegionSetup, Rule, Setup};
@@ -20,6 +22,8 @@ const INTERVAL_SECONDS: u32 = 10;
 /// How many results in a row change a check's status.
 const THRESHOLD: u32 = 2;
 const PATH_LIMIT: usize = 255;
+/// How long a new check runs before anything uses it. AWS names no time; this is six times what a change of status takes.
+const WARM_UP_SECONDS: u32 = 120;
 
 /// A health check. Its label is unique among the checks of the service.
 struct HealthCheck {
@@ -67,6 +71,9 @@ enum Answer {
     Branch(String),
 }
 
+/// For the label of each check, the expression that gives its id after the warm-up.
+type CheckIds<'c> = BTreeMap<&'c str, String>;
+
 pub(super) fn terraform(setup: &Setup) -> Result<String, Failure> {
     let checks = health_checks(setup)?;
     let records = records(setup)?;
@@ -74,15 +81,28 @@ pub(super) fn terraform(setup: &Setup) -> Result<String, Failure> {
 
     let mut text = format!(
         "# Quorate's service {}: Route 53 asks the nodes which region is active.\n\
-         # Apply it before an outage: health checks and records need the API only to be created.\n\n\
+         # Apply it before an outage: health checks and records need the API only to be created.\n\
+         # A new health check counts as healthy until it has data. So each time_sleep holds back the ids of new checks.\n\n\
          data \"aws_route53_zone\" \"{prefix}\" {{\n  name = \"{}\"\n}}\n",
         setup.service, setup.zone
     );
-    for check in &checks {
-        text += &check.terraform(&prefix);
+    let mut ids = CheckIds::new();
+    let (endpoints, calculated): (Vec<_>, Vec<_>) = checks
+        .iter()
+        .partition(|check| matches!(check.kind, CheckKind::Endpoint(_)));
+    for (stage, checks) in [("endpoints", endpoints), ("calculated", calculated)] {
+        let sleep = format!("{prefix}_{stage}");
+        for check in &checks {
+            text += &check.terraform(&prefix, &ids);
+            ids.insert(
+                &check.label,
+                format!("time_sleep.{sleep}.triggers[\"{}\"]", check.label),
+            );
+        }
+        text += &warm_up(&sleep, &prefix, &checks);
     }
     for record in &records {
-        text += &record.terraform(&prefix, setup.ttl, &records);
+        text += &record.terraform(&prefix, setup.ttl, &records, &ids);
     }
     Ok(text)
 }
@@ -174,10 +194,18 @@ fn endpoint(kind: &str, target: &Target) -> Vec<(&'static str, String)> {
 fn is_private(target: &Target) -> bool {
     match target.host.parse() {
         Ok(IpAddr::V4(it)) => {
-            it.is_private() || it.is_loopback() || it.is_link_local() || it.is_unspecified()
+            // 100.64.0.0/10, which carriers and VPNs use (RFC 6598).
+            let is_shared = matches!(it.octets(), [100, 64..128, ..]);
+            is_shared
+                || it.is_multicast()
+                || it.is_private()
+                || it.is_loopback()
+                || it.is_link_local()
+                || it.is_unspecified()
         }
         Ok(IpAddr::V6(it)) => {
             it.is_unique_local()
+                || it.is_multicast()
                 || it.is_loopback()
                 || it.is_unicast_link_local()
                 || it.is_unspecified()
@@ -307,7 +335,7 @@ impl Tree<'_> {
 }
 
 impl HealthCheck {
-    fn terraform(&self, prefix: &str) -> String {
+    fn terraform(&self, prefix: &str, ids: &CheckIds<'_>) -> String {
         let label = format!("{prefix}_{}", self.label);
         let mut body = match &self.kind {
             CheckKind::Endpoint(arguments) => {
@@ -322,17 +350,19 @@ impl HealthCheck {
                     ("type", quoted("CALCULATED")),
                     ("child_health_threshold", needed.to_string()),
                 ];
-                let ids = children.iter().map(|child| check_id(prefix, child));
+                let ids = children.iter().map(|child| ids[child.as_str()].clone());
                 aligned("  ", &head) + &list("child_healthchecks", ids)
             }
         };
         body += &format!("\n  tags = {{ Name = \"{label}\" }}\n");
+        // Route 53 deletes a check that a record still uses, and refuses to delete the child of a calculated one.
+        body += &block("lifecycle", &[("create_before_destroy", "true".to_owned())]);
         format!("\nresource \"aws_route53_health_check\" \"{label}\" {{\n{body}}}\n")
     }
 }
 
 impl TreeRecord {
-    fn terraform(&self, prefix: &str, ttl: u32, all: &[TreeRecord]) -> String {
+    fn terraform(&self, prefix: &str, ttl: u32, all: &[TreeRecord], ids: &CheckIds<'_>) -> String {
         let zone_id = format!("data.aws_route53_zone.{prefix}.zone_id");
         let (identifier, policy) = match self.routing {
             Routing::Primary => (
@@ -358,7 +388,7 @@ impl TreeRecord {
             self.choice
                 .check
                 .iter()
-                .map(|check| ("health_check_id", check_id(prefix, check))),
+                .map(|check| ("health_check_id", ids[check.as_str()].clone())),
         );
 
         let alias = |name: &str, zone_id: String, evaluates: bool| {
@@ -398,8 +428,16 @@ impl TreeRecord {
     }
 }
 
-fn check_id(prefix: &str, label: &str) -> String {
-    format!("aws_route53_health_check.{prefix}_{label}.id")
+fn warm_up(label: &str, prefix: &str, checks: &[&HealthCheck]) -> String {
+    let keys: Vec<_> = checks.iter().map(|check| quoted(&check.label)).collect();
+    let ids = checks
+        .iter()
+        .map(|check| format!("aws_route53_health_check.{prefix}_{}.id", check.label));
+    let triggers: Vec<_> = keys.iter().map(String::as_str).zip(ids).collect();
+    format!(
+        "\nresource \"time_sleep\" \"{label}\" {{\n  create_duration = \"{WARM_UP_SECONDS}s\"\n{}}}\n",
+        block("triggers =", &triggers)
+    )
 }
 
 /// All texts here are names, URLs or plain words. None can have a quote, a backslash or a brace, so none needs an escape.
@@ -439,10 +477,15 @@ mod tests {
         checks: &'m [HealthCheck],
         records: &'m [TreeRecord],
         passing: BTreeSet<String>,
+        /// They count as healthy.
+        without_data: BTreeSet<String>,
     }
 
     impl Model<'_> {
         fn passes(&self, label: &str) -> bool {
+            if self.without_data.contains(label) {
+                return true;
+            }
             match &self
                 .checks
                 .iter()
@@ -452,11 +495,7 @@ mod tests {
             {
                 CheckKind::Endpoint(_) => self.passing.contains(label),
                 CheckKind::Calculated { children, needed } => {
-                    children
-                        .iter()
-                        .filter(|it| self.passing.contains(*it))
-                        .count()
-                        >= *needed
+                    children.iter().filter(|it| self.passes(it)).count() >= *needed
                 }
             }
         }
@@ -485,28 +524,84 @@ mod tests {
         }
     }
 
+    fn setup(regions: usize, nodes: u32) -> Setup {
+        let region = |i| RegionSetup {
+            name: format!("r{i}").parse().unwrap(),
+            values: [(
+                RecordType::A,
+                [RecordValue::parse(RecordType::A, &format!("192.0.2.{i}")).unwrap()].into(),
+            )]
+            .into(),
+            check: OwnCheck::Tcp(host(format!("r{i}.example.net"))),
+        };
+        Setup {
+            service: "app".parse().unwrap(),
+            zone: "example.com".parse().unwrap(),
+            names: ["app.example.com".parse().unwrap()].into(),
+            ttl: 30,
+            nodes: (1..=nodes)
+                .map(|i| host(format!("n{i}.example.net")))
+                .collect(),
+            regions: (0..regions).map(region).collect(),
+        }
+    }
+
+    /// When Terraform has made a resource, in seconds, if only its sleeps take time.
+    fn made_at(text: &str, address: &str) -> u32 {
+        let (kind, rest) = address.split_once('.').unwrap();
+        let label = rest.split(['.', ',']).next().unwrap();
+        let (_, rest) = text
+            .split_once(&format!("resource \"{kind}\" \"{label}\""))
+            .unwrap();
+        let (body, _) = rest.split_once("\n}").unwrap();
+
+        let needed = body
+            .split_whitespace()
+            .filter(|word| word.starts_with("aws_") || word.starts_with("time_sleep."));
+        let begins = needed.map(|other| made_at(text, other)).max().unwrap_or(0);
+        let sleep = body.split_once("create_duration = \"");
+        begins
+            + sleep.map_or(0, |(_, rest)| {
+                rest.split('s').next().unwrap().parse().unwrap()
+            })
+    }
+
+    #[test]
+    fn new_checks_do_not_send_users_to_the_dead_first_region() {
+        const SECONDS_WITHOUT_DATA: u32 = 60;
+        let setup = setup(2, 3);
+        let checks = health_checks(&setup).unwrap();
+        let first_answer = |text: &str| {
+            let now = made_at(
+                text,
+                "aws_route53_record.quorate_app_a_app_example_com_primary",
+            );
+            let is_new = |label: &String| {
+                now < made_at(
+                    text,
+                    &format!("aws_route53_health_check.quorate_app_{label}"),
+                ) + SECONDS_WITHOUT_DATA
+            };
+            let labels = || checks.iter().map(|check| check.label.clone());
+            let model = Model {
+                checks: &checks,
+                records: &records(&setup).unwrap(),
+                passing: labels().filter(|label| label.starts_with("r1")).collect(),
+                without_data: labels().filter(is_new).collect(),
+            };
+            model.resolve("app.example.com").0
+        };
+
+        let text = terraform(&setup).unwrap();
+        assert_eq!(first_answer(&text), "192.0.2.1");
+        let without_sleeps = text.replace("create_duration", "#");
+        assert_eq!(first_answer(&without_sleeps), "192.0.2.0");
+    }
+
     #[test]
     fn the_tree_follows_the_rules_whatever_nodes_and_regions_do() {
         for (regions, nodes) in [(2_usize, 3_u32), (3, 3), (2, 5)] {
-            let region = |i| RegionSetup {
-                name: format!("r{i}").parse().unwrap(),
-                values: [(
-                    RecordType::A,
-                    [RecordValue::parse(RecordType::A, &format!("192.0.2.{i}")).unwrap()].into(),
-                )]
-                .into(),
-                check: OwnCheck::Tcp(host(format!("r{i}.example.net"))),
-            };
-            let setup = Setup {
-                service: "app".parse().unwrap(),
-                zone: "example.com".parse().unwrap(),
-                names: ["app.example.com".parse().unwrap()].into(),
-                ttl: 30,
-                nodes: (1..=nodes)
-                    .map(|i| host(format!("n{i}.example.net")))
-                    .collect(),
-                regions: (0..regions).map(region).collect(),
-            };
+            let setup = setup(regions, nodes);
             let (checks, records) = (health_checks(&setup).unwrap(), records(&setup).unwrap());
 
             // Each node names one region, or is silent.
@@ -532,6 +627,7 @@ mod tests {
                     checks: &checks,
                     records: &records,
                     passing: of_nodes.chain(own).collect(),
+                    without_data: BTreeSet::new(),
                 };
                 assert_eq!(
                     model.resolve("app.example.com").0,

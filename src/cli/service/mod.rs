@@ -66,11 +66,11 @@ pub enum Command {
     /// Prints health checks and records with which a DNS provider follows a service without records
     #[command(
         override_usage = "quoratectl service health-checks FILE OPTIONS",
-        after_help = "Examples:\n  quoratectl service health-checks app.toml --for route53 --zone example.com \\\n    \
-        --name app.example.com --value us-east-1=203.0.113.10 --value eu-west-3=198.51.100.20 \\\n    \
+        after_help = "Examples:\n  quoratectl service health-checks app.toml --for route53 \\\n    \
         --ask n1.example.net:7702,n2.example.net:7702,n3.example.net:7702\n\n\
         The provider then asks the nodes which region is active, so a switch needs no API. The file needs\n\
-        mode = \"answer\", and each node needs `public_http`. Only --check and --ttl are optional."
+        mode = \"answer\" and a [dns] table with zone, names and values. The nodes watch those names. Each\n\
+        node needs `public_http`. --for and --ask are required."
     )]
     HealthChecks(health_checks::Arguments),
     /// Prints the JSON Schema of service files, with which editors complete and check them

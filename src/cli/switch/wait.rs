@@ -88,7 +88,7 @@ impl Waiter<'_, '_> {
         match self.started.status {
             SwitchStatus::Observed => self.read_lost_writes().await,
             SwitchStatus::Decided => self.screen.warn(format!(
-                "{} has no records: the nodes answer the new region, and Quorate does not see whether DNS follows",
+                "{} has no records: the nodes answer the new region, and this command does not see whether DNS follows",
                 self.started.service
             )),
             SwitchStatus::Superseded => return Err(superseded(self.started)),

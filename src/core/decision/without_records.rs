@@ -1,6 +1,7 @@
 //! Decisions for a service without records. The provider's health checks ask the nodes, so there is nothing to deliver.
 //!
-//! Such a switch is over when it is committed. It is never written or observed: nobody knows what DNS answers (invariant 17).
+//! Such a switch is over when it is committed. It is never written or observed: it claims nothing about DNS (invariant 17).
+//! `health::dns_answers` watches that apart from any switch.
 
 use crate::decision::cause::Cause;
 use crate::decision::switch::{Intent, Switch};

@@ -33,6 +33,8 @@ pub enum Condition {
     Down,
     /// There is no quorum, and this node's probes of a region that gets traffic fail.
     Failing,
+    /// DNS does not answer the active region of a service without records.
+    WrongAnswer,
     /// A dead server of a live region is in the records.
     DeadServer,
     /// The steps of a switch need a person.
@@ -49,6 +51,8 @@ pub enum Condition {
     AtRisk,
     /// Traffic has left a region that is drained, or not down.
     Moved,
+    /// Nobody checks what DNS answers for a service without records.
+    Unwatched,
     Observed,
     Fine,
 }
@@ -77,6 +81,12 @@ impl Condition {
                 "sends users to a dead server",
                 "send users to a dead server",
             ),
+            Self::WrongAnswer => (
+                "wrong-answer",
+                Urgent,
+                "has a wrong answer in DNS",
+                "have wrong answers in DNS",
+            ),
             Self::Held => (
                 "held",
                 Urgent,
@@ -102,6 +112,12 @@ impl Condition {
             Self::Warning => ("warning", Warning, "has a warning", "have warnings"),
             Self::AtRisk => ("at-risk", Warning, "is at risk", "are at risk"),
             Self::Moved => ("moved", Note, "has moved", "have moved"),
+            Self::Unwatched => (
+                "unwatched",
+                Note,
+                "is not watched in DNS",
+                "are not watched in DNS",
+            ),
             Self::Observed => (
                 "observed",
                 Calm,
@@ -125,6 +141,7 @@ impl Condition {
             Self::Overload => Some("users get errors again and again"),
             Self::Down => Some("users are sent to a dead region"),
             Self::DeadServer => Some("some users are sent to a dead server"),
+            Self::WrongAnswer => Some("users get a wrong answer from DNS, or none"),
             Self::NoWrites => Some("users cannot write"),
             _ => None,
         }

@@ -42,6 +42,8 @@ kinds! {
     /// A rule keeps traffic on a dead region or server.
     Blocked:             "blocked",              Down,        Some(("blocked", 10));
     RegionDown:          "region-down",          Warning,     Some(("region-down", 0));
+    /// A name of a service without records answers wrongly, or not at all. The nodes have waited before they report that.
+    WrongAnswer:         "wrong-answer",         WrongAnswer, Some(("stuck", 0));
     /// A dead server of a live region has traffic.
     DeadServer:          "dead-server",          DeadServer,  None;
     /// A drained region or server is down, and resolvers still have its address.
@@ -56,10 +58,13 @@ kinds! {
     NotProtected:        "not-protected",        Unprotected, Some(("not-protected", 30));
     /// A drained region has traffic.
     DrainUnfinished:     "drain-unfinished",     Warning,     Some(("drain", 300));
+    /// A TTL came back higher than it was written.
+    HighTtl:             "high-ttl",             Warning,     Some(("high-ttl", 10));
     Flapping:            "flapping",             Warning,     None;
     ServersOut:          "servers-out",          Warning,     None;
     Degraded:            "degraded",             Warning,     Some(("degraded", 10));
     ProbeWarning:        "warning",              Warning,     Some(("warning", 10));
+    SilentNameserver:    "silent-nameserver",    Warning,     Some(("warning", 60));
     Watchdog:            "watchdog",             Warning,     Some(("watchdog", 60));
     WatchdogCertificate: "watchdog-certificate", Warning,     Some(("certificate", 0));
     RolloutWaits:        "rollout",              Warning,     Some(("rollout", 30));
@@ -71,11 +76,15 @@ kinds! {
     FewSites:            "few-sites",            AtRisk,      None;
     Moved:               "moved",                Moved,       None;
     Observed:            "observed",             Observed,    None;
+    DnsUnwatched:        "dns-unwatched",        Unwatched,   None;
     Drain:               "drain",                Fine,        Some(("drain", 0));
     Version:             "version",              Fine,        Some(("version", 0));
 }
 
 impl FindingKind {
+    /// Only a service with `[dns]` has these. They have no subject.
+    pub(crate) const OF_WATCHED_DNS: [Self; 2] = [Self::WrongAnswer, Self::SilentNameserver];
+
     /// Its word in JSON, metrics and keys.
     pub fn word(self) -> &'static str {
         self.row().word

@@ -1,11 +1,13 @@
 //! Findings about what would happen at the next failure.
 
+use std::time::Duration;
+
 use crate::decision::steady::FLAPPING;
 use crate::findings::condition::Condition;
 use crate::findings::finding::Finding;
 use crate::findings::kind::FindingKind;
 use crate::findings::service::Survey;
-use crate::model::text::join;
+use crate::model::text::{human_duration, join};
 use crate::state::{ServiceState, State};
 use crate::status::readiness::Defect;
 use crate::status::service::FailoverStatus;
@@ -30,6 +32,7 @@ impl Survey<'_> {
             self.not_protected(),
             self.standby_drained(),
             self.at_risk(),
+            self.high_ttl(),
             self.flapping(),
             of_watchdogs(
                 Topic::Watchdog(name.clone()),
@@ -101,6 +104,7 @@ impl Survey<'_> {
             Defect::NotAdopted => FindingKind::NoVerdict,
             Defect::Frozen { .. } => FindingKind::Frozen,
             Defect::Stalled => FindingKind::Stuck,
+            Defect::WrongAnswer => FindingKind::WrongAnswer,
             Defect::Drift => FindingKind::Drift,
             Defect::Steps(StepDefect::Pending(_)) => FindingKind::Switch,
             Defect::Steps(StepDefect::NoWrites(_)) => FindingKind::NoWrites,
@@ -156,6 +160,21 @@ impl Survey<'_> {
             self.finding(FindingKind::StandbyDrained, "", text)
                 .with_command(command)
                 .planned_if(true),
+        )
+    }
+
+    /// Names the slowest record. The command names all.
+    fn high_ttl(&self) -> Option<Finding> {
+        let records = self.service.delivery().records().iter();
+        let (record, ttl) = records
+            .filter_map(|known| Some((known.record(), known.high_ttl()?)))
+            .max_by_key(|(_, ttl)| ttl.highest())?;
+        let delay = human_duration(Duration::from_secs(ttl.highest().into()));
+        let text = format!("users need up to {delay} to follow a switch of {record}");
+        Some(
+            self.finding(FindingKind::HighTtl, "", text)
+                .because(ttl.to_string())
+                .with_command(self.command("provider check --service")),
         )
     }
 

@@ -32,6 +32,7 @@ impl State {
         for region in &service.config().regions {
             findings.extend(survey.of_region(region));
         }
+        findings.extend(survey.of_dns());
         findings.extend(survey.of_protection());
         Finding::sort(&mut findings);
         findings

@@ -63,6 +63,8 @@ pub const ZONES_LIMIT: usize = 300;
 pub const NAMED_SERVICES_LIMIT: usize = 300;
 /// For how many endpoints a self-check says why the node cannot probe them.
 pub const TROUBLES_LIMIT: usize = 100;
+/// For how many services a self-check says what DNS answers.
+const DNS_OPINIONS_LIMIT: usize = 1_000;
 /// How many tables a node checks.
 pub const TABLES_LIMIT: usize = 100;
 
@@ -288,6 +290,55 @@ pub struct SelfCheck {
     /// The services whose gates and steps it has checked.
     #[serde(rename = "a", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub actions: BTreeMap<ServiceName, ActionChecks>,
+    /// What DNS answers for the services that have `[dns]`. From version 1 on.
+    #[serde(rename = "d", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dns: BTreeMap<ServiceName, DnsOpinion>,
+}
+
+/// What a node makes of the nameservers' answers for a service without records, the best first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DnsOpinion {
+    /// Every nameserver answers the active region.
+    Right,
+    /// An alias answers addresses that the node finds at no region. Some targets have other addresses at each query.
+    Unattributed,
+    /// The node has no answer from some nameserver, and no wrong one from the others.
+    Incomplete(String),
+    /// A nameserver answers something else, or none answers.
+    Wrong(String),
+}
+
+impl DnsOpinion {
+    pub fn is_wrong(&self) -> bool {
+        matches!(self, Self::Wrong(_))
+    }
+
+    pub fn problem(&self) -> Option<&str> {
+        match self {
+            Self::Incomplete(why) | Self::Wrong(why) => Some(why),
+            Self::Right | Self::Unattributed => None,
+        }
+    }
+
+    /// Cuts a node's opinions to the room that a report has. The worst stay, and only the first of them keep their words.
+    pub fn bound(opinions: &mut BTreeMap<ServiceName, Self>) {
+        let mut kept = Vec::from_iter(std::mem::take(opinions));
+        kept.sort_by(|(_, one), (_, other)| other.cmp(one));
+        kept.truncate(DNS_OPINIONS_LIMIT);
+        for (place, (_, opinion)) in kept.iter_mut().enumerate() {
+            if let Self::Incomplete(why) | Self::Wrong(why) = opinion {
+                *why = cut(
+                    why,
+                    if place < TROUBLES_LIMIT {
+                        REASON_LIMIT
+                    } else {
+                        0
+                    },
+                );
+            }
+        }
+        opinions.extend(kept);
+    }
 }
 
 /// What a node found when it checked the gates and steps of one service.
@@ -428,8 +479,10 @@ impl Report {
             records,
             troubles,
             actions,
+            dns,
         }) = &mut self.self_check
         {
+            DnsOpinion::bound(dns);
             // A service that is left out counts as unchecked.
             let mut lines = 0;
             actions.retain(|_, checks| {

@@ -13,4 +13,5 @@ pub(crate) mod stamp;
 pub(crate) mod step;
 pub(crate) mod text;
 pub(crate) mod version;
+pub(crate) mod watched_dns;
 pub(crate) mod window;

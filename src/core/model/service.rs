@@ -17,6 +17,7 @@ use crate::model::guard::{Guard, GuardSource};
 use crate::model::names::{AccessName, ActionName, RegionName, ServiceName};
 use crate::model::record::{DomainName, Record, RecordType, RecordValue, RrSet};
 use crate::model::step::{Gate, Promotion, Step, Work};
+use crate::model::watched_dns::WatchedDns;
 use crate::model::window::Window;
 
 /// The longest time that a service file may name.
@@ -50,6 +51,9 @@ pub struct Service {
     /// In the order in which they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,
+    /// Only without records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dns: Option<Box<WatchedDns>>,
 }
 
 impl Service {

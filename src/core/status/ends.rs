@@ -2,6 +2,7 @@
 
 use crate::decision::cause::Cause;
 use crate::decision::switch::{Switch, SwitchStatus};
+use crate::findings::kind::FindingKind;
 use crate::model::names::{NodeId, RegionName};
 use crate::model::text::{human_duration, join};
 use crate::sabotage::Sabotage;
@@ -77,6 +78,18 @@ impl State {
                 .members()
                 .iter()
                 .all(|member| service.is_live(&member.id().region)),
+            // A node that has just started has no opinion on DNS, and that proves nothing.
+            (Topic::Finding { .. }, Some(service)) if service.config().dns.is_some() => {
+                match topic.kind() {
+                    FindingKind::WrongAnswer => {
+                        self.most_sites_find_dns(service, |opinion| !opinion.is_wrong())
+                    }
+                    FindingKind::SilentNameserver => {
+                        self.most_sites_find_dns(service, |opinion| opinion.problem().is_none())
+                    }
+                    _ => true,
+                }
+            }
             // It rests on what the sites report.
             (Topic::Rollout(_), Some(_)) => {
                 self.voters.keys().filter(|node| has_reported(node)).count() * 2 > self.voters.len()
@@ -160,6 +173,10 @@ impl State {
                             text
                         }
                     }
+                    (SwitchStatus::Decided, _) if service.config().dns.is_some() => format!(
+                        "the nodes answer that {} is active; Quorate raises an alarm if DNS does not follow",
+                        switch.placement()
+                    ),
                     (SwitchStatus::Decided, _) => format!(
                         "the nodes answer that {} is active; Quorate does not see whether DNS follows",
                         switch.placement()
@@ -239,8 +256,14 @@ impl State {
             Topic::WatchdogCertificate(_) => {
                 "no watchdog's certificate expires soon any more".to_owned()
             }
+            Topic::Finding { .. } if FindingKind::OF_WATCHED_DNS.contains(&topic.kind()) => {
+                end_of_dns_problem(service, topic.kind()).to_owned()
+            }
             Topic::Overload(_) => "nothing has died of its traffic for a while".to_owned(),
             Topic::Rollout(_) => "the rollout does not wait any more".to_owned(),
+            Topic::Finding { .. } if topic.kind() == FindingKind::HighTtl => {
+                "Quorate no longer sees a higher TTL than it wrote".to_owned()
+            }
             _ => has_ended(topic),
         };
         format!("{name}: {text}")
@@ -256,6 +279,14 @@ fn may_serve_dead(service: &ServiceState) -> bool {
         let mut servers = service.address_verdicts(&region.name);
         !service.is_live(&region.name) || servers.any(|(_, it)| it.down_since().is_some())
     })
+}
+
+fn end_of_dns_problem(service: &ServiceState, kind: FindingKind) -> &'static str {
+    match kind {
+        _ if service.config().dns.is_none() => "the service file has no [dns] table any more",
+        FindingKind::WrongAnswer => "DNS answers, and no answer is wrong any more",
+        _ => "every nameserver answers again",
+    }
 }
 
 fn has_ended(topic: &Topic) -> String {

@@ -8,6 +8,7 @@ use crate::decision::placement::Placement;
 use crate::decision::rules::{Rule, RuleForecast, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::{Intent, Switch};
+use crate::health::report::DnsOpinion;
 use crate::health::verdict::Verdict;
 use crate::model::names::{LogTime, RegionName, ServiceName};
 use crate::model::text::{earliest, human_duration, join};
@@ -100,6 +101,10 @@ impl State {
         if !service.config().has_records() {
             explanation.conclusion.push_str(if service.is_unconfirmed() {
                 " The nodes name no region to the provider's health checks until a person confirms the restore."
+            } else if self.dns_opinion(service).is_some_and(DnsOpinion::is_wrong) {
+                " DNS does not answer the active region: look at the provider's records and health checks."
+            } else if service.config().dns.is_some() {
+                " This service has no records: the nodes watch whether DNS follows them."
             } else {
                 " This service has no records: Quorate does not see what DNS answers."
             });

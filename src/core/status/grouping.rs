@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decision::cause::{Cause, Departure};
 use crate::decision::switch::Switch;
+use crate::findings::kind::FindingKind;
 use crate::model::names::{RegionName, ServiceName};
 use crate::state::{ServiceState, State};
 use crate::status::group::{GroupKind, SAME_WAVE};
@@ -76,7 +77,8 @@ impl State {
         } else if matches!(
             topic,
             Topic::Blocked(_) | Topic::Stuck(_) | Topic::Overload(_)
-        ) {
+        ) || topic.kind() == FindingKind::WrongAnswer
+        {
             GroupKind::Alarm
         } else {
             GroupKind::Topic(topic.word().to_owned())

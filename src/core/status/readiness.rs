@@ -8,6 +8,7 @@ use std::fmt;
 use crate::decision::cause::Cause;
 use crate::decision::rules::{Rule, RuleResult};
 use crate::health::replication::{Lag, SlowHeartbeat};
+use crate::health::report::DnsOpinion;
 use crate::health::verdict::Verdict;
 use crate::model::names::{RegionName, ServiceName};
 use crate::sabotage::Sabotage;
@@ -39,6 +40,8 @@ pub enum Defect {
     /// A record cannot be read or written now, or its nameservers are late.
     Stalled,
     Drift,
+    /// The provider does not follow the nodes of a service without records.
+    WrongAnswer,
     /// A fence has a later epoch than the log. The command continues above it; there is none until its region is known to be up.
     FenceAhead {
         command: Option<String>,
@@ -202,6 +205,9 @@ impl State {
                 is_whole_cluster: service.frozen().is_none(),
             });
         }
+        if self.dns_opinion(service).is_some_and(DnsOpinion::is_wrong) {
+            defects.push(Defect::WrongAnswer);
+        }
         if service.fence_ahead().is_some() {
             // The command must not move traffic that DNS sends to a live region.
             let answered = service
@@ -364,6 +370,7 @@ impl Defect {
             | Self::WindowOpen
             | Self::Stalled
             | Self::Drift
+            | Self::WrongAnswer
             | Self::Steps(
                 StepDefect::Pending(_) | StepDefect::NeedsApproval | StepDefect::NoWrites(_),
             ) => false,
@@ -452,6 +459,10 @@ impl fmt::Display for Described<'_> {
             ),
             Defect::WindowOpen => f.write_str("a maintenance window is open"),
             Defect::Stalled => write!(f, "a record is stalled: see `quoratectl explain {service}`"),
+            Defect::WrongAnswer => write!(
+                f,
+                "DNS does not answer the active region: see `quoratectl switch drill {service}`"
+            ),
             Defect::Drift => write!(
                 f,
                 "a record was changed outside Quorate: see `quoratectl explain {service}`"

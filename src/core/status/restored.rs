@@ -118,9 +118,22 @@ fn possible_topics(service: &ServiceState) -> Vec<Topic> {
         service: name(),
         epoch: Epoch::default(),
     });
+    if !service.config().has_records() {
+        topics.extend(FindingKind::OF_WATCHED_DNS.map(|kind| Topic::Finding {
+            kind: kind.word().to_owned(),
+            service: Some(name()),
+            subject: String::new(),
+        }));
+    }
+    topics.push(Topic::Finding {
+        kind: FindingKind::HighTtl.word().to_owned(),
+        service: Some(name()),
+        subject: String::new(),
+    });
     // A kind that borrows the topic of another is about a region.
     let is_guest = |kind: &&FindingKind| {
         kind.topic().is_some_and(|topic| topic != kind.word())
+            && !FindingKind::OF_WATCHED_DNS.contains(kind)
             && topics.iter().all(|it| it.kind() != **kind)
     };
     let guests: Vec<_> = FindingKind::ALL.iter().filter(is_guest).collect();

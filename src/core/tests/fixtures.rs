@@ -81,6 +81,7 @@ pub fn service(name: &str, regions: &[&str]) -> Service {
         },
         guards: vec![],
         observe_only: false,
+        dns: None,
         gates: vec![],
         steps: vec![],
     }

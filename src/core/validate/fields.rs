@@ -35,6 +35,23 @@ pub struct Draft {
     pub gates: Vec<GateDraft>,
     /// `[[step]]`, in the order of their phases.
     pub steps: Vec<StepDraft>,
+    /// `[dns]`: only in the mode `answer`.
+    pub dns: Option<DnsDraft>,
+}
+
+/// `[dns]`
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DnsDraft {
+    /// Required.
+    pub zone: Option<String>,
+    /// Whole names, at least one.
+    pub names: Vec<String>,
+    /// By region. Each needs some.
+    pub values: BTreeMap<String, Vec<String>>,
+    /// Default: those of the zone's NS records.
+    pub nameservers: Vec<String>,
+    /// Default: 1 min.
+    pub max_delay: Option<Duration>,
 }
 
 /// One `[[gate]]`.

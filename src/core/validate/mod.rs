@@ -21,12 +21,13 @@ mod step;
 mod table;
 mod texts;
 pub mod url;
+mod watched_dns;
 
 pub use self::access::{is_reserved_header, is_secret_header};
 pub use self::fields::{
-    Draft, GateDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS, MAX_VALUES,
-    MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, RecordDraft, RegionDraft,
-    StatusDraft, StepDraft, TableDraft, Written,
+    DnsDraft, Draft, GateDraft, GuardDraft, ItemDraft, MAX_PROBES, MAX_RECORDS, MAX_REGIONS,
+    MAX_VALUES, MAX_WINDOWS, PolicyDraft, PracticeDraft, ProbeDraft, QueryDraft, RecordDraft,
+    RegionDraft, StatusDraft, StepDraft, TableDraft, Written,
 };
 pub use self::policy::key::{Fallback, Need, PolicyKey, Values};
 pub use self::policy::keys::POLICY_KEYS;
@@ -67,6 +68,7 @@ impl Draft {
         let guards = guard::validate(&self.guards, &mut findings);
         let gates = gate::validate(&self.gates, &mut findings);
         let steps = step::validate(&self, mode, &mut findings);
+        let dns = watched_dns::validate(&self, mode, &mut findings).map(Box::new);
         findings.into_result(move || {
             let regions = regions.into_iter().collect::<Option<Vec<_>>>()?;
             let (name, records, policy, guards) = (name?, records.into_valid()?, policy?, guards?);
@@ -79,6 +81,7 @@ impl Draft {
                 observe_only: mode == Mode::Observe,
                 gates,
                 steps,
+                dns,
             })
         })
     }

@@ -54,7 +54,7 @@ fn refuse_keys_of_records(draft: &Draft, findings: &mut Findings) {
             refuse(
                 root.key("region").index(i).key("values"),
                 "no record gets these values",
-                "remove them, and give them to `quoratectl service health-checks --value`",
+                "move them to `values` in the [dns] table",
             );
         }
     }
@@ -64,7 +64,7 @@ fn refuse_keys_of_records(draft: &Draft, findings: &mut Findings) {
         if needs_records && draft.policy.has(key.name) {
             refuse(
                 root.key("policy").key(key.name),
-                "Quorate reads no record and asks no nameserver",
+                "Quorate reads no record, and no switch waits for a nameserver",
                 "remove this key",
             );
         }

@@ -175,6 +175,11 @@ fn report(node: NodeId, seq: u64, outcome: Outcome) -> Report {
         warnings: quorate_core::Warnings::default(),
     };
     let self_check = SelfCheck {
+        dns: [(
+            "app".parse().unwrap(),
+            quorate_core::DnsOpinion::Wrong("no answer".to_owned()),
+        )]
+        .into(),
         actions: [].into(),
         troubles: [(EndpointId(0), "no route".to_owned())].into(),
         controls: vec![("peers".to_owned(), Some("timeout".to_owned()))],

@@ -46,6 +46,7 @@ pub fn plain(name: &str) -> Service {
         },
         guards: vec![],
         observe_only: false,
+        dns: None,
         gates: vec![],
         steps: vec![],
     }

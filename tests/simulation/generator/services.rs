@@ -13,7 +13,7 @@ fn odds_of(key: &Key, usual: u64) -> u64 {
         "regions" | "servers" | "providers" | "steady" | "reconcile" => 2,
         "min_up" | "fall" => 3,
         "fence" => 7,
-        "mode" | "need" | "lease_last" | "unwatched" | "database_probe" => 12,
+        "mode" | "dns" | "need" | "lease_last" | "unwatched" | "database_probe" => 12,
         _ => usual,
     }
 }

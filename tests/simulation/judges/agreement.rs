@@ -14,7 +14,13 @@ use crate::simulation::clients::seen::News;
 use crate::simulation::script::Fault;
 
 /// The conditions in which users suffer.
-const HARMFUL: [&str; 4] = ["overload", "down", "dead-server", "no-writes"];
+const HARMFUL: [&str; 5] = [
+    "overload",
+    "down",
+    "wrong-answer",
+    "dead-server",
+    "no-writes",
+];
 /// The gauges `quorate_service_…` that have this value exactly while the service has a finding of this kind.
 const FLAGS: [(&str, u8, &str); 8] = [
     ("switch_open", 1, "switch"),
@@ -27,7 +33,9 @@ const FLAGS: [(&str, u8, &str); 8] = [
     ("protected", 0, "not-protected"),
 ];
 /// The kinds that always get a notice, and after how many seconds.
-const NOTICE_DELAYS: [(&str, u64); 10] = [
+const NOTICE_DELAYS: [(&str, u64); 13] = [
+    ("wrong-answer", 0),
+    ("silent-nameserver", 60),
     ("region-down", 0),
     ("overload", 0),
     ("frozen", 0),
@@ -35,6 +43,7 @@ const NOTICE_DELAYS: [(&str, u64); 10] = [
     ("blocked", 10),
     ("stuck", 10),
     ("drift", 10),
+    ("high-ttl", 10),
     ("degraded", 10),
     ("rollout", 30),
     ("watchdog", 60),
@@ -233,7 +242,7 @@ fn is_open(scene: &Scene<'_>, key: &str) -> bool {
 }
 
 /// How long a notice may take that is due.
-fn time_to_tell(scene: &Scene<'_>) -> Result<u64, Excuse> {
+pub(super) fn time_to_tell(scene: &Scene<'_>) -> Result<u64, Excuse> {
     unless(
         scene.seen.read_at < scene.ago(2_000),
         "the API does not answer",
@@ -279,9 +288,9 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
         let key = &notice.finding;
         // The other notices stay open while their condition is only unknown, or hidden by a worse one.
         let is_over = match notice.topic.as_str() {
-            "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected" => {
-                findings.iter().all(|finding| finding.key != *key)
-            }
+            _ if notice.is_about_names() => false,
+            "region-down" | "overload" | "frozen" | "no-writes" | "stuck" | "not-protected"
+            | "high-ttl" => findings.iter().all(|finding| finding.key != *key),
             "blocked" => case.poll.primary.is_some() && !findings.iter().any(is_harmful),
             _ => false,
         };

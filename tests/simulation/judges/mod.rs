@@ -14,9 +14,11 @@ mod decisions;
 mod delivery;
 mod destinations;
 mod gates;
+mod high_ttl;
 mod incidents;
 pub mod known;
 mod leases;
+mod names;
 mod notices;
 mod outages;
 mod placement;
@@ -48,6 +50,7 @@ struct Panel {
     availability: availability::Availability,
     delivery: delivery::Success,
     leases: leases::Leases,
+    names: names::Names,
     previews: previews::Previews,
     promise: promise::Promise,
     writes: writes::Intents,
@@ -78,6 +81,7 @@ impl Panel {
         self.delivery.look(case, court);
         self.availability.look(case, court);
         self.leases.look(case, court);
+        self.names.look(case, court);
         self.previews.look(case, court);
         self.promise.look(case, court);
         for look in [
@@ -87,6 +91,7 @@ impl Panel {
             placement::look,
             servers::look,
             delivery::look,
+            high_ttl::look,
             steps::look,
             promotions::look,
             alarms::look,

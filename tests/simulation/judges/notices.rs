@@ -146,6 +146,8 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
             Phase::Adopting | Phase::Authorised | Phase::Written
         );
         match notice.topic.as_str() {
+            // `names` judges their ends.
+            _ if notice.is_about_names() => false,
             "region-down" => poll.up.contains(named),
             "blocked" => {
                 poll.up.contains(service.file().servers)
@@ -165,6 +167,10 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
                     && scene.seen.services.len() == scene.world.deployments.len()
             }
             "switch" => is_at_rest,
+            "high-ttl" => verdict
+                .findings
+                .iter()
+                .all(|found| found.kind != "high-ttl"),
             "stuck" | "drift" => is_at_rest && verdict.stalled.is_none() && verdict.drift.is_none(),
             "no-writes" => verdict.no_writes.is_none(),
             "watchdog" => {

@@ -118,9 +118,20 @@ events! {
         /// Requests take seconds, and overtake each other.
         "provider-slow" => ProviderSlow(provider: Provider),
         "late-writes" => LateWrites(provider: Provider, delay: Seconds),
+        /// It makes 120 s of a lower TTL in each write. The record keeps that when the fault ends.
+        "provider-raises-ttl" => ProviderRaisesTtl(provider: Provider),
+        /// The same, but its API lists the TTL of the write.
+        "nameservers-raise-ttl" => NameserversRaiseTtl(provider: Provider),
         "secondary-lags" => SecondaryLags(provider: Provider, delay: Seconds),
         "secondary-silent" => SecondarySilent(provider: Provider),
         "slow-publication" => SlowPublication(provider: Provider, delay: Seconds),
+
+        /// So many of the two nameservers answer SERVFAIL for a service without records.
+        "name-fails" => NameFails(service: Scope, nameservers: u64),
+        /// Their health checks take this long to follow the nodes.
+        "name-lags" => NameLags(service: Scope, delay: Seconds),
+        /// It does not reach those nameservers.
+        "no-dns" => NoDns(node: Seat),
 
         "replication-stalls" => ReplicationStalls,
         "table-down" => TableDown(region: Region),
@@ -204,6 +215,7 @@ events! {
         "add-value" => AddValue(service: App, provider: Provider),
         /// Leaves only such a value.
         "foreign-value" => ForeignValue(service: App, provider: Provider),
+        "set-ttl" => SetTtl(service: App, provider: Provider, seconds: u32),
         "delete-fence" => DeleteFence(service: App, provider: Provider),
         "raise-fence" => RaiseFence(service: App, provider: Provider),
         /// The provider of grade C carries out the write of the epoch before once more.

@@ -50,6 +50,11 @@ fn address(app: App, server: Servers) -> String {
     format!("10.{}.{}.{number}", app.0 + 1, region.0 + 1)
 }
 
+/// What the name of a service without records answers for a region.
+pub fn answered_address(app: App, region: Region) -> String {
+    address(app, region.servers())
+}
+
 pub fn server_at(address: Ipv4Addr) -> Option<(App, Servers)> {
     let [_, app, region, number] = address.octets().map(usize::from);
     Some((
@@ -262,7 +267,24 @@ impl ServiceFile {
                 .regions()
                 .map(|region| self.region_text(region)),
         );
-        text + &self.policy_text()
+        text + &self.dns_text() + &self.policy_text()
+    }
+
+    fn dns_text(&self) -> String {
+        let Some(max_delay) = self.settings.get("dns") else {
+            return String::new();
+        };
+        let mut text = format!(
+            "[dns]\nzone = 'example.test'\nnames = ['{}.example.test']\nnameservers = ['10.0.0.53', '10.0.0.54']\nmax_delay = '{max_delay}'\n",
+            self.app
+        );
+        for region in self.servers.regions() {
+            text += &format!(
+                "values.{region} = ['{}']\n",
+                answered_address(self.app, region)
+            );
+        }
+        text
     }
 
     fn record_text(&self, provider: Provider) -> String {

@@ -87,6 +87,8 @@ pub const SERVICE_KEYS: &[Key] = &[
     key("type", "AAAA CNAME POOL", ""),
     key("ttl", "5 3600", ""),
     key("mode", "observe answer", ""),
+    // The nodes watch the name, with this `max_delay`.
+    key("dns", "10s 10s 1m", "mode=answer"),
     // What the records hold before the service is created.
     key("existing", "eu us eu1", ""),
     // So many servers must share the traffic, or they fail.
@@ -146,7 +148,7 @@ pub const POLICY_KEYS: &[Key] = &[
 ];
 
 /// No cluster that begins with the last release has these.
-pub const KEYS_OF_VERSION_1: [&str; 3] = ["fence", "database_probe", "overload"];
+pub const KEYS_OF_VERSION_1: [&str; 4] = ["dns", "fence", "database_probe", "overload"];
 
 /// Only a later file has these: a region less, a probe of eu that never passes, and another name of the record.
 pub const EDIT_KEYS: &[Key] = &[

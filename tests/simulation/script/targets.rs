@@ -63,9 +63,10 @@ impl Script {
                 .check_servers(app.into(), region.servers())
                 .and(self.check_database(app)),
             Fault::PrimaryDown(app) | Fault::RunFails(app, _) => self.check_service(app.into()),
-            Fault::ActionFails(scope, _) | Fault::ActionHangs(scope, _) => {
-                self.check_service(scope)
-            }
+            Fault::NameFails(scope, _)
+            | Fault::NameLags(scope, _)
+            | Fault::ActionFails(scope, _)
+            | Fault::ActionHangs(scope, _) => self.check_service(scope),
             Fault::NoRight(seat, scope) => self.check_seat(seat).and(self.check_service(scope)),
             Fault::PowerOff(seat)
             | Fault::Isolate(seat)
@@ -74,6 +75,7 @@ impl Script {
             | Fault::WrongClock(seat, _)
             | Fault::Blind(seat)
             | Fault::NoControls(seat)
+            | Fault::NoDns(seat)
             | Fault::WrongKey(seat) => self.check_seat(seat),
             Fault::Split(one, other) | Fault::Cut(one, other) | Fault::OneWay(one, other) => {
                 self.check_seat(one).and(self.check_seat(other))
@@ -87,6 +89,8 @@ impl Script {
             | Fault::LateWrites(provider, _)
             | Fault::SecondaryLags(provider, _)
             | Fault::SecondarySilent(provider)
+            | Fault::ProviderRaisesTtl(provider)
+            | Fault::NameserversRaiseTtl(provider)
             | Fault::SlowPublication(provider, _) => self.check_record(Scope::ALL, provider),
             Fault::Blackout
             | Fault::PacketLoss
@@ -143,6 +147,7 @@ impl Script {
                 .and(self.check_servers(app.into(), servers)),
             Deed::AddValue(app, provider)
             | Deed::ForeignValue(app, provider)
+            | Deed::SetTtl(app, provider, _)
             | Deed::DeleteFence(app, provider)
             | Deed::RaiseFence(app, provider) => self.check_record(app.into(), provider),
             Deed::RepeatWrite(app) => self.check_record(app.into(), Provider::UNCONDITIONAL),

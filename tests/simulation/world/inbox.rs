@@ -27,6 +27,18 @@ pub struct Inbox {
     keys: BTreeSet<String>,
 }
 
+impl Notice {
+    /// Whether it is about the names of a service without records. A pager has the finding's key in the subject, and a summary
+    /// has the kind in words.
+    pub fn is_about_names(&self) -> bool {
+        ["wrong-answer", "silent-nameserver"].iter().any(|kind| {
+            self.finding.starts_with(kind)
+                || self.subject.contains(kind)
+                || self.text.contains(&kind.replace('-', " "))
+        })
+    }
+}
+
 impl Inbox {
     pub fn receive(&mut self, now: u64, path: &str, body: &[u8]) {
         let body: Value = serde_json::from_slice(body).expect("both channels get JSON");

@@ -4,6 +4,7 @@ pub mod actions;
 pub mod faults;
 pub mod inbox;
 pub mod internet;
+pub mod names;
 pub mod providers;
 pub mod records;
 pub mod servers;
@@ -31,6 +32,7 @@ pub struct World {
     pub restored_at: Option<u64>,
     pub deployments: BTreeMap<App, Deployment>,
     pub records: Records,
+    pub names: names::Names,
     pub requests: Requests,
     pub actions: Actions,
     pub inbox: Inbox,
@@ -64,6 +66,7 @@ impl SharedWorld {
                 .map(|file| (file.app, Deployment::new(file)))
                 .collect(),
             records: Records::new(&script.services),
+            names: names::Names::new(),
             requests: Requests::default(),
             actions: Actions::new(&script.services),
             inbox: Inbox::default(),

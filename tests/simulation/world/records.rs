@@ -4,15 +4,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate::core::{Fence, NameserverLine, Record, RecordType, RecordValue, RrSet};
-use quorate::leader::Nameservers;
+use quorate::core::{
+    DnsRound, Fence, NameserverLine, Record, RecordType, RecordValue, RrSet, WatchedDns,
+};
+use quorate::leader::{NameserverReply, Nameservers};
 use quorate::providers::{FenceReading, Reading};
 use tokio::time::sleep;
 
 use super::SharedWorld;
 use super::faults::Faults;
+use crate::simulation::cluster::current_machine;
 use crate::simulation::script::file::server_of;
 use crate::simulation::script::{App, Fault, Provider, Region, Servers, ServiceFile};
+
+/// What the faults make of a lower TTL.
+const RAISED_TTL: u32 = 120;
 
 /// Where the values of a record send users.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -71,12 +77,23 @@ impl Traffic {
 #[derive(Debug, Clone)]
 pub struct Version {
     pub at: u64,
+    /// As the nameservers answer it.
     pub rrset: RrSet,
+    /// The TTL that the provider's API lists.
+    pub listed_ttl: u32,
+    /// The TTL of Quorate's last write.
+    pub written_ttl: u32,
     pub traffic: Traffic,
     /// The fence that Quorate wrote with it. `None`: somebody else wrote it.
     pub fence: Option<Fence>,
     /// When each nameserver began to answer it.
     pub published: [Option<u64>; 2],
+}
+
+impl Version {
+    pub fn has_high_ttl(&self) -> bool {
+        self.rrset.ttl > self.written_ttl
+    }
 }
 
 #[derive(Debug, Default)]
@@ -112,13 +129,42 @@ impl StoredRecord {
 
     pub fn write(&mut self, at: u64, rrset: RrSet, fence: Option<Fence>) {
         self.fence = fence.clone().or(self.fence.take());
+        let edited = self.held().filter(|_| fence.is_none());
+        let written_ttl = edited.map_or(rrset.ttl, |held| held.written_ttl);
         self.versions.push(Version {
             at,
+            listed_ttl: rrset.ttl,
+            written_ttl,
             traffic: Traffic::of(&rrset),
             rrset,
             fence,
             published: [None; 2],
         });
+    }
+
+    /// Applies the faults to the last write. A pool has no TTL.
+    pub fn raise_ttl(&mut self, provider: Provider, faults: &Faults) {
+        let Some(held) = self.versions.last_mut().filter(|held| held.rrset.ttl > 0) else {
+            return;
+        };
+        let raised = held.rrset.ttl.max(RAISED_TTL);
+        if faults.has(&Fault::ProviderRaisesTtl(provider)) {
+            held.listed_ttl = raised;
+            held.rrset.ttl = raised;
+        } else if faults.has(&Fault::NameserversRaiseTtl(provider)) {
+            held.rrset.ttl = raised;
+        }
+    }
+
+    /// Somebody sets the TTL, and leaves the values and the fence as they are.
+    pub fn set_ttl(&mut self, now: u64, ttl: u32) {
+        if let Some(held) = self
+            .held()
+            .filter(|held| ![0, ttl].contains(&held.rrset.ttl))
+        {
+            let values = held.rrset.values.clone();
+            self.write(now, RrSet { ttl, values }, None);
+        }
     }
 
     /// Somebody writes the values, and leaves the TTL and the fence as they are.
@@ -161,7 +207,15 @@ impl StoredRecord {
             version.fence.is_some() && epoch(&version.fence) < epoch(&self.fence)
         };
         if let Some(earlier) = self.versions.iter().rfind(is_earlier).cloned() {
-            self.write(now, earlier.rrset, earlier.fence);
+            let ttl = earlier.written_ttl;
+            self.write(
+                now,
+                RrSet {
+                    ttl,
+                    ..earlier.rrset
+                },
+                earlier.fence,
+            );
         }
     }
 }
@@ -220,9 +274,10 @@ impl Records {
     pub fn read(&self, record: &Record) -> Reading {
         let stored = self.find(record);
         Reading {
-            rrset: stored
-                .and_then(StoredRecord::held)
-                .map(|version| version.rrset.clone()),
+            rrset: stored.and_then(StoredRecord::held).map(|version| RrSet {
+                ttl: version.listed_ttl,
+                values: version.rrset.values.clone(),
+            }),
             fence: stored
                 .and_then(|stored| stored.fence.clone())
                 .map_or(FenceReading::Absent, FenceReading::Present),
@@ -259,7 +314,17 @@ impl Records {
 
 #[async_trait]
 impl Nameservers for SharedWorld {
+    async fn ask_watched(&self, dns: &WatchedDns) -> Option<DnsRound> {
+        let seat = current_machine().expect("only nodes ask").seat;
+        Some(self.lock().reply_for_name(seat, dns))
+    }
+
     async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine> {
+        let replies = self.ask_with_ttls(record, wanted).await;
+        replies.into_iter().map(|reply| reply.line).collect()
+    }
+
+    async fn ask_with_ttls(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverReply> {
         let line = |(nameserver, name): (usize, &str)| {
             let world = self.lock();
             let provider = record.provider.as_str().parse().unwrap();
@@ -268,7 +333,11 @@ impl Nameservers for SharedWorld {
                 .records
                 .find(record)
                 .and_then(|stored| stored.answer(nameserver));
-            NameserverLine {
+            let higher_ttl = answer
+                .filter(|version| !is_silent && version.rrset.values == wanted.values)
+                .map(|version| version.rrset.ttl)
+                .filter(|ttl| *ttl > wanted.ttl);
+            let line = NameserverLine {
                 record: record.to_string(),
                 server: format!("{name}.{provider}.test"),
                 answer: match answer {
@@ -277,14 +346,15 @@ impl Nameservers for SharedWorld {
                     None => "no such record".to_owned(),
                 },
                 agrees: !is_silent && answer.is_some_and(|version| version.rrset == *wanted),
-            }
+            };
+            NameserverReply { line, higher_ttl }
         };
         let lines: Vec<_> = ["primary", "secondary"]
             .into_iter()
             .enumerate()
             .map(line)
             .collect();
-        let delay = if lines.iter().any(NameserverLine::is_silent) {
+        let delay = if lines.iter().any(|reply| reply.line.is_silent()) {
             2_000
         } else {
             10

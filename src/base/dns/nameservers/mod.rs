@@ -8,6 +8,7 @@
 //! `Nameserver::ask`.
 
 pub mod present;
+mod replies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -37,13 +37,14 @@ pub(super) fn validate(
 }
 
 impl Service {
-    /// The keys of its policy that need cluster version 1.
+    /// The keys of its file that need cluster version 1.
     pub fn keys_of_version_1(&self) -> Vec<&'static str> {
         let applies = |need: &Need| matches!(need, Need::Version1(is_used) if is_used(self));
         POLICY_KEYS
             .iter()
             .filter(|key| key.needs.iter().any(applies))
             .map(|key| key.name)
+            .chain(self.dns.as_ref().map(|_| "dns"))
             .collect()
     }
 }
