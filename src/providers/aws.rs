@@ -11,7 +11,7 @@ use super::http::{CallKind, RETRY_AFTER_LIMIT};
 use super::{Finding, ProviderError, Result, subject};
 use quorate_aws::{AwsError, CLOCK_LIMIT, Clock, SET_THE_CLOCK};
 use quorate_base::dns::backoff::Backoff;
-use quorate_core::excerpt;
+use quorate_core::{RuleOutcome, excerpt};
 
 /// The hint for missing credentials.
 const NO_CREDENTIALS: &str = "give this node credentials: access keys of the provider, a `profile`, or AWS's own chain \
@@ -39,7 +39,7 @@ const SERVICE_FAILED: [&str; 3] = [
     "ServiceUnavailable",
 ];
 
-/// The first and the longest pause between two questions for a change's status. An account has five requests a second
+/// The first and the longest pause between two questions for a change's status. An account has ten requests a second
 /// for everything at Route 53.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -195,6 +195,10 @@ fn throttled<E: ProvideErrorMetadata>(error: &SdkError<E, Response>) -> Option<T
     })
 }
 
+pub(super) fn is_throttled<E: ProvideErrorMetadata>(error: &SdkError<E, Response>) -> bool {
+    throttled(error).is_some()
+}
+
 /// Sends a call when the budget allows it. If AWS asks for a pause, all calls of the account make it.
 pub(super) async fn paid<T, E: ProvideErrorMetadata>(
     budget: &Budget,
@@ -248,7 +252,12 @@ pub(super) fn access_findings(clock: &Clock, error: Option<&ProviderError>) -> V
             error,
         ),
     };
-    vec![access, clock_finding(clock)]
+    let clock = clock_finding(clock);
+    // The time may be that of a proxy's page, or of an earlier answer.
+    if error.is_some_and(ProviderError::retryable) && clock.outcome == RuleOutcome::Pass {
+        return vec![access];
+    }
+    vec![access, clock]
 }
 
 /// Whether the credentials are the problem, so that nothing is known about the zone.

@@ -42,6 +42,7 @@ pub mod global_accelerator;
 pub mod google;
 pub mod hetzner;
 pub mod http;
+mod impossible_write;
 pub mod inspect;
 pub mod kind;
 pub mod ovh;

@@ -14,6 +14,7 @@ pub mod fake_channels;
 pub mod fake_cloudflare;
 pub mod fake_http;
 pub mod fake_ovh;
+pub mod fake_route53;
 pub mod fault_proxy;
 pub mod hold_proxy;
 pub mod link;

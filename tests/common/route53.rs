@@ -160,7 +160,7 @@ fn plain(text: &str) -> String {
         .replace("&amp;", "&")
 }
 
-fn between<'t>(text: &'t str, start: &str, end: &str) -> Vec<&'t str> {
+pub fn between<'t>(text: &'t str, start: &str, end: &str) -> Vec<&'t str> {
     text.split(start)
         .skip(1)
         .filter_map(|rest| rest.split(end).next())

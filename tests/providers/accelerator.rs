@@ -20,6 +20,7 @@ use crate::common::fault_proxy::{Fault, FaultProxy, Reply};
 use crate::common::ministack::PACKAGES;
 use crate::common::python;
 use crate::providers::contract::{Handle, Operation, RETRY_AFTER, Subject, Trouble, Truth};
+use crate::providers::no_proof::{Conclusion, foreign_pages};
 use crate::providers::over_http::{self, Refusals};
 
 const TAG: &str = "quorate:0123abcd";
@@ -211,6 +212,10 @@ impl Subject for AtFake {
             .iter()
             .filter(|call| call.ends_with(TURN.1))
             .count()
+    }
+
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
     }
 
     async fn caught(&self) {
@@ -715,5 +720,66 @@ async fn permissions_are_checked_without_changing_a_dial() {
             "nothing is known of the zone: {findings:?}"
         );
         assert!(format!("{findings:?}").contains(says), "{findings:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_missing_group_proves_the_right_to_change_dials() {
+    use Conclusion::{Failed, Inconclusive};
+    let at = start().await;
+    let json = |status, body: &str| over_http::refusal(status, "application/x-amz-json-1.1", body);
+    let quoting =
+        r#"{"__type":"AccessDeniedException","message":"no EndpointGroupNotFoundException"}"#;
+    let mut cases = vec![
+        (json(400, quoting), Failed, "AccessDenied"),
+        (
+            json(200, r#"{"EndpointGroup":{}}"#),
+            Inconclusive,
+            "success",
+        ),
+        (
+            refusal(400, "InvalidArgumentException"),
+            Failed,
+            "InvalidArgument",
+        ),
+        (
+            refusal(400, "ThrottlingException"),
+            Inconclusive,
+            "Throttling",
+        ),
+        (
+            refusal(400, "InternalServiceErrorException"),
+            Inconclusive,
+            "InternalService",
+        ),
+    ];
+    cases.extend(foreign_pages().iter().map(|page| {
+        (
+            json(page.status, &page.body),
+            Inconclusive,
+            "UpdateEndpointGroup",
+        )
+    }));
+    for (answer, conclusion, words) in cases {
+        at.proxy.fail_next(TURN, Fault::Refuse(answer));
+        conclusion.assert(&at.provider().check_permissions(&web()).await, words);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_region_without_an_endpoint_group_fails_the_check() {
+    let at = start().await;
+    for (value, conclusion, words) in [
+        (REGIONS[1], Conclusion::Proven, "us"),
+        ("us-east-9", Conclusion::Failed, "us-east-9"),
+    ] {
+        let standby = [(
+            "us".parse().unwrap(),
+            super::changes::rrset(RecordType::Pool, 0, &[value]),
+        )];
+        conclusion.assert(
+            &at.other().check_region_values(&web(), &standby).await,
+            words,
+        );
     }
 }

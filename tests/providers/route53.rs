@@ -209,6 +209,10 @@ impl Subject for AtMinistack {
             .count()
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.proxy.caught().await;
     }
@@ -456,7 +460,7 @@ async fn permissions_are_checked_without_changing_anything() {
     assert_eq!(zone.sets().await, before);
 }
 
-/// An account has five requests a second. One record was changed outside meanwhile: it alone is refused.
+/// An account has ten requests a second. One record was changed outside meanwhile: it alone is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hundred_records_share_a_few_requests() {
     let Some(server) = Ministack::start() else {

@@ -7,22 +7,13 @@ use quorate::providers::{ConditionalWrite, Provider, ProviderError};
 
 use super::route53::{config, record, switch};
 use crate::common::fake_http::{Call, FakeHttp, Reply};
+use crate::common::fake_route53::xml;
 use crate::common::fault_proxy::FaultProxy;
 use crate::common::ministack::Ministack;
 use crate::common::route53::{Zone, set};
 
 const EU: &str = "alias:ZEU:eu.elb.example.net";
 const WRONG_US: &str = "alias:ZWRONG:us.elb.example.net";
-
-pub fn xml(status: u16, root: &str, inner: &str) -> Reply {
-    Reply {
-        status,
-        headers: vec![("content-type", "text/xml".to_owned())],
-        body: format!(
-            "<{root} xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\">{inner}</{root}>"
-        ),
-    }
-}
 
 /// A page of record sets. `is_truncated` says that more follow.
 pub fn listing(sets: &[String], is_truncated: bool) -> Reply {

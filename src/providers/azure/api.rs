@@ -26,6 +26,9 @@ fn advice(refusal: &Refusal) -> Option<&'static str> {
         401 => {
             "check that the subscription belongs to the tenant of these credentials, and `cloud`"
         }
+        403 if refusal.code == "RequestDisallowedByPolicy" => {
+            "exempt the zone from the Azure Policy that the message names"
+        }
         403 => {
             "check `subscription_id` and `resource_group`, and grant what `quoratectl provider policy azure` prints"
         }
@@ -33,6 +36,7 @@ fn advice(refusal: &Refusal) -> Option<&'static str> {
             "check `subscription_id` and `resource_group`, and that this group has the public zone"
         }
         409 if refusal.code == "ScopeLocked" => "remove the lock that the message names",
+        409 if refusal.code == "ReadOnlyDisabledSubscription" => "enable the subscription again",
         409 if refusal.message.contains("already exists") => {
             "remove the record of another type with the same name"
         }
@@ -48,7 +52,7 @@ fn is_missing_set(refusal: &Refusal) -> bool {
 }
 
 pub(super) fn is_stale(refusal: &Refusal) -> bool {
-    refusal.status == 412 || is_missing_set(refusal)
+    (refusal.status == 412 && refusal.code == "PreconditionFailed") || is_missing_set(refusal)
 }
 
 pub(super) fn group_path(subscription: &str, group: &str) -> String {

@@ -14,11 +14,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use reqwest::Method;
 
-use super::budget::{Budget, Price, Prices};
-use super::cloud::{self, Listing, SetKey};
+use super::budget::{Budget, CheckPrice, Price, Prices};
+use super::cloud::{self, Listing, SetKey, Zones};
 use super::conditional_write::require_dns;
 use super::http::BaseUrl;
 use super::scratch::require_unchanged;
+use super::shared_calls::{Gathering, ZoneCalls};
 use super::{
     ConditionalWrite, Finding, Grade, Grant, HeldWrite, Provider, Reading, Receipt, Result,
     Scratch, subject,
@@ -53,6 +54,8 @@ pub struct AzureConfig {
 struct Azure {
     api: Api,
     listing: Listing,
+    /// Checks of the right to list a zone, which allows only 60 lists a minute.
+    list_checks: ZoneCalls<(), Result<()>>,
 }
 
 impl Azure {
@@ -60,6 +63,7 @@ impl Azure {
         Ok(Self {
             api: Api::new(config, budget)?,
             listing: Listing::default(),
+            list_checks: ZoneCalls::new(Gathering::BRIEF),
         })
     }
 
@@ -119,16 +123,23 @@ impl Provider for Azure {
     }
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
-        match self.find(record).await {
-            Ok(found) => cloud::findings(
-                &api::DIALECT,
-                record,
-                permissions::check(&self.api, record, found).await,
-            ),
-            Err(error) => {
-                cloud::unreadable(&self.api, record, SetKey::relative(record), &error).await
-            }
-        }
+        // A record is read by its name or from the list, depending on what else waits. Each way has a permission of its own.
+        let key = SetKey::relative(record);
+        let by_name = async {
+            require_dns(record)?;
+            Found::new(record, self.api.look_up(&record.zone, &key).await?)
+        };
+        let found = match by_name.await {
+            Ok(found) => found,
+            Err(error) => return cloud::unreadable(&self.api, record, key, &error).await,
+        };
+
+        let list = || async { self.api.page(&record.zone, None).await.map(drop) };
+        let writes = match self.list_checks.of(&record.zone).read_same(list).await {
+            Ok(()) => permissions::check(&self.api, record, found).await,
+            Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
+        };
+        cloud::findings(&api::DIALECT, record, writes)
     }
 
     async fn check_region_values(
@@ -136,22 +147,15 @@ impl Provider for Azure {
         _: &Record,
         regions: &[(RegionName, RrSet)],
     ) -> Vec<Finding> {
-        let finding = |(region, rrset): &(RegionName, RrSet)| {
-            let detail = format!(
-                "{region} has {} values, and Azure takes {VALUES_LIMIT}",
-                rrset.values.len()
-            );
-            Finding::fail(
-                subject::VALUES,
-                detail,
-                "give the region fewer addresses, or a load balancer",
-            )
-        };
-        regions
-            .iter()
-            .filter(|(_, rrset)| rrset.values.len() > VALUES_LIMIT)
-            .map(finding)
-            .collect()
+        cloud::too_many_values(&api::DIALECT, VALUES_LIMIT, regions)
+    }
+
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice {
+            read: 1,
+            rights: 3,
+            refused_writes: 1,
+        }
     }
 
     fn prices(&self, record: &Record) -> Prices {

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::api::{Api, is_stale, zone_path};
 use super::sets::Found;
-use crate::cloud::{self, SetKey, Zones};
-use crate::{Finding, Grant, inspect, subject};
+use crate::cloud::{self, Refusal, SetKey};
+use crate::{Finding, Grant, inspect};
 use quorate_core::{DomainName, Record, RecordType};
 
 /// No set has this etag, because etags are random.
@@ -17,19 +17,14 @@ const IMPOSSIBLE_ETAG: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Sends the set as it is, on a condition that cannot hold.
 pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {
-    // A record is read from the list or by its name, depending on what else waits. Each way has a permission of its own.
-    let key = SetKey::relative(record);
-    if let Err(error) = tokio::try_join!(
-        api.page(&record.zone, None),
-        api.look_up(&record.zone, &key)
-    ) {
-        return Finding::from_error(subject::PERMISSIONS, &error);
-    }
     let request = api
         .conditional(Method::PUT, record, Some(IMPOSSIBLE_ETAG))
         .body(found.unchanged())
         .impossible();
-    cloud::impossible_write(record, api.client.send(&request).await, is_stale)
+    // "Not found" proves nothing about a set that was just read.
+    let expected =
+        |refusal: &Refusal| is_stale(refusal) && (refusal.status == 412 || found.etag.is_none());
+    cloud::impossible_write(record, api.client.send(&request).await, expected)
 }
 
 pub(super) fn policy(group_path: &str, records: &[Record]) -> Vec<Grant> {

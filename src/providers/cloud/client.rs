@@ -162,6 +162,9 @@ impl From<Failure> for ProviderError {
         let hint = match refusal.status {
             408 | 429 | 500.. => None,
             ..400 => Some("the base URL redirects: name the final one"),
+            400 | 403..=407 | 412 if refusal.code.is_empty() && refusal.message.is_empty() => {
+                Some("this is no error of the API: check `base_url`, and any proxy in between")
+            }
             _ => (refusal.dialect.advice)(&refusal),
         };
         match hint {

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Finding, ProviderError, Result, subject};
 pub(super) use client::{Client, Dialect, Failure, Refusal, Request};
 pub(super) use listing::{Listing, Page, SetKey, Zones};
-use quorate_core::{Record, RecordValue, RrSet, excerpt};
+use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
 pub(super) use tokens::{Session, TokenSource, bearer};
 
 /// Gives a record set of a [`Listing`] its type.
@@ -78,7 +78,7 @@ pub(super) async fn unreadable(
 pub(super) fn impossible_write<T>(
     record: &Record,
     answer: Result<T, Failure>,
-    expected: fn(&Refusal) -> bool,
+    expected: impl Fn(&Refusal) -> bool,
 ) -> Finding {
     match answer {
         Err(Failure::Refused(refusal)) if expected(&refusal) => Finding::pass(
@@ -89,9 +89,33 @@ pub(super) fn impossible_write<T>(
             ),
         ),
         Err(failure) => Finding::from_error(subject::PERMISSIONS, &failure.into()),
-        Ok(_) => Finding::bug(
+        Ok(_) => Finding::inconclusive(
             subject::PERMISSIONS,
-            "the provider accepted a write that it must refuse",
+            "a write that the provider must refuse was answered with success",
         ),
     }
+}
+
+/// A failure for each region that has more values than a record set takes.
+pub(super) fn too_many_values(
+    dialect: &Dialect,
+    limit: usize,
+    regions: &[(RegionName, RrSet)],
+) -> Vec<Finding> {
+    let finding = |(region, rrset): &(RegionName, RrSet)| {
+        Finding::fail(
+            subject::VALUES,
+            format!(
+                "{region} has {} values, and {} takes {limit}",
+                rrset.values.len(),
+                dialect.name
+            ),
+            "give the region fewer addresses, or a load balancer",
+        )
+    };
+    regions
+        .iter()
+        .filter(|(_, rrset)| rrset.values.len() > limit)
+        .map(finding)
+        .collect()
 }

@@ -1,5 +1,6 @@
 //! Global Accelerator's API, as far as dials and fences need it. Each call is sent once, each list is read to its end.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::{collections::BTreeMap, sync::Mutex};
 
 use aws_sdk_globalaccelerator::Client as Sdk;
@@ -21,7 +22,7 @@ const REGION: &str = "us-west-2";
 /// Entries per page: the most that AWS gives.
 const PAGE: i32 = 100;
 /// The most pages that are read.
-const PAGES: usize = 50;
+const PAGES: u32 = 50;
 
 /// The calls to one AWS account.
 #[derive(Debug)]
@@ -34,6 +35,7 @@ pub(super) struct Client {
     config: AcceleratorConfig,
     /// The ARNs of accelerators that were looked up, by id.
     found: Mutex<BTreeMap<String, String>>,
+    group_pages: AtomicU32,
 }
 
 impl Client {
@@ -45,6 +47,7 @@ impl Client {
             budget: Budget::default(),
             config: config.clone(),
             found: Mutex::default(),
+            group_pages: AtomicU32::new(1),
         }
     }
 
@@ -161,7 +164,7 @@ impl Client {
     /// Every endpoint group of the listener.
     pub(super) async fn groups(&self, arns: &ListenerArns) -> Result<Vec<EndpointGroup>> {
         let (mut groups, mut token) = (vec![], None);
-        for _ in 0..PAGES {
+        for number in 1..=PAGES {
             let call = self
                 .sdk()
                 .await
@@ -195,10 +198,16 @@ impl Client {
                 groups.push(EndpointGroup { arn, region, dial });
             }
             if token.is_none() {
+                self.group_pages.store(number, Ordering::Relaxed);
                 return Ok(groups);
             }
         }
         Err(too_many("endpoint groups"))
+    }
+
+    /// How many calls the last list of endpoint groups took.
+    pub(super) fn group_pages(&self) -> u32 {
+        self.group_pages.load(Ordering::Relaxed)
     }
 
     /// Sets one dial. Everything else about the group stays.

@@ -7,6 +7,10 @@ pub(super) const GLOBAL_ACCELERATOR: Service = Service {
     hint,
 };
 
+/// The hint for `EndpointGroupNotFoundException`, and for no other code.
+pub(super) const NO_GROUP: &str =
+    "an endpoint group was deleted: add it again, or name another region";
+
 fn hint(call: &str, code: &str) -> Option<&'static str> {
     match code {
         "AccessDeniedException" if call == "ListAccelerators" => Some(
@@ -21,9 +25,7 @@ fn hint(call: &str, code: &str) -> Option<&'static str> {
         "ListenerNotFoundException" => {
             Some("the record's name is no listener of this accelerator: check its id")
         }
-        "EndpointGroupNotFoundException" => {
-            Some("an endpoint group was deleted: add it again, or name another region")
-        }
+        "EndpointGroupNotFoundException" => Some(NO_GROUP),
         "LimitExceededException" => {
             Some("raise the limit at AWS, or remove tags of the accelerator that nobody needs")
         }

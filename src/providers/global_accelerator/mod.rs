@@ -47,14 +47,14 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result,
 };
-use crate::budget::{Budget, Prices};
+use crate::budget::{Budget, CheckPrice, Prices};
 use client::Client;
 use errors::GLOBAL_ACCELERATOR;
 pub(crate) use kind::KIND;
 pub use permissions::{policy, policy_of_account};
 use pool::{DialChanges, EndpointGroup, ListenerArns, ListenerIds};
 use quorate_aws::Settings;
-use quorate_core::{Record, RecordValue, RrSet, excerpt};
+use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
 
 /// How often the groups are read again because the fence changed meanwhile.
 const READ_ROUNDS: usize = 3;
@@ -211,6 +211,15 @@ impl Provider for Accelerator {
         Prices::unshared(3, 20)
     }
 
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        let pages = self.client.group_pages();
+        CheckPrice {
+            read: 2 + pages,
+            rights: 3 + 2 * pages,
+            refused_writes: 1,
+        }
+    }
+
     fn grade(&self) -> Grade {
         Grade::C
     }
@@ -245,6 +254,14 @@ impl Provider for Accelerator {
 
     async fn check_permissions(&self, record: &Record) -> Vec<Finding> {
         self.permission_findings(record).await
+    }
+
+    async fn check_region_values(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
+        self.value_findings(record, regions).await
     }
 
     fn policy(&self, records: &[Record]) -> Vec<Grant> {

@@ -4,10 +4,11 @@
 use serde_json::json;
 
 use super::Accelerator;
+use super::errors::NO_GROUP;
 use super::pool::{self, ListenerIds, OPEN};
 use crate::aws::access_findings;
 use crate::{Finding, Grant, ProviderError, subject};
-use quorate_core::Record;
+use quorate_core::{Record, RegionName, RrSet};
 
 impl Accelerator {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
@@ -16,15 +17,15 @@ impl Accelerator {
             Ok(arns) => arns,
             Err(error) => return access_findings(&self.client.clock, Some(&error)),
         };
-        let listener = match self.read_listener(record, &arns).await {
-            Ok(listener) => listener,
-            Err(error) => return access_findings(&self.client.clock, Some(&error)),
+        if let Err(error) = self.client.fence(&arns).await {
+            return access_findings(&self.client.clock, Some(&error));
+        }
+        let groups = match self.client.groups(&arns).await {
+            Ok(groups) => groups,
+            // The accelerator's other listeners may be in order.
+            Err(error) => return vec![Finding::from_error(subject::RECORD, &error)],
         };
-        let regions: Vec<_> = listener
-            .groups
-            .iter()
-            .map(|group| group.region.as_str())
-            .collect();
+        let regions: Vec<_> = groups.iter().map(|group| group.region.as_str()).collect();
         let mut findings = access_findings(&self.client.clock, None);
         let groups = format!(
             "{} has endpoint groups in {}",
@@ -39,18 +40,18 @@ impl Accelerator {
             rand::random::<u64>()
         );
         findings.push(match self.client.set_dial(&no_group, OPEN).await {
-            Err(ProviderError::Permanent { message, .. })
-                if message.contains("EndpointGroupNotFoundException") =>
-            {
-                Finding::pass(
-                    subject::PERMISSIONS,
-                    format!("the access key may change the dials of {record}"),
-                )
+            Err(ProviderError::Permanent { hint, .. }) if hint == NO_GROUP => Finding::pass(
+                subject::PERMISSIONS,
+                format!("the access key may change the dials of {record}"),
+            ),
+            // Nothing is in doubt without an answer.
+            Err(ProviderError::Indeterminate(why)) => {
+                Finding::inconclusive(subject::PERMISSIONS, why)
             }
             Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
-            Ok(()) => Finding::bug(
+            Ok(()) => Finding::inconclusive(
                 subject::PERMISSIONS,
-                "AWS changed the dial of a group that does not exist",
+                "a change of a group that does not exist was answered with success",
             ),
         });
         findings.push(match self.client.is_deployed(&arns).await {
@@ -69,6 +70,40 @@ impl Accelerator {
             "compare what was granted with `quoratectl provider policy global-accelerator`",
         ));
         findings
+    }
+
+    /// The findings of [`Provider::check_region_values`](crate::Provider::check_region_values).
+    pub(super) async fn value_findings(
+        &self,
+        record: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
+        if regions.is_empty() {
+            return vec![];
+        }
+        let groups = async {
+            self.client
+                .groups(&self.client.find_listener(record).await?)
+                .await
+        };
+        let groups = match groups.await {
+            Ok(groups) => groups,
+            Err(error) if error.retryable() => {
+                return vec![Finding::from_error(subject::VALUES, &error)];
+            }
+            // Other findings say why the listener cannot be read.
+            Err(_) => return vec![],
+        };
+        let finding = |(region, rrset): &(RegionName, RrSet)| match pool::dial_changes(
+            record, &groups, rrset,
+        ) {
+            Ok(_) => Finding::pass(
+                subject::VALUES,
+                format!("{region}: the listener has its endpoint groups"),
+            ),
+            Err(error) => Finding::from_error(subject::VALUES, &error),
+        };
+        regions.iter().map(finding).collect()
     }
 }
 

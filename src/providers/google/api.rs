@@ -41,7 +41,12 @@ fn advice(refusal: &Refusal) -> Option<&'static str> {
 
 /// Whether a deletion differs or is gone, or an addition exists.
 pub(super) fn is_stale(refusal: &Refusal) -> bool {
-    refusal.status == 412 || matches!(refusal.code.as_str(), "notFound" | "alreadyExists")
+    match (refusal.status, refusal.code.as_str()) {
+        (412, "conditionNotMet") | (409, "alreadyExists") => true,
+        // A missing zone or project has the same code.
+        (404, "notFound") => refusal.message.contains("change.deletions"),
+        _ => false,
+    }
 }
 
 /// The id of a project or the name of a zone, if it can be one. Old projects have a domain: `example.com:shop`.

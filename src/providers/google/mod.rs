@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::budget::{Budget, Price, Prices};
+use super::budget::{Budget, CheckPrice, Price, Prices};
 use super::cloud::{self, Listing, SetKey};
 use super::conditional_write::require_dns;
 use super::http::BaseUrl;
@@ -145,6 +145,16 @@ impl Provider for Google {
                 per_zone: 3 * read + 1,
                 per_record: 0,
             },
+        }
+    }
+
+    fn check_price(&self, record: &Record) -> CheckPrice {
+        // In a zone of several pages, the record and its fence are each read by name.
+        let read = self.listing.calls(&record.zone).min(2);
+        CheckPrice {
+            read,
+            rights: read + 1,
+            refused_writes: 1,
         }
     }
 

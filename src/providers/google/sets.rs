@@ -37,6 +37,14 @@ impl Set {
         )
     }
 
+    /// The same values with a TTL that differs by one.
+    pub(super) fn slightly_changed(&self) -> Self {
+        Self {
+            ttl: self.ttl ^ 1,
+            ..self.clone()
+        }
+    }
+
     fn new(SetKey { name, rtype }: SetKey, ttl: u32, rrdatas: Vec<String>) -> Self {
         Self {
             name,
@@ -65,7 +73,7 @@ impl Set {
 pub(crate) struct Found {
     pub reading: Reading,
     pub(super) values: Option<Set>,
-    fence: Option<Set>,
+    pub(super) fence: Option<Set>,
 }
 
 impl Found {

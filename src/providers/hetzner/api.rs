@@ -55,7 +55,23 @@ fn note_usage(budget: &Budget, path: &str, headers: &HeaderMap) {
 
 /// Whether the set was removed, or was created by somebody else.
 pub(super) fn is_stale(refusal: &Refusal) -> bool {
-    matches!(refusal.code.as_str(), "not_found" | "uniqueness_error")
+    refusal.code == "uniqueness_error" || may_lack_set(refusal)
+}
+
+/// A missing set, a missing zone and an unknown path have the same code.
+pub(super) fn may_lack_set(refusal: &Refusal) -> bool {
+    refusal.status == 404
+        && refusal.code == "not_found"
+        && (names(refusal, "rrset") || !names(refusal, "zone"))
+}
+
+/// Whether Hetzner says that it has looked for the set.
+pub(super) fn lacks_set(refusal: &Refusal) -> bool {
+    may_lack_set(refusal) && names(refusal, "rrset")
+}
+
+fn names(refusal: &Refusal, word: &str) -> bool {
+    refusal.message.to_ascii_lowercase().contains(word)
 }
 
 pub(super) fn sets_path(zone: &DomainName) -> String {

@@ -29,12 +29,14 @@ use actions::Actions;
 use api::Api;
 pub(crate) use kind::KIND;
 use quorate_base::secret::Secret;
-use quorate_core::{Record, RrSet};
+use quorate_core::{Record, RegionName, RrSet};
 use sets::Set;
 
 /// For how long Hetzner may still carry out a request after its connection was lost: an assumption.
 const LONGEST_REQUEST: Duration = Duration::from_mins(2);
 const LEAST_TTL: u32 = 60;
+/// The most values of a record set.
+const VALUES_LIMIT: usize = 50;
 /// About how often a write asks whether its action has ended.
 const QUESTIONS: u32 = 6;
 
@@ -179,6 +181,14 @@ impl Provider for Hetzner {
                 cloud::unreadable(&self.api, record, SetKey::relative(record), &error).await
             }
         }
+    }
+
+    async fn check_region_values(
+        &self,
+        _: &Record,
+        regions: &[(RegionName, RrSet)],
+    ) -> Vec<Finding> {
+        cloud::too_many_values(&api::DIALECT, VALUES_LIMIT, regions)
     }
 
     fn prices(&self, record: &Record) -> Prices {

@@ -2,13 +2,14 @@
 
 use serde_json::json;
 
-use super::api::{Api, UNPROTECT, is_stale, set_action};
+use super::api::{Api, UNPROTECT, lacks_set, may_lack_set, set_action};
 use super::{Found, LEAST_TTL};
-use crate::cloud::{self, SetKey};
+use crate::cloud::{self, Failure, SetKey};
+use crate::impossible_write::unwritten_text;
 use crate::{Finding, Grant, inspect, subject};
 use quorate_core::Record;
 
-/// Changes the TTL of a set that does not exist.
+/// Changes the TTL of a set that does not exist. The API has no conditions, so only a random name is safe.
 pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {
     if found.set.is_protected() {
         return Finding::fail(
@@ -18,7 +19,7 @@ pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {
         );
     }
     let absent = SetKey {
-        name: "_permissions._quorate".to_owned(),
+        name: unwritten_text(),
         rtype: "TXT".to_owned(),
     };
     let request = set_action(
@@ -28,7 +29,17 @@ pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {
         json!({ "ttl": LEAST_TTL }),
     )
     .impossible();
-    cloud::impossible_write(record, api.client.send(&request).await, is_stale)
+    match api.client.send(&request).await {
+        // Hetzner documents its codes, and not its words. So other words are no proof, and no fault either.
+        Err(Failure::Refused(refusal)) if may_lack_set(&refusal) && !lacks_set(&refusal) => {
+            Finding::unknown(
+                subject::PERMISSIONS,
+                format!("only a write can show them: {refusal}"),
+                "run `quoratectl provider test`",
+            )
+        }
+        answer => cloud::impossible_write(record, answer, lacks_set),
+    }
 }
 
 /// A token cannot be limited, but its project can.

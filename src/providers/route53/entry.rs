@@ -7,9 +7,7 @@ use aws_sdk_route53::types::{
 use crate::conditional_write::zone_file_text;
 use crate::{ProviderError, Result};
 use quorate_base::dns::text;
-use quorate_core::{
-    Alias, DomainName, Fence, Part, Record, RecordType, RecordValue, RrSet, excerpt,
-};
+use quorate_core::{Alias, DomainName, Part, Record, RecordType, RecordValue, RrSet, excerpt};
 
 /// The set identifiers of a rollout's parts begin with this.
 const PART: &str = "quorate-";
@@ -229,8 +227,8 @@ fn set(
 }
 
 /// The fence's record set.
-pub(super) fn fence(record: &Record, fence: &Fence, ttl: u32) -> Result<ResourceRecordSet> {
-    let text = one(&text::quote(&fence.to_string()))?;
+pub(super) fn fence(record: &Record, fence: &str, ttl: u32) -> Result<ResourceRecordSet> {
+    let text = one(&text::quote(fence))?;
     let made = ResourceRecordSet::builder()
         .name(record.fence_name().as_str())
         .r#type(RrType::Txt);

@@ -30,9 +30,11 @@ pub const KIND: Kind = Kind {
     }),
 };
 
-/// For everything that an account does at Route 53 (Route 53 Developer Guide, "Quotas").
+/// For everything that an account does at Route 53 (Route 53 Developer Guide, "Throttling for Amazon Route 53 API requests").
+///
+/// Changes have a limit of their own: 100 a second after the first 1,500. Route 53 throttles a batch beyond that, and the leader tries again.
 const LIMIT: Limit = Limit {
-    calls: 5,
+    calls: 10,
     per: Duration::from_secs(1),
 };
 

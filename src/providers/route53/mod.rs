@@ -19,7 +19,7 @@
 //! * After the batch, the provider waits for a limited time until the change is INSYNC on all of Route 53's
 //!   nameservers. The receipt says when. If no answer comes, that is no error of the write.
 //!
-//! An account has five requests a second for everything. So records of one zone that wait to be read or written share requests
+//! An account has ten requests a second for everything. So records of one zone that wait to be read or written share requests
 //! (`batch`).
 //!
 //! It never sends a batch twice (the SDK's own retries are off). The change counts before it is INSYNC: if the leader
@@ -31,9 +31,11 @@ mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/route53.rs"]
 pub mod fuzz;
+mod impossible_batch;
 mod kind;
 mod partition;
 mod permissions;
+mod protections;
 mod scratch;
 mod values;
 
@@ -55,12 +57,13 @@ use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
 };
-use crate::budget::{Budget, Price, Prices};
+use crate::budget::{Budget, CheckPrice, Price, Prices};
 use batch::{Changes, SentBatch, SetName, Sets};
 use errors::ROUTE53;
 pub(crate) use kind::KIND;
 pub use partition::Partition;
 pub use permissions::policy;
+use protections::Protection;
 use quorate_aws::{Access, Clock, Settings};
 use quorate_core::{DomainName, Record, RecordValue, RegionName, RrSet};
 
@@ -100,6 +103,7 @@ pub struct Route53 {
     config: Route53Config,
     budget: Budget,
     lookups: ZoneCalls<(), Result<BTreeSet<String>>>,
+    protections: ZoneCalls<(), Result<Arc<[Protection]>>>,
     reads: SharedCalls<[SetName; 2], Result<[Sets; 2]>>,
     writes: SharedCalls<Changes, Result<Arc<SentBatch>>>,
     /// What was read last, for the write that depends on it.
@@ -127,6 +131,7 @@ impl Route53 {
             config: config.clone(),
             budget: Budget::default(),
             lookups: ZoneCalls::new(Gathering::BRIEF),
+            protections: ZoneCalls::new(Gathering::BRIEF),
             reads: SharedCalls::new(Gathering::BRIEF),
             writes: SharedCalls::new(Gathering::BRIEF),
             last_read: Mutex::default(),
@@ -233,6 +238,11 @@ impl Route53 {
 
     /// Reads the record sets of a record and its fence.
     async fn find(&self, record: &Record) -> Result<CurrentSets> {
+        self.select(record, self.list(record).await?)
+    }
+
+    /// All record sets with the record's name and type, and those with its fence's.
+    async fn list(&self, record: &Record) -> Result<[Sets; 2]> {
         let rtype = entry::rr_type(record)?;
         let zone = self.zone_id(&record.zone).await?;
         let names = [
@@ -247,10 +257,13 @@ impl Route53 {
                 rtype: RrType::Txt,
             },
         ];
-        let [sets, fences] = self
-            .reads
+        self.reads
             .read(names, |names| self.read_together(names))
-            .await?;
+            .await
+    }
+
+    /// Picks the sets that Quorate switches. An error is about this record alone.
+    fn select(&self, record: &Record, [sets, fences]: [Sets; 2]) -> Result<CurrentSets> {
         let sets = entry::ours(record, sets, self.config.set_identifier.as_deref())?;
         let rrset = entry::whole(record, &sets)?;
         // Quorate never writes a fence with a routing policy.
@@ -276,7 +289,11 @@ impl Route53 {
             found.sets.first(),
             identifier,
         )?;
-        let fence = entry::fence(&change.record, &change.fence, change.record.ttl.max(1))?;
+        let fence = entry::fence(
+            &change.record,
+            &change.fence.to_string(),
+            change.record.ttl.max(1),
+        )?;
         let mut changes = vec![];
         let has_condition = change.condition().is_some();
         for old in found
@@ -381,6 +398,22 @@ impl Provider for Route53 {
                 per_zone: 4,
                 per_record: 0,
             },
+        }
+    }
+
+    /// A read, the list of protections and a batch. An alias takes another batch for each standby, of which this counts one.
+    fn check_price(&self, record: &Record) -> CheckPrice {
+        let last_read = self
+            .last_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let set = last_read.get(record).and_then(|found| found.sets.first());
+        let aliases = u32::from(set.is_some_and(|set| set.alias_target().is_some()));
+        let health_checks = u32::from(set.is_some_and(|set| set.health_check_id().is_some()));
+        CheckPrice {
+            read: 1,
+            rights: 3 + aliases + health_checks,
+            refused_writes: 1 + aliases,
         }
     }
 

@@ -1,12 +1,15 @@
 //! Checks without changing anything what the credentials may do at Route 53, and prints the least that they need.
 
-use aws_sdk_route53::types::{ChangeAction, ChangeBatch, ResourceRecordSet};
 use serde_json::json;
 
-use super::{Partition, Route53, entry, errors::batch_error};
-use crate::aws::{access_findings, paid};
-use crate::{Finding, Grant, ProviderError, Result, inspect, subject};
-use quorate_core::{DomainName, Epoch, Fence, Record};
+use super::impossible_batch::smallest_change;
+use super::{CurrentSets, Partition, Route53, entry};
+use crate::aws::access_findings;
+use crate::{Finding, Grant, inspect, subject};
+use quorate_core::{DomainName, Record, RuleOutcome};
+
+/// The most characters of a managed policy, without white space (IAM User Guide, "IAM and AWS STS quotas").
+const POLICY_LIMIT: usize = 6_144;
 
 impl Route53 {
     /// The findings of [`Provider::check_permissions`](crate::Provider::check_permissions).
@@ -15,8 +18,8 @@ impl Route53 {
             Ok(zone) => zone,
             Err(error) => return access_findings(&self.clock, Some(&error)),
         };
-        let found = match self.find(record).await {
-            Ok(found) => found,
+        let listed = match self.list(record).await {
+            Ok(listed) => listed,
             Err(error) => return access_findings(&self.clock, Some(&error)),
         };
         let mut findings = access_findings(&self.clock, None);
@@ -24,75 +27,46 @@ impl Route53 {
             subject::ZONE,
             format!("hosted zone {zone} serves {}", record.zone),
         ));
-        let what = format!(
-            "{} {} and {} TXT in one batch",
-            record.name,
-            record.rtype,
-            record.fence_name()
-        );
-        findings.push(
-            match self
-                .send_impossible_batch(record, &zone, &found.sets, &found.sets)
-                .await
-            {
-                Err(ProviderError::Stale(_)) => Finding::pass(
-                    subject::PERMISSIONS,
-                    format!("the access key may change {what}"),
-                ),
-                Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
-                Ok(()) => Finding::bug(
-                    subject::PERMISSIONS,
-                    "Route 53 accepted a batch that it must refuse",
-                ),
-            },
-        );
+
+        match self.select(record, listed) {
+            Ok(found) => findings.extend(self.write_findings(record, &zone, &found).await),
+            Err(error) => findings.push(Finding::from_error(subject::RECORD, &error)),
+        }
         findings
     }
 
-    /// Sends a batch that would replace the `old` sets by the `new` ones, and changes nothing: it also deletes a random text that does
-    /// not exist. Route 53 checks the permissions first, and then lists every fault, so its error tells whether the rest would work.
-    pub(super) async fn send_impossible_batch(
+    async fn write_findings(
         &self,
         record: &Record,
         zone: &str,
-        old: &[ResourceRecordSet],
-        new: &[ResourceRecordSet],
-    ) -> Result<()> {
-        let cluster = format!("check-{:016x}", rand::random::<u64>());
-        let cluster = cluster
-            .parse()
-            .map_err(|error| ProviderError::bug(format!("{error}")))?;
-        let mut batch =
-            ChangeBatch::builder().comment("quorate: a check of permissions that changes nothing");
-        let fence = entry::fence(
-            record,
-            &Fence {
-                cluster,
-                epoch: Epoch(0),
-            },
-            1,
-        )?;
-        for (action, sets) in [
-            (ChangeAction::Delete, old),
-            (ChangeAction::Create, new),
-            (ChangeAction::Delete, std::slice::from_ref(&fence)),
-            (ChangeAction::Create, std::slice::from_ref(&fence)),
-        ] {
-            for set in sets {
-                batch = batch.changes(entry::change(action.clone(), set)?);
-            }
+        found: &CurrentSets,
+    ) -> Vec<Finding> {
+        let mut findings = self.protection_findings(record, zone).await;
+        // The batch would be one more failed change, with the same result.
+        if findings
+            .iter()
+            .any(|finding| finding.outcome == RuleOutcome::Fail)
+        {
+            return findings;
         }
-        let batch = batch.build()?;
-        let call = self
-            .client()
-            .await
-            .change_resource_record_sets()
-            .hosted_zone_id(zone)
-            .change_batch(batch);
-        paid(&self.budget, call.send())
-            .await?
-            .map(drop)
-            .map_err(|error| batch_error(&error))
+
+        let tried = async {
+            self.try_batch(record, found, &smallest_change(record, found)?)
+                .await
+        };
+        findings.push(match tried.await {
+            Ok(()) => Finding::pass(
+                subject::PERMISSIONS,
+                format!(
+                    "the access key may change {} {} and {} TXT in one batch",
+                    record.name,
+                    record.rtype,
+                    record.fence_name()
+                ),
+            ),
+            Err(error) => Finding::from_error(subject::PERMISSIONS, &error),
+        });
+        findings
     }
 }
 
@@ -137,7 +111,9 @@ pub fn policy(
             list.dedup();
         }
         statements.push(json!({
-            "Effect": "Allow", "Action": "route53:ListResourceRecordSets", "Resource": resource,
+            "Effect": "Allow",
+            "Action": ["route53:ListResourceRecordSets", "route53:ListResourceRecordSetProtections"],
+            "Resource": resource,
         }));
         statements.push(json!({
             "Effect": "Allow",
@@ -151,7 +127,7 @@ pub fn policy(
         }));
     }
     let policy = json!({ "Version": "2012-10-17", "Statement": statements });
-    let place = if unknown.is_empty() {
+    let mut place = if unknown.is_empty() {
         "AWS IAM: a policy of the user or role".to_owned()
     } else {
         format!(
@@ -159,6 +135,9 @@ pub fn policy(
             unknown.join(", ")
         )
     };
+    if policy.to_string().len() > POLICY_LIMIT {
+        place += "; it is too long for one managed policy: make one for each zone, or remove the list of names to allow the whole zone";
+    }
     vec![Grant {
         place,
         text: format!("{policy:#}\n"),

@@ -2,10 +2,10 @@
 
 use aws_sdk_route53::types::{HealthCheckConfig, ResourceRecordSet};
 
-use super::errors::{ROUTE53, WRONG_ALIAS};
-use super::{Route53, entry};
+use super::errors::ROUTE53;
+use super::{CurrentSets, Route53, entry};
 use crate::http::CallKind;
-use crate::{Finding, ProviderError, Result, subject};
+use crate::{Finding, Result, subject};
 use quorate_core::{Record, RecordValue, RegionName, RrSet, excerpt};
 
 const FOLLOW_THE_RECORD: &str =
@@ -23,27 +23,23 @@ impl Route53 {
         {
             return vec![];
         }
-        // If the record cannot be read, other findings say why.
-        let Ok(found) = self.find(record).await else {
-            return vec![];
+        let found = match self.find(record).await {
+            Ok(found) => found,
+            Err(error) if error.retryable() => {
+                return vec![Finding::from_error(subject::VALUES, &error)];
+            }
+            // Other findings say why the record cannot be read.
+            Err(_) => return vec![],
         };
 
         let mut findings = vec![];
         for (region, rrset) in regions.iter().filter(|(_, rrset)| is_alias(rrset)) {
-            findings.push(match self.try_alias(record, &found.sets, rrset).await {
-                Err(ProviderError::Stale(_)) => Finding::pass(
-                    subject::VALUES,
-                    format!("{region}: Route 53 names no fault of the alias"),
-                ),
-                Err(ProviderError::Permanent { message, hint }) if hint == WRONG_ALIAS => {
-                    Finding::fail(subject::VALUES, format!("{region}: {message}"), hint)
-                }
+            let mut finding = match self.try_alias(record, &found, rrset).await {
+                Ok(()) => Finding::pass(subject::VALUES, "Route 53 names no fault of the alias"),
                 Err(error) => Finding::from_error(subject::VALUES, &error),
-                Ok(()) => Finding::bug(
-                    subject::VALUES,
-                    "Route 53 accepted a batch that it must refuse",
-                ),
-            });
+            };
+            finding.detail = format!("{region}: {}", finding.detail);
+            findings.push(finding);
         }
         if let Some(id) = found
             .sets
@@ -56,20 +52,14 @@ impl Route53 {
         findings
     }
 
-    async fn try_alias(
-        &self,
-        record: &Record,
-        old: &[ResourceRecordSet],
-        alias: &RrSet,
-    ) -> Result<()> {
-        let zone = self.zone_id(&record.zone).await?;
+    async fn try_alias(&self, record: &Record, found: &CurrentSets, alias: &RrSet) -> Result<()> {
         let new = entry::sets(
             record,
             alias,
-            old.first(),
+            found.sets.first(),
             self.config.set_identifier.as_deref(),
         )?;
-        self.send_impossible_batch(record, &zone, old, &new).await
+        self.try_batch(record, found, &new).await
     }
 
     /// A switch keeps the set's health check. If that watches the dead region, Route 53 stops answering with the set.
@@ -84,7 +74,13 @@ impl Route53 {
             .ok()
             .and_then(|answer| answer.health_check()?.health_check_config());
         let Some(watched) = config.and_then(watched_host) else {
-            let detail = format!("{kept}, and Route 53 does not show what it watches");
+            let detail = match &answer {
+                Err(error) if error.retryable() => {
+                    return Finding::from_error(subject::VALUES, error);
+                }
+                Err(error) => format!("{kept}, which cannot be read: {error}"),
+                Ok(_) => format!("{kept}, and Route 53 does not show what it watches"),
+            };
             let hint = format!(
                 "if it watches one region, {FOLLOW_THE_RECORD}; reading it needs route53:GetHealthCheck"
             );

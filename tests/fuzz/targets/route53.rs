@@ -1,10 +1,11 @@
 //! Fuzz targets for answers of Route 53 after the SDK has parsed them: names, values, aliases and identifiers.
+//! Also for the XML that Quorate reads itself: refused batches and protections.
 //!
 //! Included as `quorate::providers::route53::fuzz` with the feature `testing`, because it calls private functions.
 
 use aws_sdk_route53::types::{AliasTarget, ResourceRecordSet, RrType};
 
-use super::entry;
+use super::{entry, errors, protections};
 use crate::FenceReading;
 use quorate_base::fuzz::{Target, split_kind, with_kind};
 use quorate_core::{Record, RecordType};
@@ -29,6 +30,10 @@ fn answer(input: &[u8]) {
         return;
     };
     let text = String::from_utf8_lossy(rest);
+    let _ = protections::Page::parse(rest);
+    if let Some(faults) = errors::faults(rest) {
+        assert!(errors::split_mismatches(&faults).1.len() <= faults.len());
+    }
     let record = Record {
         provider: "aws".parse().expect("a name"),
         zone: "example.test".parse().expect("a name"),
@@ -98,6 +103,16 @@ fn answers() -> Vec<Vec<u8>> {
         with_kind(
             0,
             "x\n\nalias Z35SXDOTRQ7X7K dualstack.eu.elb.amazonaws.com.",
+        ),
+        with_kind(
+            0,
+            "<Error><Code>InvalidChangeBatch</Code><Message>[Tried to delete resource record set but it was not found, x]</Message></Error>",
+        ),
+        with_kind(
+            0,
+            "<ListResourceRecordSetProtectionsResponse><ResourceRecordSetProtections><ResourceRecordSetProtection>\
+             <RecordName>a.</RecordName><RecordType>A</RecordType></ResourceRecordSetProtection></ResourceRecordSetProtections>\
+             <NextToken>1</NextToken></ListResourceRecordSetProtectionsResponse>",
         ),
         with_kind(3, "-1\n\\052.example.test."),
     ]

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate::core::RecordType;
+use quorate::core::{Record, RecordType};
 use quorate::providers::ProviderError;
 use quorate::providers::google::GoogleConfig;
 use serde_json::json;
@@ -275,4 +275,74 @@ async fn a_record_that_slips_between_two_pages_is_not_taken_for_absent() {
             .fail_next("GET", "/rrsets", Fault::Refuse(Reply::json(200, &page)));
     }
     assert!(fake.provider().read(&www()).await.unwrap().rrset.is_some());
+}
+
+/// Google might skip a pair that modifies nothing, and with it the condition or the permission.
+#[tokio::test]
+async fn a_check_adds_no_set_that_it_deletes() {
+    let fake = FakeGoogle::start(ZONE).await;
+    let provider = fake.provider();
+    for epoch in 1..=2 {
+        assert_eq!(complaints(&*provider, &www()).await, "");
+        let change = fake.take_exchanges().pop().unwrap().0.json();
+        let [deletions, additions] =
+            ["deletions", "additions"].map(|list| change[list].as_array().unwrap());
+        assert!(
+            additions.len() == 2 && !additions.iter().any(|set| deletions.contains(set)),
+            "{change}"
+        );
+        switch(&*provider, &www(), &[EU], epoch).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn the_policy_keeps_to_the_limits_of_iam_and_says_when_it_allows_more() {
+    let provider = FakeGoogle::start(ZONE).await.provider();
+    for (count, zones, allows_neighbour, allows_other_zone) in [
+        (100, 1, false, false),
+        (101, 1, true, false),
+        (1_000, 30, true, false),
+        (1_000, 500, true, true),
+    ] {
+        let numbered = |i: usize| {
+            let zone = format!("zone-{}.test", i % zones);
+            let name = if i == 0 {
+                zone.clone()
+            } else {
+                format!("app-{i}.{zone}")
+            };
+            Record {
+                zone: zone.parse().unwrap(),
+                ..record(&name, RecordType::A)
+            }
+        };
+        let records: Vec<_> = (0..count).map(numbered).collect();
+        let policy = &provider.policy(&records)[0].text;
+        assert!(
+            policy.matches("add-iam-policy-binding").count() <= 20,
+            "{count}"
+        );
+        assert!(policy.lines().all(|line| line.matches("||").count() <= 12));
+
+        let endings: Vec<_> = policy
+            .split("endsWith(\"")
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next())
+            .collect();
+        let allows = |name: &str, rtype| {
+            endings
+                .iter()
+                .any(|ending| format!("/rrsets/{name}./{rtype}").ends_with(ending))
+        };
+        assert!(
+            records
+                .iter()
+                .all(|record| allows(record.name.as_str(), "A")
+                    && allows(record.fence_name().as_str(), "TXT"))
+        );
+        assert_eq!(allows("mail.zone-0.test", "A"), allows_neighbour);
+        assert_eq!(policy.contains("This allows all"), allows_neighbour);
+        assert_eq!(allows("my-zone-0.test", "A"), allows_other_zone);
+        assert!(!allows("zone-0.test", "MX"));
+    }
 }

@@ -167,3 +167,20 @@ async fn slow_actions_and_the_watch_for_late_writes_take_few_calls() {
         "{took:?}, {calls} calls"
     );
 }
+
+#[tokio::test]
+async fn a_region_with_more_than_fifty_values_fails_the_check() {
+    let provider = FakeHetzner::start(ZONE).await.provider();
+    let addresses: Vec<_> = (0..51).map(|i| format!("192.0.2.{i}")).collect();
+    let addresses: Vec<_> = addresses.iter().map(String::as_str).collect();
+    for (count, failures) in [(50, 0), (51, 1)] {
+        let standby = [(
+            "us".parse().unwrap(),
+            rrset(RecordType::A, 60, &addresses[..count]),
+        )];
+        assert_eq!(
+            provider.check_region_values(&www(), &standby).await.len(),
+            failures
+        );
+    }
+}

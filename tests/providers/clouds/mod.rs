@@ -7,6 +7,7 @@ mod hetzner;
 mod budget;
 mod live;
 mod names;
+mod odd_answers;
 mod proofs;
 mod subject;
 
