@@ -24,6 +24,7 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  quoratectl provider check main --service app\n  \
         quoratectl provider check main --zone example.com --record app:A\n\n\
+        The finding `checks` says how many calls a day the regular checks of the nodes make.\n\
         Exit code 0: nothing would stop a switch. 3: something would."
     )]
     Check(Check),

@@ -8,7 +8,7 @@ use quorate_base::secret::Environment;
 use quorate_base::settings::{Table, Value};
 use quorate_core::ProviderName;
 use quorate_providers::KINDS;
-use quorate_providers::budget::Limit;
+use quorate_providers::budget::{Limit, Schedule};
 use quorate_providers::config::ProviderConfig;
 
 /// All valid providers.
@@ -51,6 +51,11 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderCo
     let nameservers = nameservers(table);
     let account = table.text("account");
     let call_limit = table.table("call_limit", call_limit);
+    let check_every = table
+        .get("check_every")
+        .map_or(Some(Schedule::CHECK_EVERY), |value| {
+            value.duration_within(Schedule::READ_EVERY, Duration::from_hours(24))
+        });
 
     let access = access?;
     if access.api().is_none() && (account.is_some() || call_limit.is_some()) {
@@ -66,6 +71,7 @@ fn one(table: &Table<'_, '_>, environment: Environment<'_>) -> Option<ProviderCo
         nameservers: nameservers?,
         account: account.unwrap_or_default(),
         call_limit: call_limit.map_or(Some(None), |read| read.map(Some))?,
+        check_every: check_every?,
     })
 }
 

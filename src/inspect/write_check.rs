@@ -4,77 +4,130 @@ use tokio::time::timeout;
 
 use super::{InspectContext, RECORD_TIMEOUT};
 use quorate_core::{Record, RegionName, RrSet, RuleOutcome, ServiceName, clean};
-use quorate_providers::subject;
+use quorate_providers::inspect::Inspector;
+use quorate_providers::{Finding, subject};
 
 /// Why it could not.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteFailure {
     /// Begins with the record.
     pub text: String,
-    /// Whether the other records of the zone would fail too.
-    pub is_of_zone: bool,
+    pub cause: Cause,
+}
+
+/// What a failure says of the other records of the zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// The provider refuses this record.
+    Record,
+    /// It would refuse the others too.
+    Zone,
+    /// It gave no answer, or one that proves nothing.
+    NoAnswer,
+}
+
+impl WriteFailure {
+    fn new(record: &Record, why: &str, cause: Cause) -> Self {
+        Self {
+            text: clean(&format!("{record}: {why}")),
+            cause,
+        }
+    }
 }
 
 impl InspectContext {
-    /// `standbys` are the values that a failover would write.
+    /// Checks route, credentials, clock and zone with a read.
+    pub async fn check_read(
+        &self,
+        service: &ServiceName,
+        record: &Record,
+    ) -> Result<(), WriteFailure> {
+        let inspector = self.required_inspector(service, record)?;
+        in_time(record, read(&inspector, record)).await
+    }
+
+    /// Checks the permissions too. `standbys` are the values that a failover would write.
     pub async fn check_write(
         &self,
         service: &ServiceName,
         record: &Record,
         standbys: &[(RegionName, RrSet)],
     ) -> Result<(), WriteFailure> {
-        let failure = |why: &str, is_of_zone| WriteFailure {
-            text: clean(&format!("{record}: {why}")),
-            is_of_zone,
-        };
-        let Some(inspector) = self.inspector(Some(service), record) else {
-            return Err(failure(
-                &self.missing_provider(&record.provider).detail,
-                true,
-            ));
-        };
+        let inspector = self.required_inspector(service, record)?;
+        in_time(record, check_in_full(&inspector, record, standbys)).await
+    }
 
-        let check = async {
-            // A read shows whether route, credentials and clock are right. If not, more calls would add nothing.
-            if let Err(error) = inspector.read(record).await {
-                let is_of_zone = error.retryable()
-                    || inspector.check_permissions(record).await.iter().any(|it| {
-                        it.outcome == RuleOutcome::Fail
-                            && is_about_zone(&it.subject, inspector.grants_whole_zones())
-                    });
-                return Err(failure(&error.to_string(), is_of_zone));
-            }
-
-            // A right that only a write can show is unknown, and counts as granted: the provider will never say more.
-            let (rights, values) = tokio::join!(
-                inspector.check_permissions(record),
-                inspector.check_region_values(record, standbys)
-            );
-            match rights
-                .iter()
-                .chain(&values)
-                .find(|it| it.outcome == RuleOutcome::Fail)
-            {
-                Some(finding) => Err(failure(
-                    &finding.detail,
-                    is_about_zone(&finding.subject, inspector.grants_whole_zones()),
-                )),
-                None => Ok(()),
-            }
-        };
-        timeout(RECORD_TIMEOUT, check).await.unwrap_or_else(|_| {
-            Err(failure(
-                &format!("no answer within {} s", RECORD_TIMEOUT.as_secs()),
-                true,
-            ))
+    fn required_inspector(
+        &self,
+        service: &ServiceName,
+        record: &Record,
+    ) -> Result<Inspector, WriteFailure> {
+        self.inspector(Some(service), record).ok_or_else(|| {
+            let missing = self.missing_provider(&record.provider);
+            WriteFailure::new(record, &missing.detail, Cause::Zone)
         })
     }
 }
 
-fn is_about_zone(subject: &str, grants_whole_zones: bool) -> bool {
-    match subject {
-        subject::CREDENTIALS | subject::CLOCK | subject::ZONE => true,
-        subject::PERMISSIONS => grants_whole_zones,
-        _ => false,
+/// As [`InspectContext::check_write`], without a time limit.
+pub async fn check_in_full(
+    inspector: &Inspector,
+    record: &Record,
+    standbys: &[(RegionName, RrSet)],
+) -> Result<(), WriteFailure> {
+    read(inspector, record).await?;
+    if inspector.check_price(record).rights == 0 {
+        return Ok(());
+    }
+    let (rights, values) = tokio::join!(
+        inspector.check_permissions(record),
+        inspector.check_region_values(record, standbys)
+    );
+    let findings = || rights.iter().chain(&values);
+    // A right that only a write can show is unknown, and counts as granted: the provider will never say more.
+    let failed = findings().find(|it| it.outcome == RuleOutcome::Fail);
+    match failed.or_else(|| findings().find(|it| it.is_inconclusive())) {
+        Some(it) => Err(WriteFailure::new(record, &it.detail, cause(inspector, it))),
+        None => Ok(()),
+    }
+}
+
+async fn read(inspector: &Inspector, record: &Record) -> Result<(), WriteFailure> {
+    let Err(error) = inspector.read(record).await else {
+        return Ok(());
+    };
+    let fails_zone =
+        |it: &Finding| it.outcome == RuleOutcome::Fail && cause(inspector, it) == Cause::Zone;
+    let cause = if error.retryable() {
+        Cause::NoAnswer
+    } else if inspector
+        .check_permissions(record)
+        .await
+        .iter()
+        .any(fails_zone)
+    {
+        Cause::Zone
+    } else {
+        Cause::Record
+    };
+    Err(WriteFailure::new(record, &error.to_string(), cause))
+}
+
+async fn in_time(
+    record: &Record,
+    check: impl Future<Output = Result<(), WriteFailure>>,
+) -> Result<(), WriteFailure> {
+    timeout(RECORD_TIMEOUT, check).await.unwrap_or_else(|_| {
+        let why = format!("no answer within {} s", RECORD_TIMEOUT.as_secs());
+        Err(WriteFailure::new(record, &why, Cause::NoAnswer))
+    })
+}
+
+fn cause(inspector: &Inspector, finding: &Finding) -> Cause {
+    match &*finding.subject {
+        _ if finding.is_inconclusive() => Cause::NoAnswer,
+        subject::CREDENTIALS | subject::CLOCK | subject::ZONE => Cause::Zone,
+        subject::PERMISSIONS if inspector.grants_whole_zones() => Cause::Zone,
+        _ => Cause::Record,
     }
 }

@@ -1,6 +1,6 @@
 //! A leader hands over if it cannot write and another node can, or if another node hears more sites in an outage.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ pub(super) type WriteErrors = BTreeMap<String, Option<String>>;
 pub(super) struct WriteChecks {
     pub zones: WriteErrors,
     pub tables: WriteErrors,
-    /// The services at which a drill or a `provider check` has failed since. Their checks are repeated at once.
-    pub doubted: BTreeSet<ServiceName>,
+    /// The records that were inspected since, in words, and whether each has failed.
+    pub inspected: BTreeMap<String, bool>,
 }
 
 /// A record that this node cannot write.
@@ -88,7 +88,7 @@ impl Node {
         let Some((to, Unwritable { record, error, .. })) = self.raft.with_state(choose) else {
             return;
         };
-        // The other node's last check may be a minute old. The provider may have failed for all nodes since then.
+        // The other node's last check may be hours old. The provider may have failed for all nodes since then.
         match self.check_write(to, &record).await {
             Ok(()) => self.hand_over(to, &error).await,
             Err(why) => info!("no handover: node {to} cannot write {why}"),

@@ -7,11 +7,11 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::Node;
-use quorate_core::{NodeId, Record, RuleOutcome, ServiceState};
+use quorate_core::{NodeId, ProviderName, Record, RuleOutcome, ServiceState};
 use quorate_inspect::allowance::{book_calls, share_calls};
 use quorate_inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFindings};
 use quorate_providers::budget::Plan;
-use quorate_providers::inspect::subject;
+use quorate_providers::inspect::{Finding, subject};
 use quorate_raft::MemberStatus;
 
 impl Node {
@@ -62,17 +62,15 @@ impl Node {
         }
     }
 
-    /// A service must not stay protected for a minute after a person has seen that it is not.
+    /// The node's own checks must not lag behind what a person or the leader has just seen.
     fn doubt_checks(&self, found: &NodeFindings) {
         let records = found.providers.iter().flat_map(|it| &it.records);
-        let failed = records.filter(|record| {
-            record
-                .findings
-                .iter()
-                .any(|it| it.outcome == RuleOutcome::Fail)
+        let results = records.filter_map(|record| {
+            let has = |outcome| record.findings.iter().any(|it| it.outcome == outcome);
+            let has_failed = has(RuleOutcome::Fail);
+            (has_failed || has(RuleOutcome::Pass)).then(|| (record.record.clone(), has_failed))
         });
-        let services = failed.filter_map(|record| record.service.clone());
-        self.update_write_checks(|all| all.doubted.extend(services));
+        self.update_write_checks(|all| all.inspected.extend(results));
     }
 
     /// Has every member make an inspection, and passes each answer on as it arrives.
@@ -131,7 +129,7 @@ impl Node {
         }
     }
 
-    /// Adds use and limit of each provider's calls.
+    /// Adds use and limit of each provider's calls, and what the regular checks cost.
     fn with_budgets(&self, mut found: NodeFindings) -> NodeFindings {
         let plans = self.raft.with_state(|state| {
             let services = state.services().values().map(ServiceState::config);
@@ -142,8 +140,20 @@ impl Node {
                 .iter()
                 .find(|plan| plan.providers.contains(&provider.name));
             provider.budget = plan.map(Plan::finding);
+            provider.check_cost = self.check_cost(&provider.name);
         }
         found
+    }
+
+    fn check_cost(&self, provider: &ProviderName) -> Option<Finding> {
+        let nodes = self.raft.status().members.len();
+        self.raft.with_state(|state| {
+            let services = state.services().values();
+            let written = services.filter(|it| !it.is_only_observed());
+            let records: Vec<_> = written.flat_map(|it| &it.config().records).collect();
+            let providers = &self.inspect_context.providers;
+            providers.check_cost(provider, &records, nodes)
+        })
     }
 
     /// Has one member make an inspection.

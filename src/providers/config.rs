@@ -3,7 +3,7 @@
 //! `quorate_config` parses the node's configuration into the values here, and loads the credentials.
 
 use std::any::Any;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::budget::{Account, Budget, Budgets, Limit};
 use super::{BUILDERS, Provider, Providers, Settings};
@@ -22,6 +22,8 @@ pub struct ProviderConfig {
     pub account: String,
     /// Replaces the limit of its type.
     pub call_limit: Option<Limit>,
+    /// The time in which a node checks each record.
+    pub check_every: Duration,
 }
 
 impl ProviderConfig {
@@ -72,12 +74,16 @@ pub fn build(
 ) -> Result<Dns, Vec<BuildError>> {
     let budgets = Budgets::default();
     let providers = build_providers(configs, &budgets)?;
+    let providers = Providers::with_budgets(providers, budgets);
+    for (name, config) in configs {
+        providers.set_check_every(name, config.check_every);
+    }
     let nameservers = configs
         .iter()
         .map(|(name, config)| (name.clone(), config.nameservers.clone()))
         .collect();
     Ok(Dns {
-        providers: Providers::with_budgets(providers, budgets),
+        providers,
         nameservers: NameserverClient::new(nameservers, resolvers),
     })
 }
@@ -130,7 +136,7 @@ fn limit(config: &ProviderConfig, all: &BTreeMap<ProviderName, ProviderConfig>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ovh::OvhConfig, rfc2136::Rfc2136Config};
+    use crate::{budget::Schedule, ovh::OvhConfig, rfc2136::Rfc2136Config};
     use quorate_base::dns::tsig::Algorithm;
     use quorate_base::secret::Secret;
 
@@ -147,6 +153,7 @@ mod tests {
             nameservers: vec![],
             account: String::new(),
             call_limit: None,
+            check_every: Schedule::CHECK_EVERY,
         };
         let ovh = |endpoint: &str, secret: &str| ProviderConfig {
             access: Arc::new(OvhConfig {
@@ -159,6 +166,7 @@ mod tests {
             nameservers: vec![],
             account: String::new(),
             call_limit: None,
+            check_every: Schedule::CHECK_EVERY,
         };
         let configs =
             |entries: Vec<(&str, ProviderConfig)>| -> BTreeMap<ProviderName, ProviderConfig> {

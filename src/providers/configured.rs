@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
 use metrics::histogram;
 use tokio::time::Instant;
 
-use super::budget::Budgets;
+use super::budget::{Budgets, Schedule};
 use super::config::{BuildError, ProviderConfig, build_providers};
 use super::{ConditionalWrite, Provider, ProviderError, Reading, Receipt, Result, for_service};
 use quorate_core::{ProviderName, Record, ServiceName};
@@ -15,7 +16,7 @@ use quorate_core::{ProviderName, Record, ServiceName};
 /// The providers that a node is configured for. Clones see the same ones.
 #[derive(Debug, Clone)]
 pub struct Providers {
-    by_name: Arc<BTreeMap<ProviderName, RwLock<Arc<dyn Provider>>>>,
+    by_name: Arc<BTreeMap<ProviderName, RwLock<Configured>>>,
     budgets: Budgets,
 }
 
@@ -29,7 +30,15 @@ impl Providers {
         providers: impl IntoIterator<Item = (ProviderName, Arc<dyn Provider>)>,
         budgets: Budgets,
     ) -> Self {
-        let replaceable = |(name, provider)| (name, RwLock::new(provider));
+        let replaceable = |(name, provider): (ProviderName, _)| {
+            let configured = Configured {
+                name: name.clone(),
+                provider,
+                check_every: Schedule::CHECK_EVERY,
+                reloads: 0,
+            };
+            (name, RwLock::new(configured))
+        };
         Self {
             by_name: Arc::new(providers.into_iter().map(replaceable).collect()),
             budgets,
@@ -39,10 +48,15 @@ impl Providers {
     /// The provider with the credentials of this moment. Get it again for each piece of work.
     pub fn get(&self, name: &ProviderName) -> Option<Configured> {
         let current = self.by_name.get(name)?.read();
-        Some(Configured {
-            name: name.clone(),
-            provider: current.unwrap_or_else(PoisonError::into_inner).clone(),
-        })
+        Some(current.unwrap_or_else(PoisonError::into_inner).clone())
+    }
+
+    /// Sets the time in which a node checks each record of a provider.
+    pub fn set_check_every(&self, name: &ProviderName, period: Duration) {
+        if let Some(current) = self.by_name.get(name) {
+            let mut current = current.write().unwrap_or_else(PoisonError::into_inner);
+            current.check_every = period;
+        }
     }
 
     pub fn names(&self) -> impl Iterator<Item = &ProviderName> {
@@ -58,7 +72,10 @@ impl Providers {
         for (name, provider) in build_providers(configs, &self.budgets)? {
             match self.by_name.get(&name) {
                 Some(current) => {
-                    *current.write().unwrap_or_else(PoisonError::into_inner) = provider
+                    let mut current = current.write().unwrap_or_else(PoisonError::into_inner);
+                    current.provider = provider;
+                    current.check_every = configs[&name].check_every;
+                    current.reloads += 1;
                 }
                 None => unmatched.push(name),
             }
@@ -77,15 +94,31 @@ impl Providers {
 pub struct Configured {
     name: ProviderName,
     provider: Arc<dyn Provider>,
+    check_every: Duration,
+    reloads: u64,
 }
 
 impl Configured {
+    pub(super) fn name(&self) -> &ProviderName {
+        &self.name
+    }
+
+    /// The time in which a node checks each record.
+    pub(super) fn check_every(&self) -> Duration {
+        self.check_every
+    }
+
+    /// How often it was built again, perhaps with other credentials.
+    pub(super) fn reloads(&self) -> u64 {
+        self.reloads
+    }
+
     /// As [`for_service`].
     #[must_use]
     pub fn for_service(&self, service: &ServiceName) -> Self {
         Self {
-            name: self.name.clone(),
             provider: for_service(&self.provider, service),
+            ..self.clone()
         }
     }
 

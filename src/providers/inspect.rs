@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, Plan};
+use super::budget::{Budget, CheckPrice, Plan, cost_finding};
 use super::{Configured, Grade, ProviderError, Providers, Reading, Result};
 use quorate_core::{
     DomainName, ProviderName, Record, RegionName, RrSet, RuleOutcome, Service, ServiceName,
     clock_difference,
 };
+
+const ASK_AGAIN: &str = "ask again; if only this node finds it so, look at its network, else at the provider's status page";
 
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +51,8 @@ pub mod subject {
     pub const PERMISSIONS: &str = "permissions";
     /// The account has enough calls left for a failover.
     pub const CALLS: &str = "calls";
+    /// What the regular checks of the nodes cost.
+    pub const CHECKS: &str = "checks";
 }
 
 impl Finding {
@@ -99,12 +103,18 @@ impl Finding {
     pub fn from_error(subject: impl Into<Cow<'static, str>>, error: &ProviderError) -> Self {
         match error {
             ProviderError::Permanent { message, hint } => Self::fail(subject, message, hint),
-            other => Self::unknown(
-                subject,
-                other.to_string(),
-                "ask again; if only this node finds it so, look at its network, else at the provider's status page",
-            ),
+            other => Self::inconclusive(subject, other.to_string()),
         }
+    }
+
+    /// The provider gave no answer, or one that proves nothing. Another attempt may tell.
+    pub fn inconclusive(subject: impl Into<Cow<'static, str>>, detail: impl Into<String>) -> Self {
+        Self::unknown(subject, detail, ASK_AGAIN)
+    }
+
+    /// Whether it is unknown for now, unlike a right that only a write can show.
+    pub fn is_inconclusive(&self) -> bool {
+        self.outcome == RuleOutcome::Unknown && self.hint == ASK_AGAIN
     }
 
     /// Compares the clock of `server` with this node's. A difference above `limit` seconds fails. From half of `limit`,
@@ -166,6 +176,16 @@ impl Inspectors {
         self.0.get(name)?.budget().cloned()
     }
 
+    /// What the regular checks of so many nodes cost there; `None` if none of the records is this provider's.
+    pub fn check_cost(
+        &self,
+        name: &ProviderName,
+        records: &[&Record],
+        nodes: usize,
+    ) -> Option<Finding> {
+        cost_finding(&self.0, name, records, nodes)
+    }
+
     /// As [`Plan::of_accounts`].
     pub fn plans<'s>(&self, services: impl IntoIterator<Item = &'s Service>) -> Vec<Plan> {
         Plan::of_accounts(&self.0, services)
@@ -181,6 +201,18 @@ impl Inspector {
 
     pub fn budget(&self) -> Option<&Budget> {
         self.0.budget()
+    }
+
+    pub fn check_every(&self) -> Duration {
+        self.0.check_every()
+    }
+
+    pub fn reloads(&self) -> u64 {
+        self.0.reloads()
+    }
+
+    pub fn check_price(&self, record: &Record) -> CheckPrice {
+        self.0.check_price(record)
     }
 
     pub fn writes_atomically(&self, record: &Record) -> bool {

@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, Prices};
+use super::budget::{Budget, CheckPrice, Prices};
 use super::inspect::{Finding, Grant, subject};
 use super::{ConditionalWrite, Reading, Result};
 use quorate_core::{Record, RegionName, RrSet, ServiceName};
@@ -62,6 +62,11 @@ pub trait Provider: Send + Sync + fmt::Debug {
     /// About how many calls the record needs. The budget plans with this, and counts the real ones.
     fn prices(&self, _: &Record) -> Prices {
         Prices::ONE_CALL_EACH
+    }
+
+    /// The calls of a node's regular checks of the record.
+    fn check_price(&self, _: &Record) -> CheckPrice {
+        CheckPrice::ONE_REFUSED_WRITE
     }
 
     /// Whether the records of one name can be written at the same time, although they share a fence.
@@ -144,7 +149,7 @@ pub trait Provider: Send + Sync + fmt::Debug {
         vec![]
     }
 
-    /// Whether credentials may change all records of a zone, or none. Then one check serves the zone.
+    /// Whether credentials may change all records of a zone, or none. Then a refusal of one record fails the zone.
     fn grants_whole_zones(&self) -> bool {
         false
     }

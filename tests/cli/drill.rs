@@ -25,6 +25,7 @@ fn answer(node: u64, site: &str, rights: Finding) -> NodeAnswer {
     };
     let main = ProviderFindings {
         budget: None,
+        check_cost: None,
         name: "ovh-main".parse().unwrap(),
         access: Some(access),
         services: ["app".parse().unwrap()].into(),

@@ -34,7 +34,7 @@ struct Shared {
     faults: Mutex<VecDeque<(bool, Fault)>>,
     /// What goes wrong with every query, and with every UPDATE.
     lasting: Mutex<(Option<Fault>, Option<Fault>)>,
-    updates: Mutex<usize>,
+    log: Mutex<Vec<String>>,
     caught: Semaphore,
     released: Semaphore,
 }
@@ -60,7 +60,7 @@ impl DnsFaultProxy {
             upstream,
             faults: Mutex::default(),
             lasting: Mutex::default(),
-            updates: Mutex::default(),
+            log: Mutex::default(),
             caught: Semaphore::new(0),
             released: Semaphore::new(0),
         });
@@ -103,7 +103,12 @@ impl DnsFaultProxy {
 
     /// How many UPDATEs came since the last time.
     pub fn take_updates(&self) -> usize {
-        std::mem::take(&mut self.shared.updates.lock().expect("no panic under the lock"))
+        self.take_log().iter().filter(|it| *it == "UPDATE").count()
+    }
+
+    /// `QUERY` or `UPDATE` for each message since the last time.
+    pub fn take_log(&self) -> Vec<String> {
+        std::mem::take(&mut self.shared.log.lock().expect("no panic under the lock"))
     }
 
     /// Waits until a message is held.
@@ -139,9 +144,12 @@ async fn serve(client: TcpStream, shared: Arc<Shared>) {
     let mut client = client;
     while let Some(message) = dns_frame::read(&mut client).await {
         let update = dns_frame::is_update(&message);
-        if update {
-            *shared.updates.lock().expect("no panic under the lock") += 1;
-        }
+        let kind = if update { "UPDATE" } else { "QUERY" };
+        shared
+            .log
+            .lock()
+            .expect("no panic under the lock")
+            .push(kind.to_owned());
         let fault = {
             let mut faults = shared.faults.lock().expect("no panic under the lock");
             let position = faults

@@ -92,6 +92,10 @@ impl Subject for Unconditional {
         self.0.sent().await
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.0.take_calls()
+    }
+
     async fn caught(&self) {
         self.0.caught().await;
     }

@@ -37,6 +37,7 @@ pub enum Case {
     Occupied,
     NeverEmpty,
     Misfit,
+    CheckCost,
 }
 
 impl Case {
@@ -67,6 +68,7 @@ pub const CASES: &[(&str, Case)] = &[
     ("a rollout: 5 %, 50 %, 95 %, all", Case::Divide),
     ("record never empty: no value is refused", Case::NeverEmpty),
     ("a kind of record that it cannot switch", Case::Misfit),
+    ("checks cost what is printed", Case::CheckCost),
     ("stale: the old reading", Case::Stale(Old::All)),
     ("stale: an older epoch", Case::Stale(Old::Epoch)),
     ("stale: only the fence moved", Case::Stale(Old::Fence)),
@@ -176,6 +178,7 @@ pub async fn run(case: Case, bench: &Bench<'_>) -> Outcome {
         Case::Occupied => occupied(bench, "in use", "no fence: in use").await,
         Case::NeverEmpty => never_empty(bench).await,
         Case::Misfit => misfit(bench).await,
+        Case::CheckCost => super::check_cost::is_as_printed(bench).await,
     }
 }
 

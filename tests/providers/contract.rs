@@ -140,6 +140,9 @@ pub trait Subject: Send + Sync {
     /// How often the call that changes the record was sent since the last time.
     async fn sent(&self) -> usize;
 
+    /// Every call since the last time, each beginning with its method.
+    fn take_calls(&self) -> Vec<String>;
+
     /// Waits until the call is held.
     async fn caught(&self);
 

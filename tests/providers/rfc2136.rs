@@ -172,6 +172,10 @@ impl Subject for AtServer {
         self.proxy.take_updates()
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.proxy.caught().await;
     }

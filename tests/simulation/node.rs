@@ -65,8 +65,14 @@ pub async fn run(
         let client: Arc<dyn providers::Provider> = Arc::new(Client::new(&world, seat, provider));
         (provider.name().parse().unwrap(), client)
     };
+    let all = (0..Provider::NAMES.len()).map(Provider);
+    let providers = Providers::new(all.clone().map(client));
+    for provider in all {
+        let period = std::time::Duration::from_millis(provider.record_period());
+        providers.set_check_every(&provider.name().parse().unwrap(), period);
+    }
     let deps = NodeDeps {
-        providers: Providers::new((0..Provider::NAMES.len()).map(Provider).map(client)),
+        providers,
         nameservers: Arc::new(world.clone()),
         guard_programs: PathBuf::new(),
         wall: WallClock::shifted(shift),

@@ -189,7 +189,7 @@ fn report(answers: &[NodeAnswer]) -> v1::ProvidersReport {
                 provider.policy = seen.policy.iter().map(grant).collect();
             }
             provider.findings.extend(findings(answer, seen));
-            let budget = seen.budget.as_ref();
+            let budget = seen.budget.iter().chain(&seen.check_cost);
             provider
                 .findings
                 .extend(budget.map(|found| published(answer, "", found)));

@@ -4,10 +4,13 @@
 //! results mean.
 
 mod book;
+mod entry;
+mod failure;
+mod job;
 #[cfg(test)]
 mod tests;
+mod zone;
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +19,22 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{info, warn};
 
-use self::book::{Book, Calls, Pace, Target};
+use self::book::Book;
+use self::job::{Calls, Job, Pace, Reason};
 use super::Node;
-use super::handover::Unwritable;
-use quorate_core::ProviderName;
-use quorate_inspect::write_check::WriteFailure;
+use quorate_core::{ProviderName, Record};
+use quorate_inspect::write_check::{Cause, WriteFailure};
+use quorate_providers::budget::{CheckPrice, Schedule};
+use quorate_providers::inspect::Inspector;
 
-/// How often a record or table is checked.
-pub(super) const CHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// How often it is checked while the node cannot write there.
+/// How often a zone, a table or an action is checked.
+pub(super) const CHECK_INTERVAL: Duration = Schedule::READ_EVERY;
+/// How soon a check that has failed is repeated.
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the node looks which checks are due.
 pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(1);
 
-type Results = Vec<(Target, Result<(), WriteFailure>)>;
+type Results = Vec<(Job, Result<(), WriteFailure>)>;
 
 impl Node {
     /// Never returns.
@@ -40,19 +45,21 @@ impl Node {
         let mut handover = JoinSet::new();
         let mut ticks = interval(CHECK_PAUSE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Failures wait here while a handover is tried. If they were dropped, one record's attempts could hide another for good.
-        let mut failed: Vec<Unwritable> = vec![];
+        let mut next_handover = Instant::now();
         loop {
             tokio::select! {
                 biased;
                 Some(done) = checks.join_next() => {
                     let (provider, results) = done.expect("a check does not panic");
                     busy.remove(&provider);
-                    failed.extend(note_results(&mut book, results));
+                    if results.iter().any(|(_, result)| result.is_err()) {
+                        next_handover = Instant::now();
+                    }
+                    note_results(&mut book, results);
                 }
                 _ = ticks.tick() => {
-                    self.raft.with_state(|state| book.follow(state, |provider| self.pace(provider, state.voters().len())));
-                    self.update_write_checks(|all| book.doubt(&std::mem::take(&mut all.doubted)));
+                    self.raft.with_state(|state| book.follow(state, |record| self.pace(record, state.voters().len())));
+                    self.update_write_checks(|all| book.compare(&std::mem::take(&mut all.inspected)));
                     for (provider, due) in book.due() {
                         if busy.insert(provider.clone()) {
                             checks.spawn(self.clone().check_some(provider, due));
@@ -66,16 +73,18 @@ impl Node {
 
             while handover.try_join_next().is_some() {}
             let is_leader = self.raft.leadership().borrow().is_leader;
-            if !is_leader {
-                failed.clear();
-            } else if !failed.is_empty() && handover.is_empty() {
-                let records = std::mem::take(&mut failed);
-                handover.spawn(self.clone().hand_over_for_records(records));
+            if is_leader && handover.is_empty() && next_handover <= Instant::now() {
+                next_handover = Instant::now() + RECHECK_INTERVAL;
+                let records = book.unwritable();
+                if !records.is_empty() {
+                    handover.spawn(self.clone().hand_over_for_records(records));
+                }
             }
         }
     }
 
-    fn pace(&self, provider: &ProviderName, nodes: usize) -> Pace {
+    fn pace(&self, record: &Record, nodes: usize) -> Pace {
+        let provider = &record.provider;
         let inspector = self.inspect_context.providers.get(provider);
         let budget = self
             .inspect_context
@@ -93,7 +102,11 @@ impl Node {
         };
         Pace {
             longest_pause: budget.longest_check_pause(nodes),
-            grants_whole_zones: inspector.is_some_and(|it| it.grants_whole_zones()),
+            check_every: inspector
+                .as_ref()
+                .map_or(Schedule::CHECK_EVERY, Inspector::check_every),
+            reloads: inspector.as_ref().map_or(0, Inspector::reloads),
+            price: inspector.map_or(CheckPrice::ONLY_A_READ, |it| it.check_price(record)),
             calls,
         }
     }
@@ -102,7 +115,7 @@ impl Node {
     async fn check_some(
         self: Arc<Self>,
         provider: ProviderName,
-        due: Vec<Target>,
+        due: Vec<Job>,
     ) -> (ProviderName, Results) {
         let began = Instant::now();
         let budget = self
@@ -111,14 +124,21 @@ impl Node {
             .budget(&provider)
             .unwrap_or_default();
         let mut results = vec![];
-        for target in due {
+        for job in due {
+            if is_pointless(&job, &results) {
+                continue;
+            }
+            let (context, target) = (&self.inspect_context, &job.target);
             let payment = budget.begin_check();
-            let result = self
-                .inspect_context
-                .check_write(&target.service, &target.record, &target.standbys)
-                .await;
+            let result = if job.reason == Reason::Read {
+                context.check_read(&target.service, &target.record).await
+            } else {
+                context
+                    .check_write(&target.service, &target.record, &target.standbys)
+                    .await
+            };
             payment.settle(self.raft.status().members.len());
-            results.push((target, result));
+            results.push((job, result));
             if began.elapsed() > CHECK_PAUSE {
                 break;
             }
@@ -127,30 +147,22 @@ impl Node {
     }
 }
 
-/// Returns the records that ask for a handover, the most urgent first.
-fn note_results(book: &mut Book, results: Results) -> Vec<Unwritable> {
-    let mut certain = vec![];
-    for (target, result) in results {
-        let had_failed = book.has_failed(&target.record);
-        match &result {
-            Err(failure) if !had_failed => warn!("this node cannot write {}", failure.text),
-            Ok(()) if had_failed => info!("this node can write {} again", target.record),
+/// Whether the job's zone has just failed as a whole.
+fn is_pointless(job: &Job, results: &Results) -> bool {
+    results.iter().any(|(done, result)| {
+        done.target.record.zone == job.target.record.zone
+            && result.as_ref().is_err_and(|it| it.cause != Cause::Record)
+    })
+}
+
+fn note_results(book: &mut Book, results: Results) {
+    for (job, result) in results {
+        let record = &job.target.record;
+        match (&result, book.has_failed(record)) {
+            (Err(failure), false) => warn!("this node cannot write {}", failure.text),
+            (Ok(()), true) => info!("this node can write {record} again"),
             _ => {}
         }
-        book.note(&target, result.clone());
-
-        // A single failure may be a lost packet, unless the leader noticed it too.
-        if let Err(failure) = result
-            && (had_failed || target.stalled.is_some())
-        {
-            certain.push((target, failure.text));
-        }
+        book.note(&job, result);
     }
-    certain.sort_by_key(|(target, _)| Reverse(target.rank));
-    let unwritable = |(target, error): (Target, String)| Unwritable {
-        service: target.service,
-        record: target.record,
-        error,
-    };
-    certain.into_iter().map(unwritable).collect()
 }

@@ -14,6 +14,7 @@ mod checks;
 mod ledger;
 mod limit;
 mod plan;
+mod schedule;
 #[cfg(test)]
 mod tests;
 mod ticket;
@@ -25,12 +26,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-pub use checks::CheckPayment;
+pub use checks::{CheckPayment, CheckPrice};
 use ledger::Ledger;
 pub use limit::Limit;
 use limit::Shares;
 pub use plan::{Plan, Price, Prices};
 pub use quorate_base::http::Postponed;
+pub(crate) use schedule::cost_finding;
+pub use schedule::{DailyCost, Schedule};
 use ticket::Queues;
 pub use ticket::{Lane, Ticket, Work};
 

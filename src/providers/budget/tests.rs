@@ -140,6 +140,19 @@ async fn the_checks_of_all_nodes_take_a_tenth_of_the_limit_and_in_a_stall_a_fift
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_quiet_hour_saves_only_a_few_calls_for_retries() {
+    let budget = Budget::new(CLOUDFLARE);
+    budget.begin_check().settle(3);
+    sleep(Duration::from_hours(1)).await;
+    while budget.allows_check(false) {
+        let payment = budget.begin_check();
+        budget.spend().await.unwrap();
+        payment.settle(3);
+    }
+    assert_eq!(budget.total_calls(), 13);
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_limit_only_a_pause_puts_a_check_off() {
     let budget = Budget::default();
     let payment = budget.begin_check();

@@ -37,7 +37,7 @@ async fn the_regular_checks_find_what_would_stop_a_write_and_change_nothing() {
         "web",
         &[(1, "web-a", true), (2, "web-b", true), (3, "web-c", false)],
     );
-    let mut providers = rfc2136(bind.address(), bind.address());
+    let mut providers = rfc2136(bind.address(), bind.address()) + "check_every = '1m'\n";
     for (name, fake) in [
         ("pinned", &pinned),
         ("broken", &broken),
@@ -72,6 +72,9 @@ async fn the_regular_checks_find_what_would_stop_a_write_and_change_nothing() {
     for fake in [&pinned, &broken, &balancer] {
         fake.take_log();
     }
+
+    let report = cluster.ctl(&["provider", "check", "main"]).ok().to_string();
+    assert!(report.contains("each zone every 30 s"), "{report}");
 
     bind.reconfigure(&format!(" app.{ZONE}"), &format!(" other.{ZONE}"));
     let records = pinned.staged(ZONE);

@@ -87,6 +87,7 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let provider = ProviderFindings {
         budget: None,
+        check_cost: None,
         name: "main".parse().expect("a name"),
         access: Some(access),
         services: inspection.service.clone().into_iter().collect(),

@@ -148,6 +148,7 @@ pub fn lead(
         nameservers: vec![],
         account: String::new(),
         call_limit: None,
+        check_every: quorate::providers::budget::Schedule::CHECK_EVERY,
     };
     let context = LeaderContext {
         cluster: "prod".parse().unwrap(),

@@ -102,6 +102,10 @@ impl<A: Account> Subject for AtCloud<A> {
         self.http.sent()
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.http.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.http.proxy.caught().await;
     }

@@ -8,6 +8,8 @@ use crate::simulation::script::{Fault, Region};
 
 /// What happens within this time happens together.
 const MOMENT: u64 = 500;
+/// How long a check that is due may take to reach the verdict.
+const CHECK_DELAY: u64 = 15_000;
 
 #[derive(Default)]
 pub struct Promise {
@@ -80,6 +82,14 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
             || case.seen.commands_since(calm.start).next().is_some(),
         "a fault or a command is younger than the checks",
     )?;
+    unless(
+        faults.any(|fault| {
+            time_to_see_lost_right(case, fault).is_some_and(|time| {
+                faults.changed(death.saturating_sub(time)..death, |it| it == fault)
+            })
+        }),
+        "a fault or a command is younger than the checks",
+    )?;
     let is_more = faults.changed(together.clone(), |fault| {
         !is_own_death(fault) && !matches!(fault, Fault::PowerOff(_))
     }) || faults.changed(together.end..case.now + 1, |_| true);
@@ -132,6 +142,22 @@ fn limit(case: &Case<'_>, death: u64, called: Readiness) -> Result<u64, Excuse> 
         0
     };
     Ok(case.file.detection() + 4_000 + election + steps + if may_hand_over { HANDOVER } else { 0 })
+}
+
+/// `None` unless the fault lets a node read the service's records, and not write them.
+fn time_to_see_lost_right(case: &Case<'_>, fault: &Fault) -> Option<u64> {
+    let periods = case
+        .file
+        .providers
+        .iter()
+        .filter_map(|provider| match fault {
+            Fault::ProviderRefuses(refusing) if refusing == provider => {
+                Some(provider.zone_period())
+            }
+            Fault::NoRight(_, scope) if scope.covers(case.app) => Some(provider.record_period()),
+            _ => None,
+        });
+    Some(periods.min()? + CHECK_DELAY)
 }
 
 /// A service that is never called protected would keep every promise.

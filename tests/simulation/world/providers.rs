@@ -23,6 +23,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 pub const LONGEST_REQUEST: u64 = 6_000;
 const LIMIT_PERIOD: u64 = 60_000;
 
+impl Provider {
+    /// Its `check_every`: the shortest, one in between, and the default.
+    pub fn record_period(self) -> u64 {
+        [1, 24, 360][self.0] * 60_000
+    }
+
+    /// The time in which the manual promises a check of the right to write in its zone.
+    pub fn zone_period(self) -> u64 {
+        [1, 1, 15][self.0] * 60_000
+    }
+}
+
 /// A line of a provider's log.
 #[derive(Debug, Clone)]
 pub struct SentWrite {
@@ -107,11 +119,9 @@ impl World {
                     "the condition does not hold".to_owned(),
                 ));
             }
-            self.records.0.entry(key).or_default().write(
-                self.now,
-                change.rrset,
-                Some(change.fence),
-            );
+            let stored = self.records.0.entry(key).or_default();
+            stored.write(self.now, change.rrset, Some(change.fence));
+            stored.raise_ttl(key.1, &self.faults);
         }
         Ok(reading)
     }
