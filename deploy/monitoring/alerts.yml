@@ -81,6 +81,13 @@ groups:
         annotations:
           summary: "{{ $labels.service }}: a watchdog has a problem that may stop writes later"
           action: "quoratectl watchdog list {{ $labels.service }}"
+      - alert: QuorateHighTtl
+        expr: max by (service) (quorate_finding{kind="high-ttl"} and on (instance) quorate_state_age_seconds <= 30) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service }}: a record has a higher TTL than Quorate wrote, so a failover is slow"
+          action: "quoratectl provider check --service {{ $labels.service }}"
       - alert: QuorateSwitchHeld
         expr: max by (service) (quorate_service_switch_held and on (instance) quorate_state_age_seconds <= 30) > 0
         for: 30s

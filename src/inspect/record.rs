@@ -2,7 +2,7 @@
 
 use super::{ServiceState, neighbours, subject};
 use quorate_core::{
-    Cause, ClusterId, DriftPolicy, Fence, Record, RecordValue, RegionName, RrSet, clip,
+    Cause, ClusterId, DriftPolicy, Fence, HighTtl, Record, RecordValue, RegionName, RrSet, clip,
 };
 use quorate_leader::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use quorate_providers::inspect::Inspector;
@@ -95,12 +95,24 @@ impl RecordInspection<'_> {
             .collect()
     }
 
+    fn high_ttl(&self) -> Option<&HighTtl> {
+        self.service?.delivery().record(self.record)?.high_ttl()
+    }
+
     fn record(&self, reading: &Reading) -> Finding {
         match (&reading.rrset, self.desired()) {
             (Some(found), Some(desired)) if *found == desired => Finding::pass(
                 subject::RECORD,
                 format!("answers {found}, as the cluster wrote it"),
             ),
+            (Some(found), Some(desired))
+                if found.values == desired.values && self.high_ttl().is_some() =>
+            {
+                Finding::pass(
+                    subject::RECORD,
+                    format!("answers {found}, with the values that the cluster wrote"),
+                )
+            }
             (Some(found), Some(desired)) => Finding::fail(
                 subject::RECORD,
                 format!("answers {found}, the cluster's state says {desired}"),
@@ -158,6 +170,25 @@ impl RecordInspection<'_> {
                 ttl.max(earlier_ttl)
             )
         };
+        // This reading is newer than the leader's.
+        let high_ttl = self.high_ttl().cloned().and_then(|known| {
+            let at_provider = reading.rrset.as_ref().map(|found| found.ttl);
+            HighTtl {
+                at_provider,
+                ..known
+            }
+            .if_higher()
+        });
+        if let Some(ttl) = high_ttl {
+            return Finding::fail(
+                subject::TTL,
+                format!("{ttl}: {}", cached(ttl.highest())),
+                format!(
+                    "lower the TTL at the provider; if it cannot be lower, set `ttl = {}` in the service file",
+                    ttl.highest()
+                ),
+            );
+        }
         match &reading.rrset {
             Some(found) if found.ttl != published && self.desired().is_some() => Finding::fail(
                 subject::TTL,

@@ -389,7 +389,11 @@ impl<L: Log> Leader<L> {
         }
 
         // A nameserver can fall back to an old zone. That harms users only while a region is dead.
-        if self.service_is(name, ServiceState::has_dead_region) {
+        // And only the nameservers can show that their high TTL has ended.
+        let has_high_ttl = assignment
+            .written()
+            .any(|record| self.known_high_ttl(assignment.order(record)).is_some());
+        if has_high_ttl || self.service_is(name, ServiceState::has_dead_region) {
             let answered = assignment
                 .written()
                 .filter(|record| record.progress == Progress::Answered);

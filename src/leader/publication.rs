@@ -1,11 +1,11 @@
 //! Asks the nameservers whether they answer what the provider holds.
 
-use futures::future::join_all;
+use futures::future::try_join_all;
 
 use super::delivery::{AssignedRecord, Assignment};
 use super::write::Interruption;
-use super::{Leader, Log};
-use quorate_core::{NameserverLine, RecordReport, Sabotage, ServiceName, ServiceState};
+use super::{Leader, Log, NameserverReply};
+use quorate_core::{Record, RecordReport, RrSet, Sabotage, ServiceName, ServiceState};
 
 impl<L: Log> Leader<L> {
     /// One round of questions about these records. The state says what follows from the answers.
@@ -17,20 +17,33 @@ impl<L: Log> Leader<L> {
         let name = assignment.service;
         let mut questions = vec![];
         for assigned in records {
-            questions.push(async {
-                let answers = self.answers(name, assigned).await;
-                (assigned.record.clone(), RecordReport::Answers(answers))
+            questions.push(async move {
+                let AssignedRecord { record, rrset, .. } = assigned;
+                let written = match self.context.providers.get(&record.provider) {
+                    Some(provider) => provider.normalize(rrset),
+                    None => rrset.clone(),
+                };
+                let mut replies = self.answers(name, record, &written).await;
+                let order = assignment.order(assigned);
+                self.accept_answered_ttls(order, written.ttl, assignment.is_urgent, &mut replies)
+                    .await?;
+                let lines = replies.into_iter().map(|reply| reply.line).collect();
+                Ok::<_, Interruption>((record.clone(), RecordReport::Answers(lines)))
             });
         }
         let reports = self
-            .unless_superseded(name, assignment.fence.epoch, join_all(questions))
-            .await?;
+            .unless_superseded(name, assignment.fence.epoch, try_join_all(questions))
+            .await??;
         self.report_records(assignment, reports).await
     }
 
     /// Empty if no nameserver can show the record.
-    async fn answers(&self, name: &ServiceName, assigned: &AssignedRecord) -> Vec<NameserverLine> {
-        let AssignedRecord { record, rrset, .. } = assigned;
+    async fn answers(
+        &self,
+        name: &ServiceName,
+        record: &Record,
+        written: &RrSet,
+    ) -> Vec<NameserverReply> {
         let is_skipped = |service: &ServiceState| {
             let policy = &service.config().policy;
             let waited = self.tenure.now().since(service.recent().last());
@@ -41,11 +54,14 @@ impl<L: Log> Leader<L> {
             return vec![];
         }
 
-        let published = match self.context.providers.get(&record.provider) {
-            Some(provider) if !provider.publishes_values(record) => return vec![],
-            Some(provider) => provider.normalize(rrset),
-            None => rrset.clone(),
-        };
-        self.context.nameservers.ask(record, &published).await
+        match self.context.providers.get(&record.provider) {
+            Some(provider) if !provider.publishes_values(record) => vec![],
+            _ => {
+                self.context
+                    .nameservers
+                    .ask_with_ttls(record, written)
+                    .await
+            }
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use tracing::warn;
 
+use super::high_ttl::with_higher_ttl;
 use super::plan::{fence_conflict, may_replace};
 use super::write::{Interruption, Obstacle, Order, TEXT_LIMIT, corrects_drift};
 use super::{Leader, Log};
@@ -38,6 +39,22 @@ impl<L: Log> Leader<L> {
         self.note_fence_ahead(order, &reading).await?;
         self.note_ttl(name, record, &reading).await?;
 
+        // A provider may raise a TTL a moment after the write. Drift would keep the switch open.
+        let mut wanted = provider.normalize(order.rrset);
+        let raised = with_higher_ttl(&wanted, &reading);
+        let has_ttl_drift = raised != wanted
+            && !self.expects_high_ttl(order)
+            && self.service_is(name, |service| service.open().is_none());
+        let has_wanted_values = reading
+            .rrset
+            .as_ref()
+            .is_some_and(|found| found.values == wanted.values);
+        if has_wanted_values && !has_ttl_drift {
+            self.note_provider_ttl(order, wanted.ttl, raised.ttl)
+                .await?;
+            wanted.ttl = raised.ttl;
+        }
+
         let is_forgotten = reading.fence == FenceReading::Absent && provider.forgets();
         let is_nobodys = is_forgotten
             || self.service_is(name, |service| {
@@ -50,7 +67,7 @@ impl<L: Log> Leader<L> {
 
         let what = match compare(
             record,
-            &provider.normalize(order.rrset),
+            &wanted,
             fence,
             &provider.fence_place(record),
             &reading,
@@ -67,7 +84,15 @@ impl<L: Log> Leader<L> {
             SyncStatus::Drift(what) if overwrites => {
                 warn!(service = %name, "{what}: correcting it, as the service's policy says");
                 match self.write_again(order, true).await? {
-                    Ok(()) => return Ok(held),
+                    Ok(()) => {
+                        // If the TTL is back at the next reading, correcting it would never end.
+                        if has_wanted_values && has_ttl_drift {
+                            self.tenure
+                                .writes(name, fence.epoch)
+                                .expect_high_ttl(record, true);
+                        }
+                        return Ok(held);
+                    }
                     Err(Obstacle { text, .. }) => {
                         // The policy says what to do, so nothing follows or restores it.
                         let change = OutsideChange {

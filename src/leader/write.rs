@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use tracing::{debug, info};
 
 use super::delivery::Place;
+use super::high_ttl::with_higher_ttl;
 use super::pace::is_adopting;
 use super::plan::{DesiredRecord, WriteDecision, decide_write, may_replace};
 use super::tenure::{WriteOutcome, WriteOutcomes};
@@ -93,6 +94,8 @@ struct Effort {
     writes: u32,
     /// Whether it replaces values that are somebody else's.
     overwrites: bool,
+    /// Whether the provider has just accepted a write.
+    has_written: bool,
 }
 
 /// The result of reading a record, and of writing it once if needed.
@@ -128,6 +131,7 @@ impl<L: Log> Leader<L> {
         let effort = Effort {
             writes: WRITE_ATTEMPTS,
             overwrites,
+            has_written: false,
         };
         self.converge(order, effort, outcomes).await
     }
@@ -141,6 +145,7 @@ impl<L: Log> Leader<L> {
         let effort = Effort {
             writes: 1,
             overwrites,
+            has_written: false,
         };
         self.converge(order, effort, &WriteOutcomes::default())
             .await
@@ -149,7 +154,7 @@ impl<L: Log> Leader<L> {
     async fn converge(
         &self,
         order: Order<'_>,
-        effort: Effort,
+        mut effort: Effort,
         outcomes: &WriteOutcomes,
     ) -> Result<Result<(), Obstacle>, Interruption> {
         let Order {
@@ -166,7 +171,7 @@ impl<L: Log> Leader<L> {
         // One more reading than writes, so that the last write is read back too.
         let mut last_problem = None;
         for writes in (0..=effort.writes).rev() {
-            let effort = Effort { writes, ..effort };
+            effort.writes = writes;
             // Without the box, each of the futures around it would have room for copies of it.
             let attempt = Box::pin(self.attempt(&provider, order, effort, outcomes));
             let attempt = self.under_lease(attempt);
@@ -180,7 +185,10 @@ impl<L: Log> Leader<L> {
             };
             match attempt?? {
                 Attempt::InSync => return Ok(Ok(())),
-                Attempt::Written => last_problem = None,
+                Attempt::Written => {
+                    effort.has_written = true;
+                    last_problem = None;
+                }
                 Attempt::NotInSync(found) => {
                     last_problem.get_or_insert_with(|| {
                         format!("it does not read back as written: {found}")
@@ -231,14 +239,28 @@ impl<L: Log> Leader<L> {
         self.note_fence_ahead(order, &found).await?;
         self.note_ttl(service, record, &found).await?;
 
+        // A higher TTL may be the old one, which a cut write has left. Only after a whole write is it the provider's choice.
+        let wanted = provider.normalize(order.rrset);
+        let accepted = if effort.has_written || effort.writes == 0 {
+            with_higher_ttl(&wanted, &found)
+        } else {
+            wanted.clone()
+        };
+        if found.rrset.as_ref() == Some(&accepted)
+            && found.fence == FenceReading::Present(fence.clone())
+        {
+            self.note_provider_ttl(order, wanted.ttl, accepted.ttl)
+                .await?;
+            return Ok(Attempt::InSync);
+        }
+
         let writes_atomically = provider.writes_atomically(record);
         let is_replaceable = self.service_is(service, |service| {
             may_replace(service, record, &fence.cluster, writes_atomically, &found)
         });
         let desired = DesiredRecord {
             record,
-            // Some providers raise a TTL. The record must read back as they publish it.
-            rrset: &provider.normalize(order.rrset),
+            rrset: &wanted,
             fence,
             fence_place: &provider.fence_place(record),
             may_replace: effort.overwrites || is_replaceable,

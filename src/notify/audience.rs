@@ -37,7 +37,7 @@ impl Channel {
     fn lists(&self, word: &str) -> bool {
         // A pager that was set up for the alarms of Quorate 0.2.0 must not miss the later ones.
         let is_implied = match word {
-            "no-writes" => self.lists("stuck"),
+            "no-writes" | "high-ttl" => self.lists("stuck"),
             "overload" => self.lists("blocked"),
             _ => false,
         };

@@ -18,7 +18,7 @@ pub(super) fn event(
     let severity = match message.topic {
         "stuck" | "blocked" | "no-writes" | "overload" => "critical",
         "switch" | "frozen" | "drain" | "certificate" | "channel" | "version" | "watchdog"
-        | "test" => "warning",
+        | "high-ttl" | "test" => "warning",
         _ => "error",
     };
     let mut event = json!({

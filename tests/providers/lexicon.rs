@@ -187,6 +187,10 @@ impl Subject for Stage {
         self.http.sent().saturating_sub(earlier_steps)
     }
 
+    fn take_calls(&self) -> Vec<String> {
+        self.http.proxy.take_log()
+    }
+
     async fn caught(&self) {
         self.http.proxy.caught().await;
     }
@@ -208,15 +212,21 @@ async fn it_passes_every_case() {
 
 #[test]
 fn it_copes_with_the_quirks_of_other_providers() {
+    run_python_tests("lexicon_quirks.py");
+}
+
+#[test]
+fn it_keeps_the_ttl_at_gandi_and_spares_the_calls_of_desec() {
+    run_python_tests("lexicon_hosted.py");
+}
+
+fn run_python_tests(file: &str) {
     let Some(bin) = python::environment(&[PACKAGE]) else {
         return;
     };
-    let tests = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/providers/lexicon_quirks.py"
-    );
+    let tests = format!("{}/tests/providers/{file}", env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(bin.join("python"))
-        .args(["-I", tests])
+        .args(["-I", &tests])
         .output()
         .unwrap();
     assert!(
@@ -373,4 +383,38 @@ async fn a_node_tests_the_provider_and_completes_a_cut_failover() {
     assert_eq!(server.dig(RECORD, "A"), [EAST]);
     let ttl = server.sql(&format!("SELECT ttl FROM records WHERE name = '{RECORD}';"));
     assert_eq!(ttl.trim(), "300");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ttl_that_the_provider_raises_is_reported_and_stalls_no_failover() {
+    let Some(stage) = Stage::start("").await else {
+        return;
+    };
+    let server = &stage.server;
+    server.sql(
+        "CREATE TRIGGER raise_ttl AFTER INSERT ON records WHEN NEW.type = 'A' \
+         BEGIN UPDATE records SET ttl = 10800 WHERE id = NEW.id; END;",
+    );
+    let cluster = Cluster::single(Place::local(format!(
+        "[provider.{PROVIDER}]\ntype = 'exec'\nprogram = '{}'\nnameservers = ['{}']\n\
+         atomic = false\ntestable = true\ntimeout = '1m'\n",
+        stage.program().display(),
+        server.address()
+    )));
+    let regions = Regions::start().await;
+    cluster.apply(&regions.service(POLICY));
+    cluster.serves("west", 1);
+
+    for command in [
+        &["status"][..],
+        &["provider", "check"],
+        &["switch", "drill", "app"],
+        &["provider", "test", PROVIDER, "--zone", ZONE, "--yes"],
+    ] {
+        let said = cluster.ctl(command).json.to_string();
+        assert!(said.contains("but the provider has 10800 s"), "{said}");
+    }
+
+    regions.west.set(Health::Closed);
+    cluster.serves("east", 2);
 }

@@ -1,6 +1,7 @@
 """Tests `deploy/providers/lexicon` with the quirks of lexicon's providers. No test uses the network."""
 
 import fcntl
+import importlib
 import io
 import itertools
 import json
@@ -11,9 +12,11 @@ import runpy
 import sys
 import tempfile
 import unittest
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
-from unittest.mock import patch
+from typing import Any
+from unittest.mock import MagicMock, patch
 from urllib.parse import urlsplit
 
 import requests
@@ -114,13 +117,13 @@ class Quirks(unittest.TestCase):
                 self.assertTrue(self.data("www") and self.data("_quorate.www"))
                 if status != 502:
                     continue
-                if self.ask()[1] != {"values": new, "ttl": None, "fence": fence(10)}:
+                if self.ask()[1] != {"values": new, "ttl": 600, "fence": fence(10)}:
                     self.assertEqual(self.switch(new), 0)
                 self.assertEqual((self.data("www"), self.data("_quorate.www")), (new, [fence(10)]))
 
     def test_the_calls_that_the_guide_counts(self):
-        self.assertEqual((self.ask()[0], len(self.requests)), (0, 3))
-        self.assertEqual((self.switch([B]), len(self.requests)), (0, 9))
+        self.assertEqual((self.ask()[0], len(self.requests)), (0, 1))
+        self.assertEqual((self.switch([B]), len(self.requests)), (0, 5))
 
     def test_a_half_written_fence_refuses_the_older_epoch(self):
         self.fill(("www", "A", A), ("_quorate.www", "TXT", fence(9)), ("_quorate.www", "TXT", f'"{fence(10)}"'))
@@ -136,7 +139,7 @@ class Quirks(unittest.TestCase):
         self.assertEqual(self.ask(host=""), (0, {"values": [A, B], "ttl": 600, "fence": None}))
         self.assertEqual(self.switch([C], host=""), 0)
         self.assertEqual((self.data("@"), self.data("www")), ([C], [A]))
-        self.assertEqual(self.ask(host=""), (0, {"values": [C], "ttl": None, "fence": fence(10)}))
+        self.assertEqual(self.ask(host=""), (0, {"values": [C], "ttl": 600, "fence": fence(10)}))
 
     def test_a_cname_is_updated_in_place_or_refused(self):
         self.fill(("www", "CNAME", "EU.example.net"))
@@ -176,10 +179,54 @@ class Quirks(unittest.TestCase):
             except (OSError, PROGRAM.Failure):
                 return []
 
-        for faults in ({1: 400}, {1: 403}, {2: 500}, {1: None}, {1: 404, 2: 404, 3: 404}):
+        for faults in ({0: 400}, {0: 403}, {0: 500}, {0: None}, {0: 404, 1: 404, 2: 404}):
             self.requests, self.faults = [], faults
             with patch.object(DIGITALOCEAN, "list_records", swallow):
                 self.assertIn(self.ask()[0], (75, 77))
+
+    def test_an_error_before_the_last_page_is_not_swallowed(self) -> None:
+        def list_records(provider: Any, *_: str) -> list[Any]:
+            with suppress(OSError):
+                provider._get("/first-page")
+            provider._get("/last-page")
+            return [{"type": "A", "name": "other", "content": A}]
+
+        self.faults = {0: 400}
+        with patch.object(DIGITALOCEAN, "list_records", list_records):
+            self.assertEqual(self.ask()[0], 77)
+
+    def update_at(self, name: str) -> str:
+        """The calls that lexicon's own `update_record` makes for `www`, whose TTL is 3600 and should be 900."""
+        row = {"id": 1, "type": "A", "name": "www", "data": A, "content": A, "ttl": 3600}
+        config = importlib.import_module("lexicon.config").ConfigResolver()
+        keys = ("token", "application_key", "application_secret", "consumer_key")
+        options = {f"auth_{key}": SECRET for key in keys} | {"auth_entrypoint": "ovh-eu"}
+        config.with_dict({"provider_name": name, "domain": ZONE, "ttl": 900, name: options})
+        module = PROGRAM.import_provider(name)
+        module.tldextract = SimpleNamespace(extract=PROGRAM.split_zone)
+        provider = module.Provider(config)
+        provider.domain_id = ZONE
+        provider._request = provider._api = api = MagicMock(return_value={"record": row, "result": row, "success": True})
+        api.nameserver.updateRecord.return_value = {"code": 1000}
+        provider.list_records = lambda *_: [row]
+        provider._get_record = lambda _: row
+        provider._find_matching_records = lambda *_: ([row], [row])
+
+        PROGRAM.repair(provider, name, 900, PROGRAM.Calls())
+        provider.update_record(f"{ZONE}/www.{ZONE}/A", "A", f"www.{ZONE}", B)
+        return str(api.mock_calls)
+
+    def test_an_update_asks_for_the_ttl(self) -> None:
+        for name in ("godaddy", "infomaniak", "inwx", "linode", "linode4", "njalla", "nsone", "ovh", "vultr"):
+            with self.subTest(name):
+                self.assertRegex(self.update_at(name), "'ttl(_sec)?': 900")
+
+    def test_an_update_at_cloudflare_leaves_the_proxy_on(self) -> None:
+        self.assertIn("call('PATCH'", self.update_at("cloudflare"))
+
+    def test_the_largest_page_is_asked_for(self) -> None:
+        self.ask()
+        self.assertEqual(urlsplit(self.requests[0].url).query, "per_page=200")
 
     def test_godaddy_gets_the_zone_of_the_question_and_one_write_at_a_time(self):
         self.configure(provider="godaddy", option="auth_key")
@@ -205,7 +252,7 @@ class Quirks(unittest.TestCase):
             self.assertEqual(self.ask()[0], 0, encoding)
 
     def test_what_lexicon_prints_reaches_nobody(self):
-        def authenticate(_):
+        def list_records(*_):
             print(SECRET, flush=True)
             logging.getLogger("lexicon").error(SECRET)
             raise ValueError(SECRET)
@@ -215,17 +262,18 @@ class Quirks(unittest.TestCase):
         if child == 0:
             os.dup2(writer, 1)
             os.dup2(writer, 2)
-            DIGITALOCEAN.authenticate = authenticate
+            DIGITALOCEAN.list_records = list_records
             sys.argv, sys.stdin = ["lexicon", str(self.file)], io.StringIO(self.question())
             os._exit(PROGRAM.main())
         os.close(writer)
         with open(reader) as output:
-            self.assertEqual(output.read(), "lexicon raised ValueError in authenticate\n{}")
+            self.assertEqual(output.read(), "lexicon raised ValueError in list_records\n{}")
         self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 75)
 
     def test_the_tables_name_providers_of_lexicon(self):
         names = {module.name for module in pkgutil.iter_modules(sys.modules["lexicon._private.providers"].__path__)}
-        for table in (PROGRAM.UPDATES_IN_PLACE, PROGRAM.RELATIVE_TARGETS, PROGRAM.REWRITES_ZONE, PROGRAM.UNSUPPORTED):
+        repaired = (PROGRAM.QUOTABLE, PROGRAM.TTL_FIELDS, PROGRAM.INVENTS_TTL, PROGRAM.PAGE_SIZES)
+        for table in (PROGRAM.UPDATES_IN_PLACE, PROGRAM.RELATIVE_TARGETS, PROGRAM.REWRITES_ZONE, PROGRAM.UNSUPPORTED, *repaired):
             self.assertEqual(set(table) - names, set())
 
 

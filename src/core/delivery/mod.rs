@@ -9,11 +9,13 @@
 //! | `record` | one record, and the reports about it |
 //! | `records` | all records of a service, and where its traffic is |
 //! | `answers`, `values` | what records should answer, and whose values they have |
+//! | `high_ttl` | a TTL that comes back higher than it was written |
 //! | `adoption` | the placement that records answer before Quorate writes them |
 //! | `reports` | how a report changes the service and its open switch |
 
 mod adoption;
 mod answers;
+pub(crate) mod high_ttl;
 pub(crate) mod record;
 pub(crate) mod records;
 mod reports;

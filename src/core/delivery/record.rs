@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::evidence::NameserverLine;
 use crate::decision::placement::Placement;
+use crate::delivery::high_ttl::HighTtl;
 use crate::model::names::{Epoch, LogTime, RegionName};
 use crate::model::record::Record;
 
@@ -32,6 +33,8 @@ pub enum RecordReport {
     Answers(Vec<NameserverLine>),
     /// The fence is this cluster's, with a later epoch than the log knows. The nodes may have returned to an older snapshot.
     FenceAhead(Epoch),
+    /// The TTL came back higher than it was written; `None` once it does not. From version 1 on.
+    HighTtl(Option<HighTtl>),
 }
 
 /// What a person or another program made of a record.
@@ -89,6 +92,9 @@ pub struct RecordDelivery {
     /// The epoch of its fence, if that was later than the decision in effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     fence_ahead: Option<Epoch>,
+    /// It outlasts a decision, because the next write most likely gets the same TTL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    high_ttl: Option<HighTtl>,
 }
 
 impl RecordDelivery {
@@ -106,6 +112,7 @@ impl RecordDelivery {
             change: None,
             restored: None,
             fence_ahead: None,
+            high_ttl: None,
         }
     }
 
@@ -177,6 +184,7 @@ impl RecordDelivery {
             }
             RecordReport::Answers(lines) => self.take_answers(lines, now),
             RecordReport::FenceAhead(epoch) => self.fence_ahead = Some(*epoch),
+            RecordReport::HighTtl(ttl) => self.high_ttl.clone_from(ttl),
         }
     }
 
@@ -263,6 +271,10 @@ impl RecordDelivery {
 
     pub fn change(&self) -> Option<&OutsideChange> {
         self.change.as_ref()
+    }
+
+    pub fn high_ttl(&self) -> Option<&HighTtl> {
+        self.high_ttl.as_ref()
     }
 
     pub(crate) fn behind_since(&self) -> Option<LogTime> {

@@ -55,9 +55,12 @@ impl Caches {
             Some(found) if service.is_only_observed() => Some(found),
             found => found.max(Some(record.ttl)),
         };
+        let delivered = service.delivery.records().iter();
+        let raised = delivered.filter_map(|record| Some(record.high_ttl()?.highest()));
         let ttl = records
             .iter()
             .filter_map(of_record)
+            .chain(raised)
             .max()
             .unwrap_or_default();
         if ttl >= self.ttl {

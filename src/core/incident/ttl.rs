@@ -19,6 +19,11 @@ impl State {
         self.version.number >= Version::V1 && !Sabotage::UndatedOutages.active()
     }
 
+    /// Whether the log can say that a TTL came back higher than it was written.
+    pub fn logs_high_ttls(&self) -> bool {
+        self.version.number >= Version::V1
+    }
+
     /// For how many seconds resolvers may keep what nameservers have answered until now. That is the TTL, or what is left of an
     /// earlier, higher one.
     pub fn resolver_seconds(&self, service: &ServiceState) -> u32 {

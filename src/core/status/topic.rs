@@ -155,7 +155,7 @@ impl Topic {
     }
 
     /// The words of all topics.
-    pub const WORDS: [&str; 19] = [
+    pub const WORDS: [&str; 20] = [
         "region-down",
         "switch",
         "stuck",
@@ -175,6 +175,7 @@ impl Topic {
         "no-writes",
         "watchdog",
         "overload",
+        "high-ttl",
     ];
 
     /// The service that it is about.

@@ -113,7 +113,19 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             } else {
                 0
             };
-            Ok(times?.into_iter().max().ok_or("no record exists")? + steps + 5_000)
+            // If the values stay, a higher TTL at the nameservers may be the earlier one.
+            let keeps_values = case.decision(case.poll.epoch).is_none_or(|decision| {
+                decision.before == decision.after
+                    || ["adopt", "outside", "revise", "rollout", "restore"]
+                        .contains(&decision.cause)
+            });
+            let mut held = case.records().filter_map(|(_, record)| record.held());
+            let publication = if keeps_values && held.any(|held| held.listed_ttl < held.rrset.ttl) {
+                case.file.max_publication()
+            } else {
+                0
+            };
+            Ok(times?.into_iter().max().ok_or("no record exists")? + steps + publication + 5_000)
         };
         let changes = case
             .records()

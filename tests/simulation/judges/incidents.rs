@@ -436,7 +436,22 @@ fn doubts_of_dns(case: &Case<'_>) -> Doubts {
             || fault.locked_out(case.app).is_some()
     };
     let files = case.service.files.iter();
-    let ttl = files.map(|(_, file)| file.ttl).max().unwrap_or(0);
+    let versions = || case.records().flat_map(|(_, record)| &record.versions);
+    let answered = versions().map(|version| u64::from(version.rrset.ttl) * 1_000);
+    let ttl = files
+        .map(|(_, file)| file.ttl)
+        .chain(answered)
+        .max()
+        .unwrap_or(0);
+    // Quorate counts with the highest TTL of the service, and may never see one that only nameservers raise.
+    for raised in versions().filter(|version| version.has_high_ttl()) {
+        if case.file.providers.len() > 1
+            || raised.listed_ttl < raised.rrset.ttl
+            || case.had_version(0).is_err()
+        {
+            doubts.0.push((raised.at..case.now, "the TTLs differ"));
+        }
+    }
     let pauses = case.file.providers.iter().map(|own| case.retry_pause(*own));
     let pause = pauses.max().unwrap_or(0);
     for time in case.world.faults.times(hides_dns) {

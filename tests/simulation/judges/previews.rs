@@ -239,7 +239,23 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 .flat_map(|(_, record)| record.versions.windows(2));
             let cached = versions
                 .filter(|pair| pair[0].traffic.servers.meets(region.servers()))
-                .map(|pair| pair[1].at + u64::from(pair[0].rrset.ttl) * 1_000);
+                // A raised TTL is known only if the leader had time to see it.
+                .map(|pair| {
+                    let is_seen = case.file.asks_nameservers()
+                        && pair[0]
+                            .fence
+                            .as_ref()
+                            .and_then(|fence| case.service.switches.get(&fence.epoch.0))
+                            .is_some_and(|switch| {
+                                switch.status() == quorate::proto::v1::SwitchStatus::Observed
+                            });
+                    let ttl = if is_seen {
+                        pair[0].rrset.ttl
+                    } else {
+                        pair[0].rrset.ttl.min(pair[0].written_ttl)
+                    };
+                    pair[1].at + u64::from(ttl) * 1_000
+                });
             let left = cached.max().unwrap_or(0).saturating_sub(case.now);
             let is_enough = case
                 .has_same_file(call.sent_at)
