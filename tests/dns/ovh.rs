@@ -355,6 +355,15 @@ async fn a_refresh_publishes_what_others_left_staged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unexpected_ttl_does_not_hold_back_the_values() {
+    let (fake, ovh) = fenced().await;
+    fake.raise_ttls(ZONE, 900);
+    switch(&ovh, &www(), &[US], 2).await.unwrap();
+    let published = &fake.published(ZONE)[0];
+    assert_eq!((published.target.as_str(), published.ttl), (US, 900));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_ttl_that_ovh_raises_is_reported() {
     let (fake, ovh) = fenced().await;
     let quick = Record { ttl: 5, ..www() };

@@ -413,6 +413,7 @@ fn in_zone(call: &Call<'_>, state: &mut State, name: &str, rest: &[&str]) -> Ans
             let Ok(Value::Object(body)) = serde_json::from_slice(call.body) else {
                 return error(400, "INVALID_SIGNATURE", "the body is no object");
             };
+            let least = state.zones.get(name).map_or(0, |zone| zone.least_ttl);
             with_record(state, name, id, |_, record| {
                 for (field, value) in &body {
                     match (field.as_str(), value) {
@@ -420,7 +421,7 @@ fn in_zone(call: &Call<'_>, state: &mut State, name: &str, rest: &[&str]) -> Ans
                         ("subDomain", Value::String(sub_domain)) => {
                             record.sub_domain.clone_from(sub_domain)
                         }
-                        ("ttl", Value::Number(ttl)) => record.ttl = floor(ttl.as_u64()),
+                        ("ttl", Value::Number(ttl)) => record.ttl = floor(ttl.as_u64()).max(least),
                         _ => return error(400, "INVALID_SIGNATURE", "a field has a wrong type"),
                     }
                 }

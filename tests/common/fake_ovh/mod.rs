@@ -74,6 +74,8 @@ struct Zone {
     serial: u64,
     /// The errors in `status`. While there are any, `refresh` succeeds and publishes nothing.
     errors: Vec<String>,
+    /// An update raises a lower TTL to this.
+    least_ttl: u32,
 }
 
 struct State {
@@ -175,6 +177,11 @@ impl FakeOvh {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no panic under the lock")
+    }
+
+    /// From now on, an update raises a lower TTL to this one.
+    pub fn raise_ttls(&self, zone: &str, ttl: u32) {
+        self.state().zones.get_mut(zone).unwrap().least_ttl = ttl;
     }
 
     /// Stages and publishes a record, as if it had always been there.
