@@ -64,7 +64,7 @@
 //! | How does others' text stay text? | `core/model/printable.rs` at each place of output; chats: `notify/text.rs` |
 //! | What keeps clients from exhausting a node? | `api/connections.rs`, `api/grpc/open_calls.rs` and `api/reads.rs` |
 //! | When does a leader hand over? | `core/state/handover.rs` decides, `node/record_checks` and `node/table_checks.rs` check, `node/handover.rs` executes |
-//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `leader/term_clocks.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
+//! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `core/health/heartbeat_trail.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |
 //! | What does a reload replace? | `node/reload.rs` |
 //! | What keeps reads from using up a provider's calls? | `providers/budget`; `leader/turns.rs` and `inspect/allowance.rs` use it |
 //! | How are files that people write read? | `base/text_file.rs`: encodings; `base/settings/syntax.rs`: the cause of a mistake in TOML; `base/settings`: keys and values |
