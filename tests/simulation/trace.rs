@@ -17,6 +17,8 @@ pub struct Trace {
     pub happened: BTreeSet<String>,
     is_printed: bool,
     hasher: DefaultHasher,
+    /// The fingerprint before the export at the end. A real thread writes that, so what follows depends on the machine.
+    sealed: Option<u64>,
     /// How much of each list is in the story.
     notices: usize,
     runs: usize,
@@ -43,7 +45,7 @@ impl Trace {
     }
 
     pub fn fingerprint(&self) -> u64 {
-        self.hasher.finish()
+        self.sealed.unwrap_or(self.hasher.finish())
     }
 
     pub fn note(&mut self, what: Arguments<'_>) {
@@ -146,6 +148,7 @@ impl Trace {
                     self.note(format_args!("node {leader} leads in term {}", members.term));
                 }
             }
+            News::Incidents(_) => self.sealed = Some(self.fingerprint()),
             News::Read { index, .. } => index.hash(&mut self.hasher),
             _ => {}
         }

@@ -73,7 +73,9 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
 }
 
 fn error_of_one(case: &Case<'_>) -> u64 {
-    case.file.interval + case.file.timeout
+    // With other members a node moves its probes within the interval, after a pause of half of one.
+    let has_moved = case.seen.commands_since(0).any(Command::changes_members);
+    case.file.interval + case.file.timeout + u64::from(has_moved) * case.file.interval * 3 / 2
 }
 
 /// The longest time until a node has an opinion on a change.
