@@ -24,8 +24,8 @@ pub(super) type WriteErrors = BTreeMap<String, Option<String>>;
 pub(super) struct WriteChecks {
     pub zones: WriteErrors,
     pub tables: WriteErrors,
-    /// The records that were inspected since, in words, and whether each has failed.
-    pub inspected: BTreeMap<String, bool>,
+    /// The records that were inspected since, in words, and whether each has failed. `None` for one that was left out.
+    pub inspected: BTreeMap<String, Option<bool>>,
 }
 
 /// A record that this node cannot write.

@@ -68,7 +68,8 @@ impl Node {
         let results = records.filter_map(|record| {
             let has = |outcome| record.findings.iter().any(|it| it.outcome == outcome);
             let has_failed = has(RuleOutcome::Fail);
-            (has_failed || has(RuleOutcome::Pass)).then(|| (record.record.clone(), has_failed))
+            let result = (has_failed || has(RuleOutcome::Pass)).then_some(has_failed);
+            (!record.findings.is_empty()).then(|| (record.record.clone(), result))
         });
         self.update_write_checks(|all| all.inspected.extend(results));
     }

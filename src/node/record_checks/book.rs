@@ -61,17 +61,20 @@ impl Book {
         });
     }
 
-    /// Repeats the checks that an inspection contradicts. `inspected` has records in words, and whether each has failed.
-    pub(super) fn compare(&mut self, inspected: &BTreeMap<String, bool>) {
+    /// Repeats the checks that an inspection contradicts or has left out. `inspected` has records in words, and whether each has failed.
+    pub(super) fn compare(&mut self, inspected: &BTreeMap<String, Option<bool>>) {
         if inspected.is_empty() {
             return;
         }
         for zone in self.zones.values_mut() {
             for (record, entry) in &mut zone.entries {
                 let passes = zone.failure.is_none() && entry.failure.is_none();
-                let has_failed = inspected.get(&record.to_string());
-                if has_failed == Some(&passes) {
-                    entry.request(Reason::Change);
+                match inspected.get(&record.to_string()) {
+                    Some(Some(has_failed)) if *has_failed == passes => {
+                        entry.request(Reason::Change)
+                    }
+                    Some(None) => entry.request(Reason::Suspicion),
+                    _ => {}
                 }
             }
         }

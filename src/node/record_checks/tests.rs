@@ -222,15 +222,24 @@ async fn a_new_file_and_a_reload_are_checked_at_once_also_during_a_check() {
 async fn an_inspection_with_another_result_repeats_the_check() {
     let mut book = settled(3, FREE).await;
     let record = service("app-1", &["eu", "us"]).records[0].to_string();
-    book.compare(&[(record.clone(), false)].into());
+    book.compare(&[(record.clone(), Some(false))].into());
     assert!(book.due().is_empty());
 
-    book.compare(&[(record.clone(), true)].into());
+    book.compare(&[(record.clone(), Some(true))].into());
     check(&mut book, 1, may_only_read).await;
     assert_eq!(failing(&book), ["app-1"]);
-    book.compare(&[(record, false)].into());
+    book.compare(&[(record, Some(false))].into());
     check(&mut book, 1, passes).await;
     assert_eq!(failing(&book), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_that_an_inspection_leaves_out_is_checked_next() {
+    let mut book = settled(3, FREE).await;
+    let record = service("app-1", &["eu", "us"]).records[0].to_string();
+    book.compare(&[(record, None)].into());
+    check(&mut book, 1, may_only_read).await;
+    assert_eq!(failing(&book), ["app-1"]);
 }
 
 #[tokio::test(start_paused = true)]
