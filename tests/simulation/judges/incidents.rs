@@ -113,7 +113,9 @@ fn judge_sum(case: &Case<'_>, region: Region, stated: u64, court: &mut Court) {
         figures(truth.least_of_region)
     });
     if fits && truth.least > truth.least_of_region {
-        let is_counted = verdict(truth.least <= stated + error);
+        let is_pool = case.file.settings.get("type") == Some("POOL");
+        let is_counted = unless(is_pool, "no probe is tied to a pool's member")
+            .and(verdict(truth.least <= stated + error));
         court.judge("incidents/single-servers", is_counted, || {
             figures(truth.least)
         });

@@ -148,6 +148,11 @@ fn is_over(scene: &Scene<'_>, notice: &Notice) -> bool {
         match notice.topic.as_str() {
             // `names` judges their ends.
             _ if notice.is_about_names() => false,
+            // A server can stop in a region that is up.
+            "region-down" if notice.text.contains("stopped too soon") => {
+                poll.up.contains(named)
+                    && !scene.world.deployments[app].health().troubled.meets(named)
+            }
             "region-down" => poll.up.contains(named),
             "blocked" => {
                 poll.up.contains(service.file().servers)
