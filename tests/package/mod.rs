@@ -24,7 +24,7 @@ fn build(directory: &Path) -> PathBuf {
     command
         .arg("--programs")
         .arg(programs)
-        .arg("deb")
+        .args(["deb", "tar"])
         .env("CARGO_TARGET_DIR", directory);
     let output = command.output().unwrap();
     assert!(
