@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use clap::Args;
-use nix::unistd::{Gid, Uid, geteuid, setgid, setgroups, setuid};
+use nix::unistd::{Gid, Uid, geteuid, setgid, setuid};
 use serde::Serialize;
 use tokio::{net::TcpStream, time::timeout};
 
@@ -392,7 +392,7 @@ pub fn become_owner(data: &Path) -> io::Result<()> {
         return Ok(());
     };
     if geteuid().is_root() && owner.uid() > 0 {
-        setgroups(&[])?;
+        crate::linux::setgroups(&[])?;
         setgid(Gid::from_raw(owner.gid()))?;
         setuid(Uid::from_raw(owner.uid()))?;
     }

@@ -66,7 +66,9 @@ pub fn raise_descriptor_limit() -> u64 {
 /// The free space on the disk of this directory, in bytes.
 pub fn free_bytes(dir: &Path) -> io::Result<u64> {
     let disk = statvfs(dir)?;
-    Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
+    #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
+    let blocks = u64::from(disk.blocks_available());
+    Ok(blocks.saturating_mul(disk.fragment_size()))
 }
 
 /// Connects to one address.

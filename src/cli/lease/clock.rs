@@ -3,12 +3,11 @@
 use std::io;
 use std::time::Duration;
 
-use nix::sys::signal::{SigEvent, SigevNotify, Signal};
-use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
-use nix::time::ClockId;
+use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
-const CLOCK: ClockId = ClockId::CLOCK_BOOTTIME;
+use crate::linux::{BOOT_CLOCK, Timer};
+
 /// A process may be paused again before it has acted on a signal.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -18,7 +17,7 @@ pub struct Uptime(Duration);
 
 impl Uptime {
     pub fn now() -> Self {
-        Self(CLOCK.now().expect("Linux has this clock").into())
+        Self(BOOT_CLOCK.now().expect("Linux has this clock").into())
     }
 
     pub fn since_boot(self) -> Duration {
@@ -43,18 +42,11 @@ pub struct SignalTimer(Timer);
 
 impl SignalTimer {
     pub fn new(signal: Signal) -> io::Result<Self> {
-        let event = SigEvent::new(SigevNotify::SigevSignal {
-            signal,
-            si_value: 0,
-        });
-        Ok(Self(Timer::new(CLOCK, event)?))
+        Ok(Self(Timer::new(signal)?))
     }
 
     pub fn set(&mut self, at: Uptime) -> io::Result<()> {
-        let expiration = Expiration::IntervalDelayed(at.0.into(), REPEAT_INTERVAL.into());
-        Ok(self
-            .0
-            .set(expiration, TimerSetTimeFlags::TFD_TIMER_ABSTIME)?)
+        Ok(self.0.set(at.0.into(), REPEAT_INTERVAL.into())?)
     }
 
     pub fn cancel(&mut self) -> io::Result<()> {

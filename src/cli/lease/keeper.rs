@@ -10,7 +10,6 @@ use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use nix::sys::prctl::{set_child_subreaper, set_name};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, setsid};
@@ -26,6 +25,7 @@ use super::sentinel::{Duty, Sentinel};
 use super::tree::{Tree, own_children};
 use super::{launch, on_loss};
 use crate::failure::Exit;
+use crate::linux::{set_child_subreaper, set_name};
 
 /// The name under which this program is a keeper.
 pub const NAME: &str = "quorate-keeper";

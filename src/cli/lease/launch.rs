@@ -6,12 +6,12 @@ use std::path::Path;
 use std::process::{self, Command, Stdio};
 use std::{env, io};
 
-use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::{AccessFlags, Pid, access, write};
 
 use super::deadline_file::{self, DeadlineFile};
 use super::orders::Job;
+use crate::linux::set_pdeathsig;
 
 /// The name under which this program becomes the command.
 pub const NAME: &str = "quorate-launch";

@@ -60,6 +60,7 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(command: Command, connection: Options) -> Result<Exit, Failure> {
+    crate::linux::require("lease run")?;
     let Command::Run(Arguments { job, margin }) = command;
     if margin.is_some_and(|margin| margin < LEAST_MARGIN) {
         let least = human_duration(LEAST_MARGIN);

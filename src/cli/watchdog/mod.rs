@@ -151,7 +151,10 @@ pub(super) async fn run(
     screen: &mut Screen<'_>,
 ) -> Result<Exit, Failure> {
     match command {
-        Command::Run(arguments) => Box::pin(daemon::run(*arguments, connection)).await,
+        Command::Run(arguments) => {
+            crate::linux::require("watchdog run")?;
+            Box::pin(daemon::run(*arguments, connection)).await
+        }
         Command::List { service } => upkeep::list(&service, &connection.session()?, screen).await,
         Command::Pause { service, reason } => {
             upkeep::pause(&service, reason, &connection.session()?, screen).await
@@ -172,7 +175,10 @@ pub(super) async fn run(
             };
             upkeep::forget(request, yes, &connection.session()?, screen).await
         }
-        Command::Disarm { home, yes } => upkeep::disarm(&home, yes, screen).await,
+        Command::Disarm { home, yes } => {
+            crate::linux::require("watchdog disarm")?;
+            upkeep::disarm(&home, yes, screen).await
+        }
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -42,7 +41,7 @@ impl Store {
             .or_else(|_| File::create(&path))
             .map_err(|error| cannot("create", &path, error))?;
         // Any user can take this name, so it stops only a watchdog whose directory has no fence yet.
-        let claim = SocketAddr::from_abstract_name(format!("quorate-watchdog/{service}"))
+        let claim = crate::linux::abstract_address(&format!("quorate-watchdog/{service}"))
             .and_then(|name| UnixDatagram::bind_addr(&name));
         let is_claimed = claim
             .as_ref()
