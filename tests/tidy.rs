@@ -284,7 +284,7 @@ fn each_thing_has_one_word(name: &str, text: &str) -> Vec<String> {
 
 /// Words that make a reader stop, in comments, messages and documentation alike.
 fn uses_plain_words(name: &str, text: &str) -> Vec<String> {
-    if name.contains("LICENSE") {
+    if name.contains("LICENSE") || name == "deploy/debian/copyright" {
         return Vec::new();
     }
     // Split, so that this file does not break its own rule.

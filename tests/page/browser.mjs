@@ -2,6 +2,9 @@
 //
 // usage: node browser.mjs TOOLS SCREENSHOTS NAME=URL…
 // TOOLS has the npm packages. Each mistake is one line on standard output. The line `stop the node` asks for just that.
+// `QUORATE_BLESS=1 tests/run.sh --slow page::details` renews the picture of the README. Look at it before you commit it.
+
+import { copyFile } from 'node:fs/promises';
 
 import { launch, report } from './chromium.mjs';
 
@@ -20,6 +23,7 @@ const SCENES = {
     once: ['blocks the failover', 'database migration', 'status 503', '3 of 3 sites report it down', 'quoratectl unfreeze', 'switch start', 'for 5 m'],
     copies: 'quoratectl unfreeze checkout-1',
   },
+  switch: { isInReadme: true, once: ['3 services are switching', '3 of 3 sites report it down'] },
   draining: { once: ['new switches', 'every nameserver', 'region list'] },
   'no-quorum': { once: ['no quorum', 'reaches 1 of 3', 'probes of eu-west-3 fail'], never: ['of 3 sites'] },
   blind: { once: ['<b>run</b>'], neverCopies: 'quoratectl service remove api-1' },
@@ -77,6 +81,16 @@ async function checkLayout(tab, place, { size, unfoldedIn }, { fitsOneScreen }) 
   await unfold(tab, false);
 }
 
+// The top of the page, down to what each site sees.
+async function takeReadmePicture(tab) {
+  const [width, margin] = [1100, 10];
+  await tab.setViewportSize({ ...DEVICES.desktop.size, width });
+  const sites = await tab.locator('#sites').boundingBox();
+  const path = `${screenshots}/status-page.png`;
+  await tab.screenshot({ path, clip: { x: 0, y: 0, width, height: sites.y + sites.height + margin } });
+  if (process.env.QUORATE_BLESS) await copyFile(path, new URL('../../deploy/guide/status-page.png', import.meta.url));
+}
+
 for (const page of pages) {
   const [name, url] = page.split(/=(.*)/);
   const scene = SCENES[name] ?? {};
@@ -90,6 +104,7 @@ for (const page of pages) {
   await tab.waitForSelector('#sites .passed');
 
   await checkWords(tab, name, scene);
+  if (scene.isInReadme) await takeReadmePicture(tab);
   for (const [kind, device] of Object.entries(DEVICES)) await checkLayout(tab, `${name}-${kind}`, device, scene);
   await checkButtons(tab, name, scene);
   if (page !== pages.at(-1)) {

@@ -344,3 +344,18 @@ fn every_field_of_the_provider_protocol_is_in_the_reference() {
         .collect();
     assert!(missing.is_empty(), "provider-protocol.md lacks {missing:?}");
 }
+
+#[test]
+fn the_index_lists_every_page_once() {
+    let index = read("deploy/guide/index.md");
+    let mut pages = 0;
+    for file in std::fs::read_dir(super::root().join("deploy/guide")).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap();
+        if name.strip_suffix(".md").is_some_and(|it| it != "index") {
+            let links = index.matches(&format!("]({name})")).count();
+            assert_eq!(links, 1, "links from index.md to {name}");
+            pages += 1;
+        }
+    }
+    assert!(pages > 20, "the manual was not found");
+}
