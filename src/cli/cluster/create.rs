@@ -11,14 +11,15 @@ use serde::Serialize;
 use super::host::{DATA, ETC, Host, Stage};
 use super::inventory::{Inventory, Node};
 use super::members::Members;
-use super::programs::{ProgramOptions, Programs};
+use super::programs::{Catalog, ProgramOptions, Programs, describe_all};
+use super::settings::{Key, Settings};
 use super::ssh::Ssh;
-use super::{AtSite, agree_on, ports, require_distinct};
+use super::{AtSite, agree_on, file, machines, ports, require_distinct, sums};
 use crate::connect::{Admin, Kind, Options};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, usage};
 use crate::lookup::LookupOptions;
-use crate::output::{Output, Screen, table};
+use crate::output::{Screen, table};
 use crate::setup::node_file::{self, NodeFile, Shared, SharedOptions};
 use crate::{files, provider, terminal};
 use quorate_base::tls::is_person;
@@ -40,6 +41,9 @@ pub struct Arguments {
     hosts: Vec<AtSite>,
     #[command(flatten)]
     shared: SharedOptions,
+    /// A channel for notices, written like --provider: slack url=@FILE
+    #[arg(long, num_args = 1.., value_name = "WORD")]
+    notify: Vec<String>,
     /// A name that you will protect; the provider is checked with it
     #[arg(long, value_name = "NAME")]
     record: Option<DomainName>,
@@ -71,11 +75,11 @@ struct Created<'a> {
     context: &'a Path,
 }
 
-/// One run of the command. `hosts` are in the order of the inventory's nodes.
+/// One run of the command. `hosts` and `programs` are in the order of the inventory's nodes.
 struct Creation {
     inventory: Inventory,
     hosts: Vec<Host>,
-    programs: Programs,
+    programs: Vec<Programs>,
     shared: Shared,
 }
 
@@ -88,17 +92,23 @@ pub(super) async fn run(
         .file()
         .ok_or_else(|| usage("there is no home directory: give --config FILE"))?;
     let inventory = inventory(&arguments, &context_file).await?;
+    let _lock = inventory.lock()?;
     let shared = arguments
         .shared
         .complete()
+        .and_then(|shared| shared.with_channel(&arguments.notify))
         .map_err(|error| usage(format!("{error:#}")))?;
     check_settings(&inventory, &shared)?;
     let question = "A name that you will protect, such as app.example.com";
     let record = terminal::answer(arguments.record, "--record", question, None).map_err(usage)?;
     let provider_check = provider_check(&record, &arguments.lookup).await?;
-    let programs = arguments.programs.find().await?;
+    let source = arguments.programs.source()?;
 
-    let hosts = connect(&inventory.nodes, screen).await?;
+    let hosts = machines::connect(&inventory.nodes, screen).await?;
+    let (mut catalog, mut programs) = (Catalog::new()?, vec![]);
+    for host in &hosts {
+        programs.push(catalog.find(&source, host, screen).await?);
+    }
     let mut creation = Creation {
         inventory,
         hosts,
@@ -111,12 +121,22 @@ pub(super) async fn run(
         screen,
     )?;
 
+    if let Err(failure) = creation.stage_programs(screen).await {
+        machines::clean(&creation.hosts).await;
+        return Err(failure);
+    }
     creation.inventory.create_ca()?;
     creation.inventory.save()?;
     creation.start_nodes(screen).await?;
     creation.measure(screen).await?;
     creation.inventory.write_context(&context_file)?;
     creation.form(screen).await?;
+    if let Err(failure) = creation.write_cluster_file(arguments.programs.path(), screen) {
+        screen.warn(format!(
+            "{}: `quoratectl cluster export` prints this cluster's file",
+            failure.message
+        ));
+    }
     creation.check_provider(provider_check, screen).await?;
 
     let Inventory {
@@ -141,26 +161,6 @@ pub(super) async fn run(
             directory.display()
         )
     })
-}
-
-/// One machine after the other, because ssh may ask questions. All that fail are named.
-async fn connect(nodes: &[Node], screen: &mut Screen<'_>) -> Result<Vec<Host>, Failure> {
-    let (mut hosts, mut last) = (vec![], None::<Failure>);
-    for node in nodes {
-        screen.progress(&format!("{}: looking at {}", node.site, node.ssh))?;
-        match Host::connect(&node.site, &node.ssh).await {
-            Ok(host) => hosts.push(host),
-            Err(failure) => {
-                if let Some(earlier) = last
-                    .replace(failure)
-                    .filter(|_| screen.format == Output::Table)
-                {
-                    earlier.print(screen.format, screen.err)?;
-                }
-            }
-        }
-    }
-    last.map_or(Ok(hosts), Err)
 }
 
 /// The nodes that the arguments describe, with what an earlier run has saved of them.
@@ -192,14 +192,7 @@ async fn inventory(arguments: &Arguments, context_file: &Path) -> Result<Invento
 
     let mut inventory = match Inventory::load(&directory)? {
         Some(saved) => saved,
-        None => Inventory {
-            directory,
-            cluster: name.clone(),
-            person: person(arguments.person.clone())?,
-            round_trip_ms: None,
-            nodes: vec![],
-            replacement: None,
-        },
+        None => Inventory::new(directory, name.clone(), person(arguments.person.clone())?),
     };
     let (is_formed, saved) = (inventory.is_formed(), std::mem::take(&mut inventory.nodes));
     let mut last_id = saved.iter().map(|node| node.id).max().unwrap_or(0);
@@ -228,7 +221,7 @@ async fn inventory(arguments: &Arguments, context_file: &Path) -> Result<Invento
             .map(|node| format!("{} at {}", node.site, node.address))
             .collect();
         return Err(Failure::new(Exit::Refused, format!("cluster {name} exists with other nodes: {}", nodes.join(", ")))
-            .hint("`quoratectl cluster replace` exchanges one; a second cluster needs --name and --config"));
+            .hint("`quoratectl cluster apply` changes the machines; a second cluster needs --name and --config"));
     }
     Ok(inventory)
 }
@@ -326,8 +319,108 @@ impl Creation {
     }
 
     /// A member keeps its programs: `cluster upgrade` changes them in a safe order.
-    fn needs_programs(&self, node: &Node, host: &Host) -> bool {
-        host.found.programs.is_none() || !node.may_have_voted && !self.programs.are_on(host)
+    fn missing_programs(&self, node: &Node, host: &Host) -> Option<&Programs> {
+        let (_, programs) = self
+            .inventory
+            .nodes
+            .iter()
+            .zip(&self.programs)
+            .find(|(it, _)| it.id == node.id)?;
+        (host.found.version.is_none() || !node.may_have_voted && !programs.are_on(host))
+            .then_some(programs)
+    }
+
+    /// No machine gets its programs until they have run on all.
+    async fn stage_programs(&self, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        for (node, host) in self.machines() {
+            if let Some(programs) = self.missing_programs(node, host) {
+                programs.stage(host, screen).await?;
+                if node.may_have_voted {
+                    host.step(&["check_upgrade"]).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn settings(&self, node: &Node) -> Result<Settings, Failure> {
+        let text = node_file(&self.inventory, node, &self.shared).text(Path::new(ETC));
+        Settings::parse(&text).map_err(|problems| Failure::of_problems(Exit::Invalid, &problems))
+    }
+
+    /// This command leaves later settings alone, so it must refuse options that they do not have.
+    fn require_options_on(&self, node: &Node, host: &Host) -> Result<(), Failure> {
+        let (asked, found) = (self.settings(node)?, &host.found);
+        let present: Vec<_> = found.settings.files().collect();
+        let is_met = |key: &Key, value: &toml::Value| {
+            let secret = self
+                .shared
+                .secrets()
+                .find(|(name, _)| value.as_str() == Some(&format!("{ETC}/{name}")));
+            match (secret, value.as_array(), found.settings.0.get(key)) {
+                (Some((_, secret)), ..) => present.iter().any(|(it, path)| {
+                    *it == key
+                        && found.sums.get(*path) == Some(&sums::of(secret.expose().as_bytes()))
+                }),
+                (_, Some(items), Some(toml::Value::Array(all))) if !key.is_in(&["provider"]) => {
+                    items.iter().all(|item| all.contains(item))
+                }
+                (.., own) => own == Some(value),
+            }
+        };
+        let mut options = asked
+            .0
+            .iter()
+            .filter(|(key, _)| !key.is_identity() && !key.is_in(&["timing"]));
+        let Some((key, _)) = options.find(|(key, value)| !is_met(key, value)) else {
+            return Ok(());
+        };
+        let why = format!(
+            "nothing was changed: {} differs, and the settings there were edited after `cluster create`",
+            key.path()
+        );
+        Err(host.refuse(&why).hint("change it in cluster.toml, and run `quoratectl cluster apply`; `quoratectl cluster export` prints that file"))
+    }
+
+    /// Into the current directory. A secret that was typed is named by its path on the nodes.
+    fn write_cluster_file(
+        &mut self,
+        programs: Option<&Path>,
+        screen: &mut Screen<'_>,
+    ) -> Result<(), Failure> {
+        let path = Path::new(file::NAME);
+        if self
+            .hosts
+            .iter()
+            .any(|host| host.found.has_later_settings())
+        {
+            return Err(usage(
+                "cluster.toml was not written, because the nodes have later settings",
+            ));
+        }
+        if path.exists() && Some(sums::of_file(path)?) != self.inventory.cluster_file_sum {
+            return Err(usage("cluster.toml exists already, and was not changed"));
+        }
+        let mut nodes = vec![];
+        for node in &self.inventory.nodes {
+            let mut settings = self.settings(node)?;
+            for (key, given) in &self.shared.sources {
+                if let Some(local) = file::local_path(Path::new(given)) {
+                    settings.0.insert(
+                        Key(key.split('.').map(str::to_owned).collect()),
+                        local.display().to_string().into(),
+                    );
+                }
+            }
+            nodes.push((node, settings));
+        }
+        let text = file::text(self.inventory.cluster.as_str(), programs, &nodes);
+        files::replace(path, &text)?;
+        screen.progress(
+            "wrote cluster.toml: to change the cluster, edit it and run `quoratectl cluster apply`",
+        )?;
+        self.inventory.cluster_file_sum = Some(sums::of(text.as_bytes()));
+        self.inventory.save()
     }
 
     /// What would be done, or why it must not be.
@@ -352,17 +445,17 @@ impl Creation {
                         node.ssh
                     )));
             }
-            let needs_programs = self.needs_programs(node, host);
-            if needs_programs {
-                self.programs.check_fit(host)?;
+            let programs = self.missing_programs(node, host);
+            if let Some(programs) = programs {
+                programs.check_fit(host)?;
             }
-            let settings = match (&found.node, found.is_unedited) {
+            let settings = match (&found.node, !found.has_later_settings()) {
                 (None, _) => "write settings and certificates",
                 (Some(_), true) => "update settings if they differ",
                 (Some(_), false) => "keep the edited settings",
             };
             let steps = [
-                needs_programs.then_some("install programs"),
+                programs.map(|_| "install programs"),
                 Some(settings),
                 (!found.is_running).then_some("start node and backup timer"),
             ];
@@ -375,13 +468,18 @@ impl Creation {
                 steps.join(", "),
             ]);
         }
+        for (node, host) in self.machines() {
+            if host.found.has_later_settings() {
+                self.require_options_on(node, host)?;
+            }
+        }
 
         let Inventory {
             cluster, directory, ..
         } = &self.inventory;
         let mut plan = format!(
             "The plan for cluster {cluster}, with {}:\n\n",
-            self.programs.describe()
+            describe_all(&self.programs)
         );
         plan += &table(["ID", "SITE", "SSH", "ADDRESS", "STEPS"], rows);
         let _ = write!(
@@ -399,15 +497,13 @@ impl Creation {
         for (_, host) in self
             .machines()
             .into_iter()
-            .filter(|(node, host)| node.may_have_voted && host.found.programs.is_some())
+            .filter(|(node, host)| node.may_have_voted && host.found.version.is_some())
         {
             let _ = host.step(&["start"]).await;
         }
         for (node, host) in self.machines() {
-            if self.needs_programs(node, host) {
-                self.programs
-                    .install(host, node.may_have_voted, screen)
-                    .await?;
+            if self.missing_programs(node, host).is_some() {
+                host.install_programs(screen).await?;
             }
             self.write_settings(node, host, screen).await?;
             if !host.found.has_store {
@@ -428,7 +524,7 @@ impl Creation {
         host: &Host,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
-        if host.found.node.is_some() && !host.found.is_unedited {
+        if host.found.has_later_settings() {
             screen.warn(format!(
                 "{}: files in {ETC} were edited, so this command leaves all of them as they are",
                 node.site

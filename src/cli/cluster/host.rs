@@ -5,14 +5,18 @@ use std::path::Path;
 
 use tokio::io::{AsyncRead, empty};
 
-use super::ssh::Ssh;
+use super::settings::Settings;
+use super::ssh::{Ssh, check_destination};
 use super::stopped;
-use crate::failure::{Exit, Failure};
+use super::sums::{self, Sums};
+use crate::failure::{Exit, Failure, usage};
 use crate::files::cannot;
+use crate::output::Screen;
 use crate::reach::Reached;
 use quorate_base::secret::Secret;
+use quorate_base::settings::diagnostic::Problems;
 use quorate_config::{self as config, NodeSection};
-use quorate_core::Site;
+use quorate_core::{NodeId, Site};
 use quorate_proto::errors::Violation;
 
 const SCRIPT: &str = include_str!("host.sh");
@@ -34,18 +38,45 @@ pub(super) struct Host {
 pub(super) struct Found {
     /// As `uname -m` prints it.
     pub machine: String,
-    /// The release of its programs, and their SHA-256.
-    pub programs: Option<(String, String)>,
+    /// The release of its programs.
+    pub version: Option<String>,
     /// Whether they belong to the Debian package.
     pub is_packaged: bool,
     /// What its `node.toml` says.
     pub node: Option<NodeSection>,
-    /// Its `ca.crt`.
+    /// The certificate of its node's CA.
     pub ca: String,
     /// Whether all files that `cluster create` wrote are as it wrote them.
     pub is_unedited: bool,
     pub has_store: bool,
     pub is_running: bool,
+    /// All of its `node.toml`.
+    pub settings: Settings,
+    /// Of its programs and of the files in [`ETC`], by absolute path.
+    pub sums: Sums,
+    /// Of the files that these commands have put into [`ETC`], as they were then.
+    pub written: Sums,
+    /// Whether its settings come from a cluster file.
+    pub is_applied: bool,
+    /// Whether it has new files, and no run has seen the node work with them.
+    pub is_unconfirmed: bool,
+}
+
+impl Found {
+    /// Of a file in [`ETC`].
+    pub fn sum_of(&self, name: &str) -> Option<&String> {
+        self.sums.get(&format!("{ETC}/{name}"))
+    }
+
+    pub fn was_edited(&self, name: &str) -> bool {
+        self.sum_of(name)
+            .is_some_and(|sum| self.written.get(name) != Some(sum))
+    }
+
+    /// Whether it may have settings that the options of `cluster create` do not know.
+    pub fn has_later_settings(&self) -> bool {
+        self.node.is_some() && (!self.is_unedited || self.is_applied)
+    }
 }
 
 /// Where files wait until a step puts them into place.
@@ -67,6 +98,7 @@ impl Stage {
 impl Host {
     /// Changes nothing.
     pub async fn connect(site: &Site, destination: &str) -> Result<Self, Failure> {
+        check_destination(destination).map_err(usage)?;
         let ssh = Ssh::connect(destination).await.map_err(|why| {
             Failure::new(
                 Exit::Unreachable,
@@ -99,23 +131,80 @@ impl Host {
                 .refuse("this machine has no systemd")
                 .hint("set it up by hand: see manual-setup.md"));
         }
-        let node = match self.show("node.toml").await? {
-            text if text.is_empty() => None,
-            text => Some(config::parse_node(&text).map_err(|problems| {
-                let file = format!("{ETC}/node.toml at {}", self.site);
-                Failure::of_problems(Exit::Refused, &problems.in_file(file))
-            })?),
+        let text = self.show("node.toml").await?;
+        let unreadable = |problems: Problems| {
+            let file = format!("{ETC}/node.toml at {}", self.site);
+            Failure::of_problems(Exit::Refused, &problems.in_file(file))
+        };
+        let node = (!text.is_empty())
+            .then(|| config::parse_node(&text))
+            .transpose()
+            .map_err(unreadable)?;
+        let ca = match &node {
+            Some((_, tls)) => self.text(&["show_path", &tls.ca.to_string_lossy()]).await?,
+            None => String::new(),
         };
         Ok(Found {
             machine: fact("machine").unwrap_or_default(),
-            programs: fact("version").zip(fact("programs")),
+            version: fact("version"),
+            settings: Settings::parse(&text).map_err(unreadable)?,
+            sums: sums::parse(&self.text(&["all_sums"]).await?),
+            written: sums::parse(&self.show(".written").await?),
+            is_applied: fact("applied").is_some(),
+            is_unconfirmed: fact("unconfirmed").is_some(),
             is_packaged: fact("packaged").is_some(),
             node: node.map(|(node, _)| node),
-            ca: self.show("ca.crt").await?,
+            ca,
             is_unedited: fact("unedited").is_some(),
             has_store: fact("store").is_some(),
             is_running: fact("running").is_some(),
         })
+    }
+
+    pub fn require_node(&self, id: NodeId, cluster: &str) -> Result<(), Failure> {
+        match &self.found.node {
+            Some(node) if node.id == id && node.cluster.as_str() == cluster => Ok(()),
+            _ => Err(self.refuse(&format!("it is not node {id} of cluster {cluster}"))),
+        }
+    }
+
+    /// A plan may have waited a long time for its confirmation.
+    pub async fn require_unchanged(&self) -> Result<(), Failure> {
+        let now = sums::parse(&self.text(&["file_sums"]).await?);
+        match now
+            .iter()
+            .find(|(path, sum)| self.found.sums.get(*path) != Some(sum))
+        {
+            Some((path, _)) => Err(self
+                .refuse(&format!("{path} has changed since the plan was made"))
+                .hint("run the command again")),
+            None => Ok(()),
+        }
+    }
+
+    /// Installs the programs in the stage, and restarts a node that runs.
+    pub async fn install_programs(&self, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        screen.progress(&format!("{}: installing the programs", self.site))?;
+        self.step(&["install_programs"]).await
+    }
+
+    /// Stops the node for good. Deletes its store, its settings, and the secrets that these commands gave it.
+    pub async fn erase(&self, id: NodeId, screen: &mut Screen<'_>) -> Result<(), Failure> {
+        screen.progress(&format!("{}: stopping and deleting node {id}", self.site))?;
+        let printed = self.text(&["erase"]).await?;
+        let store = self.found.node.as_ref().and_then(|node| node.data.to_str());
+        let left: Vec<_> = printed
+            .lines()
+            .chain(store.filter(|it| *it != DATA))
+            .collect();
+        if !left.is_empty() {
+            screen.warn(format!(
+                "{}: these were made by hand, and stay: {}",
+                self.site,
+                left.join(", ")
+            ));
+        }
+        Ok(())
     }
 
     /// A reason not to begin.

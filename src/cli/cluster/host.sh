@@ -13,8 +13,12 @@ sums=$etc/.written
 # Each stage is in the file system of its place, so that a move is atomic.
 program_stage=/usr/lib/quorate-stage
 file_stage=/etc/quorate-stage
-# What $etc had, until the new files have passed their check.
+# The files that were replaced, until the node has worked with the new ones.
 earlier=/etc/quorate-earlier
+# What $etc would be with the staged files, during their check.
+preview=/etc/quorate-preview
+# The staged programs, as they will lie in /usr.
+staged=$program_stage/root/usr
 
 restart_node() { systemctl try-restart quorated; }
 fact() { printf '%s=%s\n' "$1" "$2"; }
@@ -24,6 +28,7 @@ holds() {
     if "$@" > /dev/null 2>&1; then fact "$name" yes; fi
 }
 is_packaged() { dpkg-query --search /usr/bin/quorated > /dev/null 2>&1; }
+is_half_installed() { is_packaged && ! dpkg-query --status quorate | grep -q '^Status: .* installed$'; }
 is_unedited() { (cd "$etc" && sha256sum -c "$sums"); }
 
 inspect() {
@@ -33,48 +38,95 @@ inspect() {
     holds store test -e "$data/identity"
     holds running systemctl is-active quorated
     holds unedited is_unedited
+    holds applied test -e "$etc/.applied"
+    holds unconfirmed test -e "$earlier"
     # The unit of the timer comes last, so programs without it were installed only in part.
-    if [ -x /usr/bin/quorated ] && [ -x /usr/bin/quoratectl ] && [ -e /usr/lib/systemd/system/quorate-backup.timer ]; then
+    if [ -x /usr/bin/quorated ] && [ -x /usr/bin/quoratectl ] && [ -e /usr/lib/systemd/system/quorate-backup.timer ] && ! is_half_installed; then
         fact version "$(/usr/bin/quorated --version | cut -d' ' -f2)"
-        fact programs "$(cat /usr/bin/quorated /usr/bin/quoratectl | sha256sum | cut -d' ' -f1)"
     fi
 }
 
-show() { [ ! -e "$etc/$1" ] || cat "$etc/$1"; }
+sums_in() { find -L "$@" -type f -exec sha256sum {} + 2> /dev/null || true; }
+file_sums() { sums_in "$etc"; }
+all_sums() { sums_in "$etc" /usr/bin/quorated /usr/bin/quoratectl /usr/lib/quorate /usr/lib/systemd/system/quorate*; }
+
+show_path() { [ ! -e "$1" ] || cat "$1"; }
+show() { show_path "$etc/$1"; }
 
 stage_of() { if [ "$1" = programs ]; then echo "$program_stage"; else echo "$file_stage"; fi; }
 clear_stage() {
     rm -rf "$(stage_of "$1")"
     mkdir "$(stage_of "$1")"
 }
-receive() { cat > "$(stage_of "$1")/$2"; }
+clean() { rm -rf "$program_stage" "$file_stage" "$preview"; }
+receive() {
+    file=$(stage_of "$1")/$2
+    mkdir -p "${file%/*}"
+    cat > "$file"
+}
+make_executable() { chmod u+x "$file_stage/$1"; }
 
-# The node goes on with its old program unless the new one runs here and accepts its settings.
-check_program() {
-    chmod 755 "$1"
-    "$1" --version > /dev/null || { echo 'the programs do not run on this machine: give --programs or --package for it' >&2; exit 1; }
-    [ "$2" != upgrade ] || "$1" check-config > /dev/null
+# Unpacks the staged programs, and sees whether they run here.
+check_programs() {
+    cd "$program_stage"
+    mkdir -p "$staged"
+    [ ! -e quorate.deb ] || dpkg-deb --extract quorate.deb root
+    [ ! -e quorate.tar.gz ] || tar -xzpf quorate.tar.gz -C "$staged" --no-same-owner
+    chmod 755 "$staged/bin/quorated" "$staged/bin/quoratectl"
+    chmod -R a+rX,go-w .
+    "$staged/bin/quorated" --version > /dev/null
+    "$staged/bin/quoratectl" --version > /dev/null
+}
+
+has_user() { id quorate > /dev/null 2>&1; }
+
+# check_as_node PROGRAM FILE: as the node's user, and with the variables that systemd has given to the node.
+check_as_node() (
+    cd /
+    pid=$(systemctl show --property MainPID --value quorated 2> /dev/null) || pid=0
+    names=$(grep -o "_env *= *[\"'][A-Za-z0-9_]*" "$2" | sed "s/.*[\"']//")
+    for name in $names CREDENTIALS_DIRECTORY; do
+        if setting=$(grep -sz "^$name=" "/proc/$pid/environ" | tr -d '\0') && [ -n "$setting" ]; then export "${setting?}"; fi
+    done
+    set -- "$1" check-config --config "$2"
+    # With this option, which 0.2.0 lacks, the check covers the programs that the node runs.
+    if has_user && "$1" check-config --help | grep -q -- --user; then set -- "$@" --user quorate; fi
+    # A new machine gets the user with its programs. Its files are checked again then.
+    ! has_user || set -- setpriv --reuid quorate --regid quorate --init-groups "$@"
+    "$@" > /dev/null
+)
+check_installed() { check_as_node /usr/bin/quorated "$etc/node.toml"; }
+check_upgrade() { check_as_node "$staged/bin/quorated" "$etc/node.toml"; }
+
+# A fresh machine often updates itself for some minutes.
+install_package() {
+    give_up_at=$(($(date +%s) + 600))
+    until said=$(LC_ALL=C dpkg --install quorate.deb 2>&1); do
+        case $said in
+            *'locked by'*) [ "$(date +%s)" -ge "$give_up_at" ] || { sleep 1; continue; } ;;
+        esac
+        echo "$said" >&2
+        exit 1
+    done
 }
 
 install_programs() {
     cd "$program_stage"
     if [ -e quorate.deb ]; then
-        dpkg-deb --extract quorate.deb package
-        check_program package/usr/bin/quorated "$1"
         # The package restarts a node that runs, but only if it replaces an earlier package.
-        if is_packaged; then restart=true; else restart=restart_node; fi
-        dpkg --install quorate.deb > /dev/null
+        if is_packaged && ! is_half_installed; then restart=true; else restart=restart_node; fi
+        install_package
         $restart
     else
-        check_program ./quorated "$1"
-        chmod 755 quoratectl
-        install -D -m 644 quorate.conf /usr/lib/sysusers.d/quorate.conf
+        cd "$staged"
+        umask 022
+        install -D -m 644 lib/sysusers.d/quorate.conf /usr/lib/sysusers.d/quorate.conf
         systemd-sysusers quorate.conf 2> /dev/null
         install -d -o root -g quorate -m 750 "$etc"
         install -d -o quorate -g quorate -m 700 "$data"
-        sync quorated quoratectl
-        mv -f quorated quoratectl /usr/bin
-        install -D -m 644 -t /usr/lib/systemd/system quorated.service quorate-backup.service quorate-backup.timer
+        sync bin/quorated bin/quoratectl
+        mv -f bin/quorated bin/quoratectl /usr/bin
+        cp -R --remove-destination . /usr
         # With SELinux, a file that is moved keeps the label of its stage.
         ! command -v restorecon > /dev/null || restorecon /usr/bin/quorated /usr/bin/quoratectl
         systemctl daemon-reload
@@ -91,25 +143,91 @@ differs() {
     rm -rf "$file_stage"
 }
 
-install_files() {
+# Checks the staged files with the programs that will read them, and changes nothing.
+check_files() {
+    ! has_user || chgrp -R quorate "$file_stage"
+    chmod -R u+rwX,g+rX-w,o= "$file_stage"
+    rm -rf "$preview"
+    [ ! -e "$etc" ] || cp -pRH "$etc" "$preview"
+    cp -pRT --remove-destination "$file_stage" "$preview"
+    program=/usr/bin/quorated
+    [ ! -e "$staged/bin/quorated" ] || program=$staged/bin/quorated
+    sed -i "s|\([\"']\)$etc/|\1$preview/|g" "$preview/node.toml"
+    [ ! -e "$staged/lib/quorate" ] || sed -i "s|\"/usr/lib/quorate/|\"$staged/lib/quorate/|g" "$preview/node.toml"
+    status=0
+    said=$(check_as_node "$program" "$preview/node.toml" 2>&1) || status=$?
+    rm -rf "$preview"
+    [ "$status" != 0 ] || return 0
+    rm -rf "$file_stage"
+    printf '%s\n' "$said" | sed "s|$preview|$etc|g; s|$staged|/usr|g" >&2
+    exit 1
+}
+
+# The files below the current directory. node.toml comes last: a machine that has it has all that it names.
+list_files() {
+    find . ! -type d ! -path ./node.toml | cut -c3-
+    [ ! -e node.toml ] || echo node.toml
+}
+
+# place_files own|applied|edited: whether the files come from `cluster create`, a cluster file, or a person.
+place_files() {
+    check_files
     cd "$file_stage"
-    chgrp -R quorate .
-    chmod -R u+rwX,g+rX-w,o= .
-    [ "$1" != own ] || sha256sum -- * > .written
-    # A machine with node.toml has all that this file names.
-    mv node.toml .node.toml
-    rm -rf "$earlier"
-    cp -pR "$etc" "$earlier"
-    rm -f "$sums"
-    cp -pR . "$etc"
-    sync "$etc"/* "$etc/.node.toml"
-    mv -f "$etc/.node.toml" "$etc/node.toml"
+    written=$({
+        list_files | while read -r file; do [ ! -f "$file" ] || sha256sum -- "$file"; done
+        show .written
+    } | sort -s -u -k2)
+    if [ "$1" = edited ]; then : > .written; else printf '%s\n' "$written" > .written; fi
+    [ "$1" != applied ] || : > .applied
+    mkdir -p "$earlier"
+    [ -e "$sums" ] || : > "$sums"
+    list_files | while read -r file; do
+        # After an interrupted run, the copy that is there is the last one that worked.
+        if [ -e "$etc/$file" ] && [ ! -e "$earlier/$file" ]; then (cd "$etc" && cp -a --parents -- "$file" "$earlier"); fi
+        [ -e "$etc/$file" ] || printf '%s\n' "$file" >> "$earlier/.added"
+        [ -d "$(dirname "$etc/$file")" ] || install -d -g quorate -m 750 "$(dirname "$etc/$file")"
+        [ -L "$file" ] || sync -- "$file"
+        mv -f -- "$file" "$etc/$file"
+    done
     cd /
     rm -rf "$file_stage"
-    # A node that runs would otherwise fail at its next start.
-    /usr/bin/quorated check-config > /dev/null || { rm -rf "$etc"; mv "$earlier" "$etc"; exit 1; }
-    rm -rf "$earlier"
+}
+keep_files() { rm -rf "$earlier"; }
+restore_files() {
+    cd "$earlier"
+    list_files | while read -r file; do [ "$file" = .added ] || mv -f -- "$file" "$etc/$file"; done
+    [ ! -e .added ] || while read -r file; do rm -f "$etc/$file"; done < .added
+    rm -f .added
+}
+
+install_files() {
+    rm -rf "$program_stage"
+    place_files "$1"
+    keep_files
     restart_node
+}
+
+restart() {
+    restart_node || { log >&2; exit 1; }
+    start
+}
+
+# The signal gets no answer, so the node is given a moment to read its files.
+reload() {
+    systemctl reload quorated
+    sleep 1
+}
+
+# Prints the files that stay. A watchdog on this machine may need them, and the CA's certificate too.
+erase() {
+    systemctl disable --now quorated quorate-backup.timer > /dev/null
+    [ ! -e "$data" ] || find "$data/" -mindepth 1 -delete
+    show .written | while read -r _ file; do [ "$file" = ca.crt ] || rm -f "$etc/$file"; done
+    rm -f "$etc"/node-*.key "$etc"/node-*.crt "$etc/node.toml" "$etc/.applied" "$sums"
+    clean
+    keep_files
+    left=$(find "$etc/" ! -type d ! -name ca.crt)
+    if [ -n "$left" ]; then printf '%s\n' "$left"; else rm -f "$etc/ca.crt"; fi
 }
 
 # All settings and secrets but this node's own key, for a new node.

@@ -1,6 +1,6 @@
 //! What the user's machine keeps of a cluster: the CA, the certificates, and how to reach each node's machine.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use toml::Value;
 
 use super::host::Host;
 use crate::context::Context;
-use crate::failure::{Failure, usage};
+use crate::failure::{Exit, Failure, usage};
 use crate::files::{self, cannot, read_text};
 use crate::pki::CA_DAYS;
 use quorate_base::secret::Secret;
@@ -27,6 +27,9 @@ const DAYS: u32 = 365;
 pub(super) struct Inventory {
     #[serde(skip)]
     pub directory: PathBuf,
+    /// The CA's certificate, where the context may name another than `ca.crt`.
+    #[serde(skip)]
+    ca: Option<PathBuf>,
     pub cluster: ClusterId,
     /// The name in the admin's certificate.
     pub person: String,
@@ -35,6 +38,9 @@ pub(super) struct Inventory {
     pub nodes: Vec<Node>,
     /// A node that is being set up in the place of the one with this id.
     pub replacement: Option<(NodeId, Node)>,
+    /// The sum of the cluster file that `cluster create` wrote last. It replaces no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_file_sum: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -75,6 +81,98 @@ impl Inventory {
     pub fn of(context: &Context) -> Result<Option<Self>, Failure> {
         let directory = context.ca.as_deref().and_then(Path::parent);
         directory.map_or(Ok(None), Self::load)
+    }
+
+    pub fn new(directory: PathBuf, cluster: ClusterId, person: String) -> Self {
+        Self {
+            directory,
+            cluster,
+            person,
+            round_trip_ms: None,
+            nodes: vec![],
+            replacement: None,
+            cluster_file_sum: None,
+            ca: None,
+        }
+    }
+
+    /// As [`Self::of`]. It is empty for a cluster that was set up by hand, or from another machine.
+    pub fn for_cluster(context: &Context, name: &ClusterId) -> Result<Self, Failure> {
+        let ca = context.ca.as_deref().ok_or_else(|| {
+            usage("no cluster is known here").hint("`quoratectl cluster create` sets one up")
+        })?;
+        let directory = std::path::absolute(ca)?
+            .with_file_name("")
+            .components()
+            .collect::<PathBuf>();
+        let saved = Self::load(&directory)?;
+        let mut inventory = Self::new(directory, name.clone(), "admin".to_owned());
+        if let Some(saved) = saved {
+            inventory.require_name(saved.cluster.as_str())?;
+            inventory = saved;
+        }
+        inventory.ca = Some(ca.to_owned());
+        Ok(inventory)
+    }
+
+    pub fn require_name(&self, actual: &str) -> Result<(), Failure> {
+        if self.cluster.as_str() == actual {
+            return Ok(());
+        }
+        let why = format!(
+            "your context is that of cluster {actual}, not {}",
+            self.cluster
+        );
+        Err(Failure::new(Exit::Refused, why)
+            .hint("correct the name, or give the other context with --config FILE"))
+    }
+
+    /// Keeps this machine's other commands away from the cluster, until the result is dropped.
+    pub fn lock(&self) -> Result<Option<File>, Failure> {
+        let directory = File::open(&self.directory).ok();
+        if let Some(Err(TryLockError::WouldBlock)) = directory.as_ref().map(File::try_lock) {
+            return Err(Failure::new(
+                Exit::Refused,
+                format!("another command is working on cluster {}", self.cluster),
+            )
+            .hint("wait until it ends"));
+        }
+        Ok(directory)
+    }
+
+    pub fn has_ca(&self) -> bool {
+        self.directory.join("ca.key").exists()
+    }
+
+    /// Whether this machine keeps an inventory at all.
+    pub fn is_kept(&self) -> bool {
+        self.has_ca() || self.directory.join(FILE).exists()
+    }
+
+    /// Whether this context file is one of this cluster.
+    pub fn is_named_in(&self, file: &Path) -> bool {
+        let ca = Context::load(file)
+            .ok()
+            .and_then(|context| std::path::absolute(context.ca?).ok());
+        ca.as_deref().and_then(Path::parent) == Some(&self.directory)
+    }
+
+    pub fn node(&self, id: NodeId) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Ids above all that are known, for which no certificate was issued.
+    pub fn unused_ids(&self, cluster: &v1::ListMembersResponse) -> impl Iterator<Item = NodeId> {
+        let known = self
+            .nodes
+            .iter()
+            .chain(self.replacement.as_ref().map(|(_, node)| node));
+        let last = known
+            .map(|node| node.id)
+            .chain(cluster.members.iter().map(|member| member.id))
+            .max()
+            .unwrap_or(0);
+        (last + 1..NodeId::MAX).filter(|id| !self.directory.join(format!("node-{id}.crt")).exists())
     }
 
     pub fn save(&self) -> Result<(), Failure> {
@@ -146,7 +244,8 @@ impl Inventory {
             }
             return Ok(None);
         };
-        let ours = pem::read(&self.directory.join("ca.crt")).unwrap_or_default();
+        let ours = pem::read(self.ca.as_ref().unwrap_or(&self.directory.join("ca.crt")))
+            .unwrap_or_default();
         let [ours, theirs] =
             [&ours, &host.found.ca].map(|text| pem::certificates(text).unwrap_or_default());
         if !ours.iter().any(|ca| theirs.contains(ca)) {
@@ -186,6 +285,10 @@ impl Inventory {
             let text = read_text(file)?;
             let document = Document::parse(&text, Some("key"))
                 .map_err(|_| cannot("read", file, "it is not TOML"))?;
+            // A node file serves as a context too.
+            if !document.has("nodes") {
+                return Ok(());
+            }
             document.with_values(&[(validate::Path::default().key("nodes"), nodes)])
         } else {
             format!(

@@ -1,4 +1,4 @@
-//! Asks single nodes whether they work as members, and waits until they do.
+//! Asks single nodes whether they work as members, waits until they do, and changes who is a member.
 
 use std::time::Duration;
 
@@ -24,6 +24,13 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The cluster, as one person reaches it.
 pub(super) struct Members(pub Context);
+
+#[derive(Clone, Copy)]
+pub(super) enum Membership {
+    Learner,
+    Voter,
+    Removed,
+}
 
 /// What the nodes have answered about the members, by their addresses.
 pub(super) struct Survey {
@@ -186,8 +193,87 @@ impl Members {
         Ok(())
     }
 
-    /// Refuses to restart a working node while another voter is missing: the cluster could lose its quorum.
-    pub async fn require_others(&self, member: &Member) -> Result<(), Failure> {
+    /// Allows for an election.
+    pub async fn works(&self, member: &Member) -> Result<bool, Failure> {
+        match self.check_until(member, ANSWER).await {
+            Err(failure) if failure.exit == Exit::Forbidden => Err(failure),
+            checked => Ok(checked.is_ok()),
+        }
+    }
+
+    /// Needs no majority.
+    pub async fn services(&self) -> Result<Vec<v1::AppliedService>, Failure> {
+        let request = v1::ListServicesRequest {
+            consistency: v1::Consistency::Stale.into(),
+        };
+        Ok(self
+            .session()?
+            .call(Kind::Read, request, Admin::list_services)
+            .await?
+            .services)
+    }
+
+    /// Asks until the members show the change: its answer may be lost, or the change before it may not be complete.
+    pub async fn make(&self, member: &Member, wanted: Membership) -> Result<(), Failure> {
+        let (id, give_up_at) = (member.id, Instant::now() + SETTLE * 2);
+        loop {
+            let cluster = self.list().await?;
+            let role = cluster
+                .members
+                .iter()
+                .find(|it| it.id == id)
+                .map(v1::MemberStatus::role);
+            // The leader is asked first: another node may be silent, and a change is sent only once.
+            let mut context = self.0.clone();
+            if let Some(leader) = cluster
+                .members
+                .iter()
+                .find(|it| Some(it.id) == cluster.leader)
+            {
+                context.nodes.retain(|address| *address != leader.address);
+                context.nodes.insert(0, leader.address.clone());
+            }
+            let session = Session::new(context)?;
+            let answer = match (wanted, role) {
+                (Membership::Learner, Some(_))
+                | (Membership::Voter, Some(MemberRole::Voter))
+                | (Membership::Removed, None) => return Ok(()),
+                (Membership::Learner, None) => {
+                    let request = v1::AddMemberRequest {
+                        member: Some(member.clone()),
+                    };
+                    session.call(Kind::Write, request, Admin::add_member).await
+                }
+                (Membership::Voter, _) => {
+                    session
+                        .call(
+                            Kind::Write,
+                            v1::PromoteMemberRequest { id },
+                            Admin::promote_member,
+                        )
+                        .await
+                }
+                (Membership::Removed, _) => {
+                    session
+                        .call(
+                            Kind::Write,
+                            v1::RemoveMemberRequest { id },
+                            Admin::remove_member,
+                        )
+                        .await
+                }
+            };
+            match answer {
+                Err(failure) if failure.exit != Exit::Forbidden && Instant::now() < give_up_at => {
+                    sleep(PAUSE * 5).await
+                }
+                answer => return answer.map(drop),
+            }
+        }
+    }
+
+    /// The other voters that do not work, and the number of all other voters.
+    async fn missing_beside(&self, member: &Member) -> Result<(Vec<Member>, usize), Failure> {
         let all = self.list().await?.members;
         let others = all
             .iter()
@@ -200,7 +286,28 @@ impl Members {
             };
             self.check_until(&other, SETTLE).await.err().map(|_| other)
         });
-        let Some(missing) = join_all(checked).await.into_iter().flatten().next() else {
+        let checked = join_all(checked).await;
+        let count = checked.len();
+        Ok((checked.into_iter().flatten().collect(), count))
+    }
+
+    pub async fn require_majority_without(&self, member: &Member) -> Result<(), Failure> {
+        let (missing, count) = self.missing_beside(member).await?;
+        if missing.len() * 2 < count {
+            return Ok(());
+        }
+        let why = format!(
+            "without {}, only {} of {count} nodes work, which is no majority",
+            member.site,
+            count - missing.len()
+        );
+        Err(Failure::new(Exit::Refused, why)
+            .hint("start the nodes that are down, and run the command again"))
+    }
+
+    /// Refuses to restart a working node while another voter is missing: the cluster could lose its quorum.
+    pub async fn require_others(&self, member: &Member) -> Result<(), Failure> {
+        let Some(missing) = self.missing_beside(member).await?.0.into_iter().next() else {
             return Ok(());
         };
         // One failed question is no proof: there may be an election.

@@ -1,4 +1,4 @@
-//! `quoratectl cluster`: sets up, upgrades and replaces nodes over the user's own `ssh`.
+//! `quoratectl cluster`: sets up, changes and removes nodes over the user's own `ssh`.
 //!
 //! Each command looks at the machines first, shows what it would do, and then does only what is missing. So any of them can be
 //! repeated after a failure. Two rules hold throughout:
@@ -6,16 +6,27 @@
 //! * An id that may have voted never gets a new store ([`inventory::Node::may_have_voted`]).
 //! * A working member is restarted only while all others work ([`members::Members::require_others`]).
 
+mod apply;
 mod create;
+mod destroy;
+mod export;
+mod file;
 mod host;
 mod inventory;
+mod machines;
 mod members;
+mod plan;
 mod ports;
 mod programs;
+mod release;
 mod replace;
+mod rolling;
+mod settings;
 mod ssh;
+mod sums;
 mod upgrade;
 mod version;
+mod wanted;
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -30,16 +41,22 @@ use quorate_core::{Site, printable_lines};
 
 /// The commands.
 #[derive(Debug, Subcommand)]
-#[command(after_help = "Examples:\n  quoratectl cluster upgrade")]
+#[command(after_help = "Examples:\n  quoratectl cluster apply cluster.toml")]
 pub enum Command {
     /// Sets up a cluster on three or five machines. Repeat it after a failure
     Create(create::Arguments),
+    /// Makes the machines match cluster.toml: settings, secrets, members and programs
+    Apply(apply::Arguments),
+    /// Prints the cluster.toml of a cluster that exists
+    Export(export::Arguments),
     /// Gives each node this machine's programs, one after the other
     Upgrade(upgrade::Arguments),
     /// Whether an upgrade can still go back; takes the new rules, or holds them off
     Version(version::Arguments),
     /// Puts a new node in the place of a lost one
     Replace(replace::Arguments),
+    /// Removes the cluster from its machines. DNS stays as it is
+    Destroy(destroy::Arguments),
 }
 
 pub async fn run(
@@ -49,6 +66,9 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match command {
         Command::Create(arguments) => create::run(arguments, &connection, screen).await,
+        Command::Apply(arguments) => apply::run(arguments, &connection, screen).await,
+        Command::Export(arguments) => export::run(arguments, &connection, screen).await,
+        Command::Destroy(arguments) => destroy::run(arguments, &connection, screen).await,
         Command::Upgrade(arguments) => upgrade::run(arguments, &connection, screen).await,
         Command::Version(arguments) => version::run(arguments, &connection, screen).await,
         Command::Replace(arguments) => replace::run(arguments, &connection, screen).await,

@@ -10,7 +10,7 @@ use toml::Value;
 use super::host::{Host, Stage};
 use super::inventory::{Inventory, Node};
 use super::members::Members;
-use super::programs::ProgramOptions;
+use super::programs::{Catalog, ProgramOptions};
 use super::ssh::Ssh;
 use super::{AtSite, agree_on, ports, require_distinct, stopped};
 use crate::connect::{Admin, Kind, Options, Session};
@@ -63,8 +63,9 @@ pub(super) async fn run(
     let members = Members(connection.context()?);
     let mut inventory = Inventory::of(&members.0)?.ok_or_else(|| {
         usage("this machine did not create the cluster, so it has neither its CA nor its list of machines")
-            .hint("run this where `cluster create` ran, or follow \"A lost node\" in operations.md")
+            .hint("run this where `cluster create` ran, or follow \"Replace a node by hand\" in recovery.md")
     })?;
+    let _lock = inventory.lock()?;
     let cluster = members.list().await?;
     let is_done =
         |node: &&Node| (&node.site, &node.ssh) == (&arguments.new.site, &arguments.new.text);
@@ -142,7 +143,10 @@ pub(super) async fn run(
             .refuse(&format!("node {id} works there"))
             .hint("give another machine"));
     }
-    let programs = arguments.programs.find().await?;
+    let mut catalog = Catalog::new()?;
+    let programs = catalog
+        .find(&arguments.programs.source()?, &host, screen)
+        .await?;
     if !programs.are_on(&host) {
         programs.check_fit(&host)?;
     }
@@ -156,7 +160,7 @@ pub(super) async fn run(
         )
     })?;
 
-    if !programs.are_on(model_host) {
+    if model_host.found.machine == host.found.machine && !programs.are_on(model_host) {
         screen.warn(format!("{} runs other programs than the new node gets: `quoratectl cluster upgrade` makes all equal", model.site));
     }
     let aside = in_the_way
@@ -186,7 +190,8 @@ pub(super) async fn run(
     inventory.replacement = Some((old.id, new.clone()));
     inventory.save()?;
     if !programs.are_on(&host) {
-        programs.install(&host, false, screen).await?;
+        programs.stage(&host, screen).await?;
+        host.install_programs(screen).await?;
     }
     if let Some(id) = in_the_way {
         host.step(&["set_aside", &id.to_string()]).await?;
@@ -228,7 +233,16 @@ pub(super) async fn run(
         inventory.write_context(&file)?;
     }
     inventory.save()?;
-    Members(inventory.context()).let_all_know(new.id).await?;
+    let nodes = inventory.context().nodes;
+    Members(Context { nodes, ..members.0 })
+        .let_all_know(new.id)
+        .await?;
+    if (&old.site, &old.ssh, &old.address) != (&new.site, &new.ssh, &new.address) {
+        screen.progress(&format!(
+            "if you keep a cluster.toml, put the new machine in the place of [machine.{}] there",
+            old.site
+        ))?;
+    }
     screen.answer(
         &Replaced {
             old_id: Some(old.id),
@@ -263,20 +277,8 @@ fn choose_id(
             return (begun.id, begun.may_have_voted);
         }
     }
-    let known = inventory
-        .nodes
-        .iter()
-        .chain(begun.map(|(_, node)| node))
-        .map(|node| node.id);
-    let last = known
-        .chain(cluster.members.iter().map(|member| member.id))
-        .max()
-        .unwrap_or(0);
-    let is_unused = |id: &NodeId| !inventory.directory.join(format!("node-{id}.crt")).exists();
     (
-        (last + 1..NodeId::MAX)
-            .find(is_unused)
-            .unwrap_or(NodeId::MAX),
+        inventory.unused_ids(cluster).next().unwrap_or(NodeId::MAX),
         false,
     )
 }
@@ -314,10 +316,10 @@ async fn copy_settings(
     host.run(&["unpack"], packed.as_slice()).await?;
     host.send_files(&files).await?;
     // Files that a person has edited stay so on the new node.
-    let owner = if model_host.found.is_unedited {
-        "own"
-    } else {
-        "edited"
+    let owner = match (model_host.found.is_unedited, model_host.found.is_applied) {
+        (true, true) => "applied",
+        (true, false) => "own",
+        (false, _) => "edited",
     };
     host.step(&["install_files", owner]).await
 }

@@ -77,6 +77,7 @@ impl Ssh {
 
     /// The name or address that ssh connects to, which its settings may give for a short name.
     pub async fn host_name(destination: &str) -> Result<String, Error> {
+        check_destination(destination)?;
         let output = ssh(["-G", "--", destination])
             .output()
             .await
@@ -122,6 +123,25 @@ impl Ssh {
     }
 }
 
+/// Refuses what ssh would take for an option, or for a host name with a colon in it.
+pub(super) fn check_destination(text: &str) -> Result<(), Error> {
+    if text.is_empty() || text.starts_with('-') || text.contains(|c: char| !c.is_ascii_graphic()) {
+        return Err("this is no machine: write for example root@203.0.113.11, and put options into ~/.ssh/config".to_owned());
+    }
+    match text.rsplit_once(':') {
+        Some((host, port))
+            if !text.starts_with("ssh://")
+                && port.parse::<u16>().is_ok()
+                && (!host.contains(':') || host.ends_with(']')) =>
+        {
+            Err(format!(
+                "ssh takes a port only in a URL: write ssh://{text}"
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn ssh(options: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     let mut command = Command::new("ssh");
     // A terminal would change the bytes of programs.
@@ -148,6 +168,16 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_needs_a_url() {
+        for text in ["root@host:2222", "host:22", "root@[2001:db8::1]:22"] {
+            let url = format!("ssh://{text}");
+            assert!(check_destination(text).unwrap_err().ends_with(&url));
+            assert_eq!(check_destination(&url), Ok(()));
+        }
+        assert_eq!(check_destination("root@2001:db8::22"), Ok(()));
+    }
 
     #[test]
     fn a_shell_reads_each_word_as_it_was() {

@@ -8,17 +8,17 @@ use serde::Serialize;
 use super::host::Host;
 use super::inventory::Inventory;
 use super::members::Members;
-use super::programs::ProgramOptions;
-use super::{AtSite, agree_on};
+use super::programs::{Catalog, ProgramOptions, Programs, describe_all};
+use super::{AtSite, agree_on, machines};
 use crate::backup;
 use crate::connect::Options;
-use crate::failure::{Exit, Failure, usage};
+use crate::failure::{Exit, Failure};
 use crate::lease_holders::Databases;
 use crate::member::describe_version;
 use crate::output::{Screen, table};
 use quorate_base::runtime::unix_time;
 use quorate_core::NodeId;
-use quorate_proto::v1::{ClusterVersion, ListMembersResponse, Member};
+use quorate_proto::v1::{ClusterVersion, Member};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  quoratectl cluster upgrade\n  \
@@ -47,6 +47,7 @@ struct Upgraded {
 struct Turn {
     member: Member,
     host: Host,
+    programs: Programs,
     is_working: bool,
     is_leader: bool,
 }
@@ -58,11 +59,16 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let members = Members(connection.context()?);
     let inventory = Inventory::of(&members.0)?;
-    let programs = arguments.programs.find().await?;
+    let _lock = inventory.as_ref().map(Inventory::lock).transpose()?;
+    let source = arguments.programs.source()?;
     let cluster = members.list().await?;
 
-    let mut turns = vec![];
-    for (member, host) in connect(&cluster, &arguments.hosts, inventory.as_ref(), screen).await? {
+    let nodes = machines::of_members(&cluster, &arguments.hosts, inventory.as_ref())?;
+    let (mut catalog, mut chosen, mut turns) = (Catalog::new()?, vec![], vec![]);
+    for (node, host) in nodes.iter().zip(machines::connect(&nodes, screen).await?) {
+        host.require_node(node.id, &cluster.cluster)?;
+        let (member, programs) = (node.member(), catalog.find(&source, &host, screen).await?);
+        chosen.push(programs.clone());
         if !programs.are_on(&host) {
             programs.check_fit(&host)?;
             let (is_working, is_leader) = (
@@ -72,6 +78,7 @@ pub(super) async fn run(
             turns.push(Turn {
                 member,
                 host,
+                programs,
                 is_working,
                 is_leader,
             });
@@ -89,7 +96,7 @@ pub(super) async fn run(
         return screen.answer(&upgraded, |_| {
             format!(
                 "every node has {} already\n{}",
-                programs.describe(),
+                describe_all(&chosen),
                 describe_version(upgraded.version.as_ref())
             )
         });
@@ -100,7 +107,7 @@ pub(super) async fn run(
         .unwrap_or_default();
     let backup = directory.join(format!("before-upgrade-{}.backup", unix_time().as_secs()));
     let row = |Turn { member, host, .. }: &Turn| {
-        let release = host.found.programs.clone().unwrap_or_default().0;
+        let release = host.found.version.clone().unwrap_or_default();
         [
             member.id.to_string(),
             member.site.clone(),
@@ -113,7 +120,7 @@ pub(super) async fn run(
          Each node is restarted once the one before it has caught up, so failover goes on.\n",
         cluster.cluster,
         backup.display(),
-        programs.describe(),
+        describe_all(&chosen),
         table(["ID", "SITE", "SSH", "RELEASE NOW"], turns.iter().map(row)),
     );
     let databases = Databases::ask(&members.session()?).await;
@@ -122,11 +129,15 @@ pub(super) async fn run(
     }
     agree_on(&plan, arguments.yes, screen)?;
 
+    for Turn { host, programs, .. } in &turns {
+        programs.stage(host, screen).await?;
+        host.step(&["check_upgrade"]).await?;
+    }
     backup::save(&backup, &members.session()?).await?;
     upgraded.backup = Some(backup);
     for Turn { member, host, .. } in &turns {
         members.require_others(member).await?;
-        programs.install(host, true, screen).await?;
+        host.install_programs(screen).await?;
         host.step(&["start"]).await?;
         members.wait_for(member, host, screen).await?;
         upgraded.upgraded.push(member.id);
@@ -135,66 +146,8 @@ pub(super) async fn run(
     screen.answer(&upgraded, |_| {
         format!(
             "every node runs {}\n{}",
-            programs.describe(),
+            describe_all(&chosen),
             describe_version(upgraded.version.as_ref())
         )
     })
-}
-
-/// The machine of every member.
-async fn connect(
-    cluster: &ListMembersResponse,
-    given: &[AtSite],
-    inventory: Option<&Inventory>,
-    screen: &mut Screen<'_>,
-) -> Result<Vec<(Member, Host)>, Failure> {
-    if let Some(stray) = given.iter().find(|it| {
-        cluster
-            .members
-            .iter()
-            .all(|member| member.site != it.site.as_str())
-    }) {
-        return Err(usage(format!("no member is at the site {}", stray.site))
-            .hint("`quoratectl member list` names the sites"));
-    }
-    let mut machines = vec![];
-    for status in &cluster.members {
-        let (id, site) = (status.id, &status.site);
-        let named = given
-            .iter()
-            .find(|it| it.site.as_str() == site)
-            .map(|it| (&it.site, &it.text));
-        let mut saved = inventory.iter().flat_map(|inventory| &inventory.nodes);
-        let (site, destination) = named
-            .or_else(|| {
-                saved
-                    .find(|node| node.id == id)
-                    .map(|node| (&node.site, &node.ssh))
-            })
-            .ok_or_else(|| {
-                usage(format!("the machine of node {id} is not known"))
-                    .hint(format!("add {site}=root@HOST; or use the context that `cluster create` wrote, without QUORATE_CA or --ca"))
-            })?;
-
-        screen.progress(&format!("{site}: looking at {destination}"))?;
-        let host = Host::connect(site, destination).await?;
-        if !host
-            .found
-            .node
-            .as_ref()
-            .is_some_and(|node| node.id == id && node.cluster.as_str() == cluster.cluster)
-        {
-            return Err(host.refuse(&format!(
-                "it is not node {id} of cluster {}",
-                cluster.cluster
-            )));
-        }
-        let member = Member {
-            id,
-            site: status.site.clone(),
-            address: status.address.clone(),
-        };
-        machines.push((member, host));
-    }
-    Ok(machines)
 }

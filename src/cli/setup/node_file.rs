@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::Value;
 
@@ -16,6 +16,8 @@ use quorate_core::{ClusterId, NodeId, Site, file_duration};
 
 /// The port on which nodes listen, unless their address has another.
 const PORT: u16 = 7700;
+const PROVIDER: &str = "provider.main";
+const CHANNEL: &str = "notify.chat";
 
 /// The options for what all nodes have alike.
 #[derive(Debug, Args)]
@@ -34,6 +36,10 @@ pub struct SharedOptions {
 /// What all nodes have alike.
 pub struct Shared {
     provider: Settings,
+    /// Those of `[notify.chat]`; empty without a channel.
+    channel: Settings,
+    /// The file from which a secret was read, by its key in the node file.
+    pub sources: Vec<(String, String)>,
     pub controls: Vec<String>,
     allow: Vec<String>,
 }
@@ -48,25 +54,76 @@ impl SharedOptions {
         };
         Ok(Shared {
             provider,
+            channel: vec![],
+            sources: sources(PROVIDER, &self.provider),
             controls: self.controls,
             allow: self.allow,
         })
     }
 }
 
+fn sources(table: &str, words: &[String]) -> Vec<(String, String)> {
+    let source = |word: &String| {
+        let (key, value) = word.split_once('=')?;
+        Some((
+            format!("{table}.{key}_file"),
+            value.strip_prefix('@')?.to_owned(),
+        ))
+    };
+    words.iter().filter_map(source).collect()
+}
+
 impl Shared {
+    /// Adds a channel from words such as `slack url=@FILE`, if there are any.
+    pub fn with_channel(mut self, words: &[String]) -> Result<Self> {
+        let Some(kind) = words.first() else {
+            return Ok(self);
+        };
+        for (key, value) in words.iter().filter_map(|word| word.split_once('=')) {
+            let is_secret = matches!(key, "routing_key" | "password" | "secret")
+                || key == "url" && kind != "webhook";
+            ensure!(
+                !is_secret || value.starts_with('@'),
+                "{key} is a secret, which a command line shows to others: write it into a file, and say {key}=@FILE"
+            );
+        }
+        self.channel = provider::given(words)
+            .map_err(|error| anyhow!(format!("{error:#}").replace("--provider", "--notify")))?;
+        self.sources.extend(sources(CHANNEL, words));
+        Ok(self)
+    }
+
+    fn tables(&self) -> impl Iterator<Item = (&'static str, &Settings)> {
+        [(PROVIDER, &self.provider), (CHANNEL, &self.channel)]
+            .into_iter()
+            .filter(|(_, settings)| !settings.is_empty())
+    }
+
     /// The files that belong beside `node.toml`, by name.
     pub fn secrets(&self) -> impl Iterator<Item = (String, &Secret)> {
-        self.provider
-            .iter()
-            .filter_map(|(key, setting)| match setting {
-                Setting::Secret(secret) => Some((secret_file(key), secret)),
-                Setting::Plain(_) => None,
-            })
+        let mut secrets = vec![];
+        for (table, settings) in self.tables() {
+            for (key, setting) in settings {
+                if let Setting::Secret(secret) = setting {
+                    secrets.push((file_name(table, key), secret));
+                }
+            }
+        }
+        secrets.into_iter()
     }
 }
 
-fn secret_file(key: &str) -> String {
+/// As `quoratectl cluster apply` names the file too.
+fn file_name(table: &str, key: &str) -> String {
+    if table == PROVIDER {
+        secret_file(key)
+    } else {
+        format!("{table}.{}", key.replace('/', "-"))
+    }
+}
+
+/// The name of the file for a secret of the provider `main`.
+pub fn secret_file(key: &str) -> String {
     key.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
 }
 
@@ -128,12 +185,16 @@ impl NodeFile<'_> {
             );
         }
 
-        text += "[provider.main]\n";
-        for (key, setting) in &shared.provider {
-            let _ = match setting {
-                Setting::Secret(_) => writeln!(text, "{key}_file = {}", file(&secret_file(key))),
-                Setting::Plain(value) => writeln!(text, "{key} = {}", typed(key, value)),
-            };
+        for (table, settings) in shared.tables() {
+            text = format!("{}\n\n[{table}]\n", text.trim_end());
+            for (key, setting) in settings {
+                let _ = match setting {
+                    Setting::Secret(_) => {
+                        writeln!(text, "{key}_file = {}", file(&file_name(table, key)))
+                    }
+                    Setting::Plain(value) => writeln!(text, "{key} = {}", typed(key, value)),
+                };
+            }
         }
         text
     }
