@@ -61,7 +61,7 @@ fn ill_health(member: &MemberStatus) -> Option<Finding> {
 fn expiry(member: &MemberStatus) -> Option<Finding> {
     member.certificate_expires?;
     let text = format!(
-        "the certificate of node {} expires soon: renew it with `quoratectl pki renew`, see `quoratectl member list`",
+        "the certificate of node {} expires soon: renew it with `quoratectl pki renew DIR`, see `quoratectl member list`",
         member.id
     );
     Some(Finding::about(Topic::Certificate(member.id), text).with_command("member list"))

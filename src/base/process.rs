@@ -1,16 +1,20 @@
 //! Runs a program that the operator installed on the node: for a provider, a channel, a guard or an action.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::{Pid, geteuid};
+use nix::unistd::{AccessFlags, Pid, access, geteuid};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 use crate::http::CallError;
+use crate::node_user::is_rehearsing;
+use crate::permissions::{command, explain_run, is_in_a_home};
 use quorate_core::excerpt;
 
 /// The longest answer that is accepted, in bytes.
@@ -98,6 +102,7 @@ pub async fn run_with(
         .process_group(wardens_group.map_or(0, Pid::as_raw))
         .kill_on_drop(true)
         .spawn()
+        .map_err(|error| explain_run(program, error))
         .map_err(|error| CallError::NotSent(format!("{shown} cannot be run: {error}")))?;
     let mut group = KillOnDrop(wardens_group.or_else(|| pid(&child)));
     let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
@@ -183,28 +188,67 @@ pub fn check_program(program: &Path) -> Result<(), String> {
     }
     let real_path = program
         .canonicalize()
+        .map_err(|error| explain_run(program, error))
         .map_err(|error| format!("{shown}: {error}"))?;
     for (path, what) in real_path.ancestors().take(2).zip(["program", "directory"]) {
         let meta = path
             .metadata()
             .map_err(|error| format!("{}: {error}", path.display()))?;
-        if what == "program" && (!meta.is_file() || meta.mode() & 0o111 == 0) {
-            return Err(format!("{shown} is no executable file: chmod 755 it"));
+        // Other people rely on the mode and owner of /tmp, or of a home.
+        let is_sticky = meta.mode() & 0o1000 != 0;
+        let remedy = |words| {
+            if meta.is_dir() && (is_sticky || is_in_a_home(path)) {
+                "move the program to /usr/local/bin, and correct its path".to_owned()
+            } else {
+                format!("run {} as root", command(words, path))
+            }
+        };
+        if what == "program" && !meta.is_file() {
+            return Err(format!("{shown} is no executable file"));
+        }
+        if what == "program" && meta.mode() & 0o111 == 0 {
+            return Err(format!(
+                "{shown} is no executable file: {}",
+                remedy("chmod 755")
+            ));
         }
         if meta.mode() & 0o022 != 0 {
             return Err(format!(
-                "{} may be changed by others (mode {:04o}): chmod go-w it",
+                "{} may be changed by others (mode {:04o}): {}",
                 path.display(),
-                meta.mode() & 0o7777
+                meta.mode() & 0o7777,
+                remedy("chmod go-w")
             ));
         }
         if meta.uid() != 0 && meta.uid() != geteuid().as_raw() {
             return Err(format!(
-                "{} belongs to user {}: chown it to root",
+                "{} belongs to user {}: {}",
                 path.display(),
-                meta.uid()
+                meta.uid(),
+                remedy("chown root")
             ));
         }
+    }
+    // A node starts with a program that it cannot run, because its vote is still needed.
+    if is_rehearsing() {
+        check_runnable(&real_path).map_err(|error| {
+            format!("{shown} cannot be run: {}", explain_run(&real_path, error))
+        })?;
+    }
+    Ok(())
+}
+
+/// Checks that this process may run the program, and the interpreter that a script names.
+fn check_runnable(program: &Path) -> std::io::Result<()> {
+    access(program, AccessFlags::X_OK)?;
+    let mut start = vec![];
+    File::open(program)?.take(256).read_to_end(&mut start)?;
+    if let Some(line) = String::from_utf8_lossy(&start).strip_prefix("#!")
+        && let Some(interpreter) = line.split([' ', '\t', '\n']).find(|word| !word.is_empty())
+        && let Err(error) = access(interpreter, AccessFlags::X_OK)
+    {
+        let why = format!("its first line names {interpreter:?}: {}", error.desc());
+        return Err(std::io::Error::other(why));
     }
     Ok(())
 }

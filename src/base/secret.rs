@@ -4,11 +4,10 @@
 
 use std::fmt;
 use std::io;
-use std::os::fd::RawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::text_file;
+use crate::{permissions, text_file};
 use quorate_core::is_unprintable;
 
 /// The longest secret that is read, in bytes.
@@ -17,9 +16,10 @@ const MAX_BYTES: u64 = 64 * 1024;
 /// Keeps this process's memory and environment from other programs of the same user, such as those that a node runs. A crash
 /// writes no core dump. Files that this process inherited are closed, so that those programs do not inherit them: call this
 /// before any file is opened.
+#[cfg(target_os = "linux")]
 pub fn protect_process() -> io::Result<()> {
     let open = std::fs::read_dir("/proc/self/fd")?;
-    let open: Vec<RawFd> = open
+    let open: Vec<std::os::fd::RawFd> = open
         .filter_map(|file| file.ok()?.file_name().to_str()?.parse().ok())
         .collect();
     for file in open.into_iter().filter(|file| *file > 2) {
@@ -99,8 +99,12 @@ pub enum SecretError {
     NoPath,
     #[error("cannot read {}: {error}", path.display())]
     File { path: PathBuf, error: io::Error },
-    #[error("all users can access {} (mode {mode:04o}): run `chmod 600` on it, and change the secret", path.display())]
-    WorldReadable { path: PathBuf, mode: u32 },
+    #[error("all users can access {} (mode {mode:04o}): {remedy}, and change the secret", path.display())]
+    WorldReadable {
+        path: PathBuf,
+        mode: u32,
+        remedy: String,
+    },
     #[error("{place} {why}")]
     NotOneLine { place: String, why: &'static str },
     #[error("{place} is empty")]
@@ -178,7 +182,12 @@ pub fn read_private(path: &Path) -> Result<String, SecretError> {
         path: path.to_owned(),
         error,
     };
-    let file = std::fs::File::open(path).map_err(failed)?;
+    // Opening a named pipe would wait for a writer.
+    let file = std::fs::File::options()
+        .read(true)
+        .custom_flags(nix::libc::O_NONBLOCK)
+        .open(path)
+        .map_err(|error| failed(permissions::explain_read(path, error)))?;
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() {
         return Err(failed(io::Error::other("it is not a file")));
@@ -188,6 +197,7 @@ pub fn read_private(path: &Path) -> Result<String, SecretError> {
         return Err(SecretError::WorldReadable {
             path: path.to_owned(),
             mode,
+            remedy: permissions::make_private(path),
         });
     }
     text_file::read_bytes(&file, MAX_BYTES)

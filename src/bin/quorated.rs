@@ -11,6 +11,7 @@ use quorate::config::{self, NodeSection};
 use quorate::runtime::telemetry;
 use quorate::trial::{self, TryArguments};
 use quorate::{node, secret};
+use quorate_base::node_user::NodeUser;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Each probe allocates and frees many small blocks. With the allocator of the C library, probing takes a tenth longer.
@@ -61,9 +62,15 @@ enum Command {
     /// machine a new id and use `quoratectl member replace`.
     #[command(after_help = "Examples:\n  quorated init --config /etc/quorate/node.toml")]
     Init(ConfigArgs),
-    /// Checks the configuration and lists every mistake.
+    /// Checks the configuration and lists every mistake. Root checks it as the node's user.
     #[command(after_help = "Examples:\n  quorated check-config --config /etc/quorate/node.toml")]
-    CheckConfig(ConfigArgs),
+    CheckConfig {
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// The user that the node runs as [default: the owner of its data directory, or quorate].
+        #[arg(long, value_name = "NAME")]
+        user: Option<NodeUser>,
+    },
     /// Asks the node on this machine whether it runs: exit code 0 or 1, for the health checks of containers.
     #[command(after_help = "Examples:\n  quorated health")]
     Health(ConfigArgs),
@@ -107,12 +114,9 @@ fn main() -> ExitCode {
             Ok(ExitCode::SUCCESS)
         }),
         Command::Run(args) => run(&args),
-        Command::Setup { setup, config } => {
-            setup::run(setup, &config.config, |config| Ok(node::check(config)?))
-                .map(|()| ExitCode::SUCCESS)
-        }
+        Command::Setup { setup, config } => set_up(setup, &config),
         Command::Init(args) => init(&args),
-        Command::CheckConfig(args) => check_config(&args),
+        Command::CheckConfig { config, user } => check_config(&config, user),
         Command::Health(args) => runtime().and_then(|runtime| runtime.block_on(health(&args))),
         Command::Documents { directory } => documents::write(Cli::command(), &directory)
             .map(|()| ExitCode::SUCCESS)
@@ -139,9 +143,23 @@ fn describe(why: &anyhow::Error) -> String {
     text
 }
 
-fn check_config(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
-    let config = load(args)?;
-    node::check(&config)?;
+fn set_up(setup: Setup, args: &ConfigArgs) -> anyhow::Result<ExitCode> {
+    setup::run(setup, &args.config, |config| {
+        node::check(config)?;
+        // An error would remove the files that the advice is about.
+        if let Err(why) = node::config_check::run(&args.config, None, &drop) {
+            note(format!(
+                "warning: correct this before you start the node: {}",
+                describe(&why)
+            ));
+        }
+        Ok(())
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_config(args: &ConfigArgs, user: Option<NodeUser>) -> anyhow::Result<ExitCode> {
+    let config = node::config_check::run(&args.config, user, &note)?;
     let NodeSection { id, cluster, .. } = config.node;
     say(format!(
         "{}: node {id} of cluster {cluster}: no mistakes",

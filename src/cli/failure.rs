@@ -278,7 +278,7 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         }
         (Code::DeadlineExceeded | Code::Cancelled, _) => UNKNOWN_OUTCOME_HINT,
         (Code::PermissionDenied, _) => {
-            "use a certificate with that role (`quoratectl pki issue --role …`)"
+            "use a certificate with that role (`quoratectl pki issue DIR --person NAME --role ROLE`)"
         }
         (Code::Unauthenticated, _) => {
             "give a client certificate of this cluster with --cert and --key"

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write as _};
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -24,6 +25,11 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
 
 /// Reads a file that has at most `limit` bytes.
 pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
+    // The limit may be more than a small machine's memory, and a device has no length to refuse it by.
+    let kind = path.metadata().map(|file| file.file_type());
+    if kind.is_ok_and(|kind| kind.is_char_device() || kind.is_block_device()) {
+        return Err(cannot("read", path, "it is a device, not a file"));
+    }
     File::open(path)
         .and_then(|file| text_file::read_bytes(&file, limit))
         .map_err(|error| cannot("read", path, error))

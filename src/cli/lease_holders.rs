@@ -75,7 +75,7 @@ impl Databases {
         let names = self.names().filter(|_| voters < 3)?;
         Some(format!(
             "with {voters} of 3 voters, no lease is renewed while a node is away. Writes of {names} then stop, unless the standbys \
-             vouch: add nodes, or run `quoratectl watchdog pause SERVICE` before a node stops"
+             vouch: add nodes, or run `quoratectl watchdog pause SERVICE --reason TEXT` before a node stops"
         ))
     }
 

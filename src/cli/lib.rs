@@ -26,6 +26,7 @@ mod health_checks;
 mod history;
 pub mod lease;
 mod lease_holders;
+mod linux;
 pub mod local_probes;
 mod lookup;
 mod member;
@@ -42,6 +43,7 @@ mod server;
 mod service;
 pub mod setup;
 mod status;
+mod suggestion;
 mod switch;
 pub mod terminal;
 mod verdict;
@@ -76,7 +78,7 @@ Everyday:
   lease        Runs a command only in the region that holds the lease (run)
   watchdog     Lets a database write in one region only (run, list, pause, resume, forget, disarm)
 Set up:
-  cluster      Sets up the nodes over ssh (create, upgrade, version, replace)
+  cluster      The nodes, over ssh (create, apply, export, upgrade, version, replace, destroy)
   service      Service files (init, check, apply, list, show, remove, health-checks, schema)
   provider     DNS providers and what their credentials may do (list, check, test, policy)
   dynamodb     Replicas of DynamoDB tables (replicas, replicate, lag)
@@ -246,7 +248,7 @@ async fn parse_and_run(
         outdated_keys,
         accepts_unread_records,
     } = commands::translate(args, &Cli::command());
-    let parsed = Cli::try_parse_from(words);
+    let parsed = Cli::try_parse_from(&words);
     let format = parsed
         .as_ref()
         .map_or(Output::Table, |cli| cli.global.output);
@@ -259,7 +261,8 @@ async fn parse_and_run(
         Err(usage) => {
             // clap also returns help and version this way.
             let (written, exit) = if usage.use_stderr() {
-                (write!(screen.err, "{}", usage.render()), Exit::Usage)
+                let complaint = suggestion::complaint(usage, &words, Cli::command());
+                (write!(screen.err, "{complaint}"), Exit::Usage)
             } else {
                 (write!(screen.out, "{}", usage.render()), Exit::Done)
             };

@@ -3,7 +3,7 @@
 use quorate_base::secret::Environment;
 use quorate_base::settings::secret::{is_written, secret};
 use quorate_base::settings::{Table, Value, absolute};
-use quorate_base::text_file;
+use quorate_base::{permissions, text_file};
 use quorate_notify::{Login, MailAddress, MailServer, MailSettings, Mailer};
 
 /// The longest file of authorities, in bytes.
@@ -70,6 +70,7 @@ fn recipients(list: &Value<'_, '_>) -> Vec<MailAddress> {
 fn read_authorities(value: &Value<'_, '_>) -> Option<String> {
     let path = absolute(value)?;
     text_file::read(&path, AUTHORITIES_LIMIT)
+        .map_err(|error| permissions::explain_read(&path, error))
         .map_err(|error| value.refuse(format!("cannot read {}: {error}", path.display()), None))
         .ok()
 }

@@ -25,7 +25,7 @@ use quorate_base::runtime::telemetry::{LogFormat, LogSection};
 use quorate_base::secret::Environment;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::settings::{Document, MAX_BYTES, Table, Value, absolute};
-use quorate_base::text_file;
+use quorate_base::{permissions, text_file};
 use quorate_core::validate::{self, ProbeDraft, Problem, Warning, url};
 use quorate_core::{ClusterId, NodeId, Probe, ProviderName, Site, Target};
 use quorate_notify::Channel;
@@ -157,10 +157,11 @@ pub fn parse_node(text: &str) -> Result<(NodeSection, TlsSection), Problems> {
     document.finish(node)
 }
 
-fn read_text(path: &Path) -> Result<String, ConfigError> {
+/// The text of a configuration file.
+pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     text_file::read(path, MAX_BYTES as u64).map_err(|error| ConfigError::Unreadable {
         path: path.to_owned(),
-        error,
+        error: permissions::explain_read(path, error),
     })
 }
 

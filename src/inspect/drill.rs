@@ -198,7 +198,7 @@ impl Rehearsal<'_> {
                 _ => Finding::fail(
                     SWITCH,
                     "the record is not adopted yet",
-                    "`quoratectl explain` says why",
+                    "`quoratectl explain SERVICE` says why",
                 ),
             },
         )

@@ -116,7 +116,17 @@ impl RecordInspection<'_> {
             (Some(found), Some(desired)) => Finding::fail(
                 subject::RECORD,
                 format!("answers {found}, the cluster's state says {desired}"),
-                "find out who changed it; `quoratectl verdict get` says what Quorate does about it",
+                "find out who changed it; `quoratectl verdict get SERVICE` says what Quorate does about it",
+            ),
+            // A reading does not tell a missing load balancer from an idle one. The provider's own findings do.
+            (None, Some(_)) if !self.record.rtype.is_in_dns() => Finding::fail(
+                subject::RECORD,
+                "is gone from the provider, or has no active member",
+                "if the load balancer is gone, create it again; the next reconciliation sets its members",
+            ),
+            (None, None) if !self.record.rtype.is_in_dns() => Finding::pass(
+                subject::RECORD,
+                "has no active member yet: Quorate sets the members, but you must create the load balancer",
             ),
             (None, Some(_)) => Finding::fail(
                 subject::RECORD,
@@ -242,7 +252,7 @@ impl RecordInspection<'_> {
                             fence.epoch,
                             service.epoch()
                         ),
-                        "wait for the next reconciliation; if it stays, somebody restored an old zone or old nodes: see `quoratectl explain`",
+                        "wait for the next reconciliation; if it stays, somebody restored an old zone or old nodes: see `quoratectl explain SERVICE`",
                     )
                 }
                 _ => Finding::pass(subject::FENCE, format!("ours, epoch {}", fence.epoch)),

@@ -149,7 +149,7 @@ fn of_fault(table: &Table, call: &str, fault: &AwsError) -> Finding {
             TABLE,
             "there is no such table",
             format!(
-                "`quoratectl dynamodb replicate {} --to {}` makes a replica, or correct the service file",
+                "`quoratectl dynamodb replicate {} --region SOURCE --to {}` makes a replica, or correct the service file",
                 table.table, table.region
             ),
         ),

@@ -617,3 +617,21 @@ async fn a_probe_with_a_long_timeout_does_not_delay_a_preview() {
         "{failure}"
     );
 }
+
+#[tokio::test]
+async fn nobody_is_promised_a_load_balancer() {
+    let world = World::new(Grade::C, 1);
+    world.provider.record.lock().unwrap().rrset = None;
+    let mut pool = service("app", &["west", "east"]).records[0].clone();
+    pool.rtype = quorate_core::RecordType::Pool;
+    let inspector = world.context.providers.get(&pool.provider).unwrap();
+    let findings = record::inspect(&inspector, &world.context.cluster, None, &pool, None, 0).await;
+    let found = findings
+        .iter()
+        .find(|found| found.subject == subject::RECORD)
+        .unwrap();
+    assert!(
+        found.detail.contains("you must create the load balancer"),
+        "{found:?}"
+    );
+}

@@ -112,7 +112,12 @@ pub trait Nameservers: Send + Sync {
     /// Asks every nameserver of the record's zone once whether it answers `wanted`. Empty if DNS cannot show such values.
     async fn ask(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverLine>;
 
-    /// The same, with the TTL of each answer that differs only by a higher one.
+    /// Whether the node's file names the nameservers of this record.
+    fn are_configured(&self, _record: &Record) -> bool {
+        false
+    }
+
+    /// As [`Self::ask`], with the TTL of each answer that differs only by a higher one.
     async fn ask_with_ttls(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverReply> {
         let reply = |line| NameserverReply {
             line,

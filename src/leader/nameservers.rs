@@ -21,6 +21,10 @@ impl Nameservers for NameserverClient {
         replies.into_iter().map(|reply| reply.line).collect()
     }
 
+    fn are_configured(&self, record: &Record) -> bool {
+        self.has_configured(record)
+    }
+
     async fn ask_with_ttls(&self, record: &Record, wanted: &RrSet) -> Vec<NameserverReply> {
         // Nameservers do not know pools, and the provider chooses what an alias answers.
         if !wanted.is_in_dns() {

@@ -44,7 +44,7 @@ fn show_expiry(tls: &PeerTls, warned: &mut Option<Instant>) {
     let is_due = warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL);
     if let Some(expires) = expires_soon(tls).filter(|_| is_due) {
         let expires = humantime::format_rfc3339_seconds(expires);
-        warn!(%expires, "this node's certificate expires soon: renew it with `quoratectl pki renew`");
+        warn!(%expires, "this node's certificate expires soon: renew it with `quoratectl pki renew DIR`");
         *warned = Some(Instant::now());
     }
 }
@@ -101,14 +101,16 @@ impl CertificateSource {
 /// The problem that would keep the node from starting.
 pub fn check(config: &Config) -> Result<(), RunError> {
     build(&config.providers, vec![]).map_err(RunError::Providers)?;
-    if config.tls.certificate.exists() {
+    // A file in a closed directory must not pass as one that is not issued yet.
+    let may_exist = |file: &std::path::Path| file.try_exists().unwrap_or(true);
+    if may_exist(&config.tls.certificate) {
         CertificateSource::new(config).load()?;
     }
     if config
         .http_access
         .tls
         .as_ref()
-        .is_some_and(|tls| tls.certificate.exists())
+        .is_some_and(|tls| may_exist(&tls.certificate))
     {
         http_port::load_certificate(&config.http_access)?;
     }

@@ -12,6 +12,7 @@ mod actions;
 mod certificates;
 mod channels;
 mod cluster;
+pub mod config_check;
 mod disk;
 mod dns_watch;
 mod fences;

@@ -284,8 +284,9 @@ fn from_file<T>(value: &Value<'_, '_>, read: impl FnOnce(&Path) -> Result<T, Str
 
 /// At least one.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text =
-        pem::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let text = pem::read(path)
+        .map_err(|error| quorate_base::permissions::explain_read(path, error))
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     pem::certificates(&text).map_err(|why| format!("{}: {why}", path.display()))
 }
 

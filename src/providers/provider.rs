@@ -134,7 +134,7 @@ pub trait Provider: Send + Sync + fmt::Debug {
     /// only a write can show, with a hint how to find out. Use [`Finding::fail`] for a missing permission, with a hint
     /// that names what to grant. The caller compares the record, its TTL and its fence itself, from [`Self::read`].
     async fn check_permissions(&self, _: &Record) -> Vec<Finding> {
-        let hint = "compare what was granted with `quoratectl provider policy`";
+        let hint = "compare what was granted with `quoratectl provider policy TYPE --zone ZONE --record NAME:TYPE`";
         vec![Finding::unknown(
             subject::PERMISSIONS,
             "only a write can show them",

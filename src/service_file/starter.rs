@@ -5,7 +5,7 @@ use std::fmt;
 
 use toml::Value;
 
-use quorate_core::{DomainName, ProviderName, RecordType, RecordValue, ServiceName};
+use quorate_core::{DomainName, ProviderName, RecordType, RecordValue, RegionName, ServiceName};
 
 /// The values of one region.
 pub type Values = BTreeMap<RecordType, BTreeSet<RecordValue>>;
@@ -26,6 +26,8 @@ pub struct Starter {
 
 #[derive(Debug, Clone)]
 pub struct StarterRegion {
+    /// Without one, the region is called after its place.
+    pub name: Option<RegionName>,
     pub values: Values,
     pub probes: Vec<StarterProbe>,
 }
@@ -103,7 +105,11 @@ impl fmt::Display for Starter {
         }
 
         for (i, region) in self.regions.iter().enumerate() {
-            writeln!(f, "\n[[region]]\nname = {}", quoted(&region_name(i)))?;
+            let name = region
+                .name
+                .as_ref()
+                .map_or_else(|| region_name(i), ToString::to_string);
+            writeln!(f, "\n[[region]]\nname = {}", quoted(&name))?;
             for (rtype, values) in &region.values {
                 let values = Value::Array(values.iter().map(quoted).collect());
                 writeln!(f, "values.{rtype} = {values}")?;

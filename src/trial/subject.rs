@@ -167,6 +167,7 @@ async fn from_urls(texts: &[String], given_name: Option<DomainName>) -> Result<S
             .collect()
     });
     let region = |(values, url): (Values, &String)| StarterRegion {
+        name: None,
         values,
         probes: vec![StarterProbe {
             url: url.clone(),

@@ -1,10 +1,16 @@
 //! `service init`, with a real BIND and two regions on loopback.
 
 use std::fs;
+use std::path::Path;
+use std::process::Stdio;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate::service_file;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::process::Command;
+use tokio::time::timeout;
 
 use crate::cli::{Said, quoratectl, said};
 use crate::common::dns_server::{DnsServer, update_zone};
@@ -134,4 +140,67 @@ async fn the_file_has_what_dns_answers_and_probes_that_were_tried() {
         .ends(2)
         .complains("already exists");
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
+
+    let take_names = || {
+        let (service, _) = service_file::parse(&fs::read_to_string(&file).unwrap()).unwrap();
+        fs::remove_file(&file).unwrap();
+        service
+            .regions
+            .iter()
+            .map(|region| region.name.to_string())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(take_names(), ["primary", "standby"]);
+    wrote.complains("cannot be renamed");
+    for (names, code, words) in [
+        (["--primary-name=eu", "--standby-name=eu"], 2, "two regions"),
+        (["--standby-name=eu", "--standby-name=us"], 2, "more names"),
+        (["--primary-name=eu", "--standby-name=us"], 0, "eu: http"),
+    ] {
+        init("app.example.test", &[standby, names].concat())
+            .await
+            .ends(code)
+            .complains(words);
+    }
+    assert_eq!(take_names(), ["eu", "us"]);
+
+    let line = format!(
+        "{} service init app.example.test --nameserver {server} --probe {probe} --standby 127.0.37.2,2001:db8::2",
+        env!("CARGO_BIN_EXE_quoratectl")
+    );
+    let dialogue = [
+        ("at 127.0.37.1", "rome\n"),
+        ("at 127.0.37.2", "oslo\n"),
+        ("wrote", ""),
+    ];
+    timeout(
+        Duration::from_secs(60),
+        converse(&line, directory.path(), &dialogue),
+    )
+    .await
+    .unwrap();
+    assert_eq!(take_names(), ["rome", "oslo"]);
+}
+
+/// Runs the line at a terminal. Waits for each text, and types its answer.
+async fn converse(line: &str, directory: &Path, dialogue: &[(&str, &str)]) {
+    let mut child = Command::new("script")
+        .args(["-qec", line, "/dev/null"])
+        .current_dir(directory)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let mut screen = child.stdout.take().unwrap();
+    let mut keyboard = child.stdin.take().unwrap();
+    let mut seen = String::new();
+    for (text, answer) in dialogue {
+        while !seen.ends_with(text) {
+            let byte = screen.read_u8().await.expect(&seen);
+            seen.push(byte.into());
+        }
+        keyboard.write_all(answer.as_bytes()).await.unwrap();
+    }
+    assert!(child.wait().await.unwrap().success());
 }

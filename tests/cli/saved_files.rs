@@ -32,7 +32,7 @@ fn write(file: &Path, bytes: impl AsRef<[u8]>) -> String {
 }
 
 /// The file of node 1, with these lines at its end. `./` is the directory of the certificates.
-fn node_file(pki: &Pki, more: &str) -> String {
+pub(super) fn node_file(pki: &Pki, more: &str) -> String {
     let text = format!(
         "tls = {{ ca = './ca.crt', certificate = './node-1.crt', key = './node-1.key' }}\n\
          [node]\ncluster = 'test'\nid = 1\nsite = 'oslo'\ndata = './data'\nlisten = '127.0.0.1:7700'\n{more}\n"
@@ -40,7 +40,7 @@ fn node_file(pki: &Pki, more: &str) -> String {
     text.replace("'./", &format!("'{}", pki.file("").display()))
 }
 
-fn quorated(words: &[&str]) -> Command {
+pub(super) fn quorated(words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorated"));
     command.args(words).env_clear().stdin(Stdio::null());
     command

@@ -415,7 +415,7 @@ fn a_secret_file_that_others_can_read_is_refused() {
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     let reported = problems(&text);
     assert!(
-        reported.len() == 1 && reported[0].contains("(mode 0644): run `chmod 600`"),
+        reported.len() == 1 && reported[0].contains("(mode 0644): run `chmod 600 /"),
         "{reported:?}"
     );
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();

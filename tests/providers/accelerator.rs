@@ -698,7 +698,7 @@ async fn permissions_are_checked_without_changing_a_dial() {
     assert!(
         findings[3]
             .hint
-            .contains("provider policy global-accelerator"),
+            .contains("provider policy global-accelerator --zone"),
         "{findings:?}"
     );
     assert!(

@@ -434,7 +434,7 @@ async fn permissions_are_checked_without_changing_anything() {
     proxy.fail_next(WRITE, Fault::Refuse(refusal(403, "AccessDenied")));
     let said = format!("{:?}", provider.check_permissions(&www).await);
     assert!(
-        said.contains("Fail") && said.contains("provider policy route53"),
+        said.contains("Fail") && said.contains("provider policy route53 --zone"),
         "{said}"
     );
     assert!(said.contains("agree to about a second"), "{said}");

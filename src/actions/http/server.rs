@@ -58,7 +58,9 @@ impl Access {
 
 fn trusting(ca: &Path) -> Result<reqwest::Client, String> {
     let shown = ca.display();
-    let text = pem::read(ca).map_err(|error| format!("cannot read {shown}: {error}"))?;
+    let text = pem::read(ca)
+        .map_err(|error| quorate_base::permissions::explain_read(ca, error))
+        .map_err(|error| format!("cannot read {shown}: {error}"))?;
     let mut roots = RootCertStore::empty();
     for certificate in pem::certificates(&text).map_err(|why| format!("{shown}: {why}"))? {
         roots

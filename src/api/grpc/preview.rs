@@ -673,8 +673,8 @@ impl Plan {
                             "no node can"
                         };
                         let detail = format!("{who} write {record}: {failures}");
-                        let hint = "`quoratectl provider check --policy` prints the rights that are needed";
-                        changes.push(change("record", Some(record), detail, hint, !can_write));
+                        let hint = policy_hint(record);
+                        changes.push(change("record", Some(record), detail, &hint, !can_write));
                     }
                 }
             }
@@ -996,4 +996,22 @@ fn by_reason<'a>(failures: impl Iterator<Item = (&'a Site, &'a String)>) -> Stri
         .into_iter()
         .map(|(why, sites)| format!("{why} ({})", sites.join(", ")));
     reasons.collect::<Vec<_>>().join("; ")
+}
+
+/// The command names the record, because the nodes do not know it before the file is applied.
+fn policy_hint(record: &Record) -> String {
+    let Record {
+        provider,
+        zone,
+        rtype,
+        ..
+    } = record;
+    let name = record
+        .name
+        .relative_to(zone)
+        .filter(|name| !name.is_empty());
+    let key = quorate_base::shell::quote(&format!("{}:{rtype}", name.unwrap_or("@")));
+    format!(
+        "`quoratectl provider check --policy {provider} --zone {zone} --record {key}` prints the rights that are needed"
+    )
 }

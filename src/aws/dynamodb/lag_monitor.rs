@@ -370,7 +370,7 @@ fn replica(link: &ReplicationLink, answer: Result<Description, AwsError>) -> Rep
         Ok(description) => description,
         Err(error) if error.is("ResourceNotFoundException") => {
             return Replica::Unusable(format!(
-                "there is none: `quoratectl dynamodb replicate {table} --to {read}` creates it"
+                "there is none: `quoratectl dynamodb replicate {table} --region {through} --to {read}` creates it"
             ));
         }
         Err(error) => return Replica::Unknown(error.to_string()),

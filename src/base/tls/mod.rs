@@ -235,7 +235,6 @@ pub enum TlsError {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound => "; `quoratectl pki issue` creates it",
-        io::ErrorKind::PermissionDenied => "; run `chgrp quorate` and `chmod 640` on it",
         _ => "",
     }
 }
@@ -349,7 +348,7 @@ pub fn https_server(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>,
 fn read(path: &Path) -> Result<String, TlsError> {
     pem::read(path).map_err(|error| TlsError::File {
         path: path.to_owned(),
-        error,
+        error: crate::permissions::explain_read(path, error),
     })
 }
 

@@ -19,6 +19,8 @@ use quorate_stored::recording::{Decoder, Item};
 
 /// The largest file that is read, in bytes.
 const FILE_LIMIT: u64 = 64 << 20;
+/// The first record of a recording ends within so many bytes.
+const HEADER_LIMIT: u64 = 1 << 20;
 
 /// What to export.
 #[derive(Debug, Args)]
@@ -160,7 +162,7 @@ other => other,
 /// Looks at the beginning only: a recording can be larger than any evidence.
 fn is_recording(path: &Path) -> bool {
     let mut bytes = vec![];
-    let read = |file: File| file.take(FILE_LIMIT).read_to_end(&mut bytes);
+    let read = |file: File| file.take(HEADER_LIMIT).read_to_end(&mut bytes);
     // A pipe cannot be read again.
     if !path.is_file() || File::open(path).and_then(read).is_err() {
         return false;

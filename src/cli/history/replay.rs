@@ -96,7 +96,7 @@ pub async fn run(
 fn failure(error: ReplayError) -> Failure {
     let exit = match &error {
         ReplayError::Io(_) => Exit::Usage,
-        ReplayError::Empty(_) | ReplayError::Newer(_) => Exit::Invalid,
+        ReplayError::Empty(_) | ReplayError::NoRecords(_) | ReplayError::Newer(_) => Exit::Invalid,
         ReplayError::Candidate(CandidateError::NoService { .. }) => Exit::NotFound,
         ReplayError::Candidate(_) => Exit::Invalid,
     };
@@ -108,7 +108,16 @@ fn failure(error: ReplayError) -> Failure {
         description: line.to_owned(),
     };
     failure.more.violations = lines.map(violation).collect();
-    failure
+    match error {
+        ReplayError::NoRecords(damage) if damage.offset > 0 => failure.hint(format!(
+            "`head -c {} FILE > part.qh` saves the part before the damage",
+            damage.offset
+        )),
+        ReplayError::NoRecords(_) => {
+            failure.hint("`quoratectl history export --out FILE` saves a recording")
+        }
+        _ => failure,
+    }
 }
 
 #[derive(Deserialize)]

@@ -181,7 +181,7 @@ impl Nodes {
 
         let mut all = if failures.values().all(|it| it.exit == Exit::Forbidden) {
             Failure::new(Exit::Forbidden, "the certificate was not accepted")
-                .hint("check --ca, --cert and --key; `quoratectl pki issue --role watchdog` makes a certificate for leases")
+                .hint("check --ca, --cert and --key; `quoratectl pki issue DIR --person NAME --role watchdog` makes a certificate for leases")
         } else {
             Failure::new(Exit::Unreachable, "no node can confirm the lease")
                 .hint("a majority of the nodes must run and reach each other: see `quoratectl member list`")

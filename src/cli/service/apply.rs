@@ -306,7 +306,7 @@ impl Run<'_> {
             "nothing was changed: {service} keeps its records while DNS does not answer a region that is up"
         );
         Err(Failure::new(Exit::Refused, why).hint(format!(
-            "a new service could not fail over now: see `quoratectl explain {service}`, and wait, or remove it with `quoratectl service remove`"
+            "a new service could not fail over now: see `quoratectl explain {service}`, and wait, or remove it with `quoratectl service remove {service}`"
         )))
     }
 

@@ -11,10 +11,10 @@ use serde::Serialize;
 use crate::failure::{Exit, Failure, usage};
 use crate::local_probes::{LocalProbes, Tried, service_of};
 use crate::lookup::LookupOptions;
-use crate::output::Screen;
+use crate::output::{Output, Screen};
 use crate::{files, terminal};
 use quorate_core::validate::url::{self, Url};
-use quorate_core::{DomainName, ProviderName, RecordType, ServiceName, Target};
+use quorate_core::{DomainName, ProviderName, RecordType, RegionName, ServiceName, Target};
 use quorate_proto::errors::Violation;
 use quorate_service_file::starter::{self, Starter, StarterProbe, StarterRegion, Values};
 
@@ -26,7 +26,7 @@ const LONGEST_TTL: u32 = 60;
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  quoratectl service init app.example.com\n  \
-    quoratectl service init app.example.com --standby 198.51.100.20 --probe /health"
+    quoratectl service init app.example.com --standby 192.0.2.20 --primary-name eu --standby-name us"
 )]
 pub struct Arguments {
     /// The name that your users open
@@ -37,6 +37,12 @@ pub struct Arguments {
     /// The same for the region that serves now [default: what DNS answers]
     #[arg(long, value_name = "VALUES")]
     primary: Option<String>,
+    /// A name for the region that serves now, such as eu
+    #[arg(long, value_name = "NAME")]
+    primary_name: Option<RegionName>,
+    /// A name for the standby, such as us. Once for each standby
+    #[arg(long, value_name = "NAME")]
+    standby_name: Vec<RegionName>,
     /// A path, or a URL with the name [default: tries /health, /up, /healthz, /]
     #[arg(long, value_name = "PATH|URL")]
     probe: Option<String>,
@@ -108,6 +114,7 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
         .map(|(rtype, rrset)| (rtype, rrset.values))
         .collect();
     let regions = regions(&arguments, answered)?;
+    let names = region_names(&arguments, &regions, screen)?;
 
     let with_url = |url: &Url| Starter {
         service: service.clone(),
@@ -115,7 +122,11 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
         zone: present.zone.clone(),
         name: name.clone(),
         ttl: ttl.clamp(1, LONGEST_TTL),
-        regions: regions.iter().map(|values| region(values, url)).collect(),
+        regions: regions
+            .iter()
+            .zip(&names)
+            .map(|(values, name)| region(name, values, url))
+            .collect(),
         remarks: vec![],
     };
     screen.progress("trying probes from this machine")?;
@@ -143,7 +154,7 @@ pub(super) async fn run(arguments: Arguments, screen: &mut Screen<'_>) -> Result
             probes_pass,
         },
         |written| {
-            let file = written.file.display();
+            let file = quorate_base::shell::quote(&written.file.to_string_lossy());
             format!("wrote {file}\nnext: read it, then run `quoratectl service apply {file}`\n")
         },
     )
@@ -210,6 +221,59 @@ fn regions(arguments: &Arguments, answered: Values) -> Result<Vec<Values>, Failu
     Ok(regions)
 }
 
+/// A name for each region. A script that gives none gets `primary` and `standby`.
+fn region_names(
+    arguments: &Arguments,
+    regions: &[Values],
+    screen: &mut Screen<'_>,
+) -> Result<Vec<RegionName>, Failure> {
+    if arguments.standby_name.len() >= regions.len() {
+        return Err(usage("there are more names than standbys")
+            .hint("give --standby-name once for each --standby"));
+    }
+    let can_ask = terminal::is_person() && screen.format == Output::Table;
+    let mut names = vec![];
+    let mut has_default = false;
+    for (index, values) in regions.iter().enumerate() {
+        let (given, option, examples) = match index {
+            0 => (
+                arguments.primary_name.as_ref(),
+                "--primary-name",
+                "eu or paris",
+            ),
+            _ => (
+                arguments.standby_name.get(index - 1),
+                "--standby-name",
+                "us or oslo",
+            ),
+        };
+        let name: RegionName = if given.is_some() || can_ask {
+            let address: String = values
+                .values()
+                .flatten()
+                .take(1)
+                .map(ToString::to_string)
+                .collect();
+            let question = format!("Name of the region at {address}, such as {examples}");
+            terminal::answer(given.cloned(), option, &question, None).map_err(usage)?
+        } else {
+            has_default = true;
+            starter::region_name(index).parse().expect("it is a name")
+        };
+        if names.contains(&name) {
+            return Err(usage(format!("two regions have the name `{name}`")));
+        }
+        names.push(name);
+    }
+    if has_default {
+        screen.warn(
+            "name the regions after their places before you apply the file, because an active region cannot be renamed. \
+             --primary-name and --standby-name set the names".to_owned()
+        );
+    }
+    Ok(names)
+}
+
 fn wanted(values: &Values) -> &'static str {
     match values.keys().collect::<Vec<_>>()[..] {
         [RecordType::A] => "an IPv4 address",
@@ -233,7 +297,7 @@ fn values(text: &str) -> Result<Values, Failure> {
 }
 
 /// A region with one probe for each value of its first type. Many machines have no IPv6.
-fn region(values: &Values, url: &Url) -> StarterRegion {
+fn region(name: &RegionName, values: &Values, url: &Url) -> StarterRegion {
     let (scheme, usual_port) = if url.tls {
         ("https", 443)
     } else {
@@ -254,6 +318,7 @@ fn region(values: &Values, url: &Url) -> StarterRegion {
     };
     let hosts = values.values().take(1).flatten();
     StarterRegion {
+        name: Some(name.clone()),
         values: values.clone(),
         probes: hosts
             .map(|value| probe(value.to_string().trim_end_matches('.').to_owned()))

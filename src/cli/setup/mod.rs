@@ -52,13 +52,14 @@ pub struct Setup {
 ///
 /// # Errors
 /// An answer is missing or wrong, or the node is set up already. Then nothing is left behind.
-pub fn run(setup: Setup, file: &Path, check: fn(&Config) -> Result<()>) -> Result<()> {
+pub fn run(setup: Setup, file: &Path, check: impl Fn(&Config) -> Result<()>) -> Result<()> {
     let file = absolute(file)?;
     let directory = file.parent().context("the configuration is a file")?;
     ensure!(
         !file.exists(),
-        "{} exists, and was not changed: edit it, and check it with `quorated check-config`",
-        file.display()
+        "{} exists, and was not changed: edit it, and check it with `quorated check-config --config {}`",
+        file.display(),
+        quorate_base::shell::quote(&file.to_string_lossy())
     );
     let certificate = find_certificate(&setup.certificates, setup.node_id)?;
     let identity = Identity::from_pem(&read(&certificate)?)

@@ -362,7 +362,7 @@ fn describe_failback(service: &str, v1::Failback { to, due_in_ms }: &v1::Failbac
         }
     };
     format!(
-        "{service}: automatic failback returns to {to} {when}; `quoratectl region drain {to}` keeps all services away\n"
+        "{service}: automatic failback returns to {to} {when}; `quoratectl region drain {to} --reason TEXT` keeps all services away\n"
     )
 }
 

@@ -88,6 +88,8 @@ pub enum ReplayError {
     /// A replay begins with a state, and there is none.
     #[error("the recording has no state to begin with{}", .0.as_ref().map(|d| format!("; it is damaged: {d}")).unwrap_or_default())]
     Empty(Option<Damage>),
+    #[error("this file is not a recording, or is badly damaged: it has no record in the {} MiB from byte {}", .0.length >> 20, .0.offset)]
+    NoRecords(Damage),
     #[error(transparent)]
     Candidate(#[from] CandidateError),
 }

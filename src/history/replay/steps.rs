@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
+use std::os::unix::fs::FileTypeExt;
 
 use super::{Options, ReplayError, Source};
 use quorate_core::{Command, NodeId, Position, Site, State};
@@ -10,6 +11,8 @@ use quorate_stored::recording::{Damage, Decoder, Item, Record, Trimmer};
 
 /// How much of a file is read at once.
 const CHUNK: usize = 1 << 20;
+/// The most bytes in a row that are skipped as damage: four whole segments.
+const DAMAGE_LIMIT: u64 = 32 << 20;
 
 /// One step of a replay.
 pub(super) enum Step {
@@ -46,13 +49,19 @@ pub(super) fn read(
 ) -> Result<(), ReplayError> {
     let mut input: Box<dyn Read + '_> = match source {
         Source::Bytes(bytes) => Box::new(bytes.as_slice()),
+        Source::File(path) if path.metadata()?.file_type().is_fifo() => {
+            let why = "it is a pipe, and a replay reads twice: save it to a file";
+            return Err(io::Error::other(why).into());
+        }
         Source::File(path) => Box::new(File::open(path)?),
     };
     let mut trimmer = Trimmer::new(options.since, options.until);
     let mut sequencer = Sequencer::default();
     let (mut decoder, mut chunk) = (Decoder::new(), vec![0; CHUNK]);
+    let mut total = 0;
     loop {
         let length = input.read(&mut chunk)?;
+        total += length as u64;
         decoder.push(&chunk[..length]);
         if length == 0 {
             decoder.end();
@@ -70,6 +79,15 @@ pub(super) fn read(
         }
         if length == 0 || trimmer.is_over() {
             return Ok(());
+        }
+        if let Some(mut damage) = decoder.open_damage() {
+            // In a file of another kind, chance bytes look like the start of a huge record. Its end is not worth the wait.
+            if damage.offset == 0 {
+                damage.length = total;
+            }
+            if damage.length > DAMAGE_LIMIT {
+                return Err(ReplayError::NoRecords(damage));
+            }
         }
     }
 }

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::report::{ProviderTestReport, failure, subject};
 use super::{FIRST, OUTDATED, SWITCHED, ScratchRecord, TestProgress};
 use crate::high_ttl::with_higher_ttl;
-use crate::{Leader, LeadershipLost, Log};
-use quorate_core::{HighTtl, NameserverLine, RrSet, human_duration};
+use crate::{Leader, LeadershipLost, Log, Nameservers};
+use quorate_core::{HighTtl, NameserverLine, Record, RrSet, human_duration};
 use quorate_providers::{
     ConditionalWrite, FenceReading, Finding, Grade, HeldWrite, ProviderError, Reading,
 };
@@ -325,7 +325,7 @@ impl<'a, L: Log> Steps<'a, L> {
             if late.iter().all(NameserverLine::is_silent)
                 && (is_over || first_round.elapsed() >= SILENCE_TIMEOUT)
             {
-                let hint = "if public DNS does not know the zone, set `nameservers` in the provider's table";
+                let hint = advice_on_silence(&**nameservers, record);
                 return Err(unknown(example, hint));
             }
             if is_over || self.progress.is_closed() {
@@ -394,5 +394,33 @@ impl<'a, L: Log> Steps<'a, L> {
         } else {
             Finding::pass(subject::GRADE, format!("{observed}: {meaning}"))
         });
+    }
+}
+
+fn advice_on_silence(nameservers: &dyn Nameservers, record: &Record) -> &'static str {
+    if nameservers.are_configured(record) {
+        "check that each of the provider's `nameservers` serves this zone, and that the leader reaches it over UDP and TCP"
+    } else {
+        "if public DNS does not know the zone, set `nameservers` in the provider's table"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::dns::nameservers::NameserverClient;
+    use quorate_core::fixtures::service;
+
+    use super::*;
+
+    #[test]
+    fn nameservers_are_advised_only_where_they_are_not_set() {
+        let app = service("app", &["eu", "us"]);
+        let record = &app.records[0];
+        let advice = |servers| {
+            let client = NameserverClient::new([(record.provider.clone(), servers)].into(), vec![]);
+            advice_on_silence(&client, record)
+        };
+        assert!(advice(vec![]).contains("set `nameservers`"));
+        assert!(advice(vec!["127.0.0.1:9".parse().unwrap()]).contains("serves this zone"));
     }
 }

@@ -30,7 +30,7 @@ fn advice(refusal: &Refusal) -> Option<&'static str> {
             "exempt the zone from the Azure Policy that the message names"
         }
         403 => {
-            "check `subscription_id` and `resource_group`, and grant what `quoratectl provider policy azure` prints"
+            "check `subscription_id` and `resource_group`, and grant what `quoratectl provider policy azure --zone ZONE --record NAME:TYPE` prints"
         }
         404 => {
             "check `subscription_id` and `resource_group`, and that this group has the public zone"

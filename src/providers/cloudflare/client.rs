@@ -424,7 +424,7 @@ impl Refusal {
             _ if self.is_temporary() => None,
             _ if self.is_about_the_token() => Some(
                 "check in the dashboard (My Profile, API Tokens) that the token is active, has the permissions that \
-                 `quoratectl provider policy` prints, covers this zone, and that its client IP filter lets this node in",
+                 `quoratectl provider policy cloudflare --zone ZONE --record NAME:TYPE` prints, covers this zone, and that its client IP filter lets this node in",
             ),
             404 => Some(
                 "check that the zone or object is in this account, and its id in the node's configuration",

@@ -58,7 +58,7 @@ impl Cloudflare {
             Err(CallError::Refused(refusal)) if refusal.is_about_the_token() => Finding::fail(
                 subject::PERMISSIONS,
                 format!("the token may not edit {}: {refusal}", record.zone),
-                "give it Zone / DNS / Edit for this zone: `quoratectl provider policy`",
+                "give it Zone / DNS / Edit for this zone: `quoratectl provider policy cloudflare --zone ZONE --record NAME:TYPE`",
             ),
             Err(CallError::Refused(refusal)) if refusal.is_missing() => unproven(&refusal),
             Err(error) => Finding::from_error(
@@ -78,7 +78,7 @@ pub(super) fn unproven(refusal: &Refusal) -> Finding {
     Finding::unknown(
         subject::PERMISSIONS,
         format!("only a write can show whether the token may edit: {refusal}"),
-        "compare the token with `quoratectl provider policy`",
+        "compare the token with `quoratectl provider policy cloudflare --zone ZONE --record NAME:TYPE`",
     )
 }
 

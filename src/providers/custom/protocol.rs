@@ -185,7 +185,7 @@ pub(super) fn findings(who: &str, record: &Record, read: Result<Reading>) -> Vec
                 subject::PERMISSIONS,
                 "only a write shows whether it may write",
                 format!(
-                    "run `quoratectl provider test` if it is `testable`, or try {who} without Quorate"
+                    "run `quoratectl provider test NAME --zone ZONE` if it is `testable`, or try {who} without Quorate"
                 ),
             ),
         ],

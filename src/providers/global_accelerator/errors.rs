@@ -17,7 +17,7 @@ fn hint(call: &str, code: &str) -> Option<&'static str> {
             "allow globalaccelerator:ListAccelerators, or name the account: `account_id` of the provider",
         ),
         "AccessDeniedException" => Some(
-            "allow it as `quoratectl provider policy global-accelerator` prints, and check `account_id` of the provider",
+            "allow it as `quoratectl provider policy global-accelerator --zone ACCELERATOR --record LISTENER:POOL` prints, and check `account_id` of the provider",
         ),
         "AcceleratorNotFoundException" => Some(
             "the record's zone is no accelerator of this account: check its id, and `account_id` of the provider",

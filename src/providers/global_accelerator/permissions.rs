@@ -67,7 +67,7 @@ impl Accelerator {
                 "only a write can show whether the access key may write the tag {}",
                 arns.tag
             ),
-            "compare what was granted with `quoratectl provider policy global-accelerator`",
+            "compare what was granted with `quoratectl provider policy global-accelerator --zone ACCELERATOR --record LISTENER:POOL`",
         ));
         findings
     }

@@ -33,7 +33,9 @@ fn advice(refusal: &Refusal) -> Option<&'static str> {
             "remove the record of another type with the same name"
         }
         (401, _) => "check that the key and its service account are enabled, and this node's clock",
-        (403, _) => "check `project`, and grant what `quoratectl provider policy google` prints",
+        (403, _) => {
+            "check `project`, and grant what `quoratectl provider policy google --zone ZONE --record NAME:TYPE` prints"
+        }
         (404, _) => "check `project` and `managed_zones`",
         _ => "the message names what Google refused: compare it with the record",
     })

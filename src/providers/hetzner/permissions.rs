@@ -35,7 +35,7 @@ pub(super) async fn check(api: &Api, record: &Record, found: Found) -> Finding {
             Finding::unknown(
                 subject::PERMISSIONS,
                 format!("only a write can show them: {refusal}"),
-                "run `quoratectl provider test`",
+                "run `quoratectl provider test NAME --zone ZONE`",
             )
         }
         answer => cloud::impossible_write(record, answer, lacks_set),

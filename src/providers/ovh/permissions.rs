@@ -123,7 +123,9 @@ impl Ovh {
                 return Finding::unknown(
                     subject::ZONE,
                     format!("only a write can show whether OVH publishes {zone}: {refusal}"),
-                    format!("grant `GET {path}`: `quoratectl provider policy`"),
+                    format!(
+                        "grant `GET {path}`: `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`"
+                    ),
                 );
             }
             Err(error) => {
@@ -198,7 +200,7 @@ impl Ovh {
                 format!(
                     "{region} has {amount} values than the record, and the consumer key lacks `{rule}`"
                 ),
-                "make a consumer key with that rule as well: `quoratectl provider policy`",
+                "make a consumer key with that rule as well: `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
             ))
         };
         Ok(regions.iter().filter_map(finding).collect())
@@ -217,7 +219,7 @@ pub(super) fn unknown_to_us() -> Finding {
     Finding::unknown(
         subject::PERMISSIONS,
         "only OVH's IAM knows what the service account may change",
-        "compare its policy with `quoratectl provider policy`",
+        "compare its policy with `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
     )
 }
 
@@ -246,7 +248,7 @@ fn credential_error(error: CallError) -> Finding {
         CallError::Refused(refusal) if refusal.code == "NOT_GRANTED_CALL" => Finding::unknown(
             subject::PERMISSIONS,
             "the consumer key may not read its own access rules",
-            "grant it `GET /auth/currentCredential`, or compare its rules with `quoratectl provider policy`",
+            "grant it `GET /auth/currentCredential`, or compare its rules with `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
         ),
         other => Finding::from_error(
             subject::CREDENTIALS,
@@ -282,7 +284,7 @@ fn may_change(rules: &[Rule], record: &Record, ids: &[u64], what: &str) -> Findi
     }
     if !missing.is_empty() {
         let hint = format!(
-            "make a consumer key with {} as well: `quoratectl provider policy`",
+            "make a consumer key with {} as well: `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`",
             quoted(&missing)
         );
         return Finding::fail(
@@ -326,7 +328,7 @@ fn may_publish(rules: &[Rule], zone: &DomainName) -> Finding {
             format!("the consumer key may publish zone {zone}"),
         );
     }
-    let hint = "without it no change is ever published: `quoratectl provider policy`";
+    let hint = "without it no change is ever published: `quoratectl provider policy ovh --zone ZONE --record NAME:TYPE`";
     Finding::fail(
         subject::PERMISSIONS,
         format!("the consumer key lacks `POST {refresh}`"),

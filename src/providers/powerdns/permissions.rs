@@ -20,7 +20,7 @@ impl PowerDns {
                 Finding::unknown(
                     subject::PERMISSIONS,
                     "only a write shows whether the server accepts changes: a front end or the backend may allow only reads",
-                    "run `quoratectl provider test`",
+                    "run `quoratectl provider test NAME --zone ZONE`",
                 ),
                 serial(&record.zone, &found.soa_edit_api),
             ],

@@ -227,7 +227,7 @@ impl Rfc2136 {
                     "{what}: only a write can show it, because {} checks the prerequisites first or allows every name",
                     self.server
                 ),
-                "if the key may change the whole zone, allow it less: `quoratectl provider policy`",
+                "if the key may change the whole zone, allow it less: `quoratectl provider policy rfc2136 --zone ZONE --record NAME:TYPE`",
             ),
         }
     }
@@ -300,7 +300,7 @@ impl Rfc2136 {
                         "only a write can show them: {} answered NXDOMAIN instead of NXRRSET",
                         self.server
                     ),
-                    "run `quoratectl provider test`",
+                    "run `quoratectl provider test NAME --zone ZONE`",
                 ))
             }
             (ResponseCode::Refused | ResponseCode::NotAuth, _) => {

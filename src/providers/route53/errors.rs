@@ -48,9 +48,9 @@ fn hint(call: &str, code: &str) -> Option<&'static str> {
         "AccessDenied" | "AccessDeniedException" if call == "ListHostedZonesByName" => Some(
             "allow route53:ListHostedZonesByName, or name the zone's id: `hosted_zones` of the provider",
         ),
-        "AccessDenied" | "AccessDeniedException" => {
-            Some("allow it as `quoratectl provider policy route53` prints")
-        }
+        "AccessDenied" | "AccessDeniedException" => Some(
+            "allow it as `quoratectl provider policy route53 --zone ZONE --record NAME:TYPE` prints",
+        ),
         "NoSuchHostedZone" => Some("check the hosted zone's id and that it is in this account"),
         "InvalidInput" | "ValidationError" => {
             Some("check the record's values against what Route 53 takes")

@@ -15,7 +15,7 @@ use quorate_core::{Record, excerpt};
 const CALL: &str = "ListResourceRecordSetProtections";
 /// The most pages that are read. A page has 300 protections, and a zone 10,000 record sets unless its owner asked for more.
 const PAGES: usize = 50;
-const ALLOW_THE_LIST: &str = "allow route53:ListResourceRecordSetProtections, as `quoratectl provider policy route53` prints, \
+const ALLOW_THE_LIST: &str = "allow route53:ListResourceRecordSetProtections, as `quoratectl provider policy route53 --zone ZONE --record NAME:TYPE` prints, \
                               or look for a protection in Route 53's console";
 
 /// Route 53 refuses every change of the record sets with this name and type.

@@ -172,6 +172,16 @@ impl Decoder {
         }
     }
 
+    /// The bytes that were skipped since the last record, while no next one is found.
+    pub fn open_damage(&self) -> Option<Damage> {
+        let (offset, why) = self.damaged_since?;
+        Some(Damage {
+            offset,
+            length: self.offset + self.done as u64 - offset,
+            why: why.to_owned(),
+        })
+    }
+
     fn end_damage(&mut self, end: u64) -> Option<Item> {
         let (offset, why) = self.damaged_since.take()?;
         Some(Item::Damage(Damage {

@@ -173,6 +173,13 @@ impl NameserverClient {
         join_all(found).await.into_iter().flatten().collect()
     }
 
+    /// Whether the record's provider has `nameservers` in the node's file.
+    pub fn has_configured(&self, record: &Record) -> bool {
+        self.configured
+            .get(&record.provider)
+            .is_some_and(|servers| !servers.is_empty())
+    }
+
     /// Every nameserver to ask, or an answer that says why there are none.
     async fn find_nameservers(&self, record: &Record) -> Result<Vec<Nameserver>, NameserverAnswer> {
         let started = Instant::now();

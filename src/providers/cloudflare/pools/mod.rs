@@ -170,7 +170,7 @@ impl CloudflarePools {
         listed.map(Pools::new).map_err(|error| match error {
             CallError::Refused(refusal) if refusal.lacks_a_permission() => ProviderError::permanent(
                 format!("the token may not list the account's pools: {refusal}"),
-                "give it Account / Load Balancing: Monitors and Pools / Read (`quoratectl provider policy`), or \
+                "give it Account / Load Balancing: Monitors and Pools / Read (`quoratectl provider policy cloudflare-pools --zone ZONE --record NAME:POOL`), or \
                        write the pools' ids into pool_ids in node.toml",
             ),
             other => other.into_provider_error(CallKind::Read),

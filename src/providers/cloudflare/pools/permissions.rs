@@ -104,7 +104,7 @@ impl CloudflarePools {
                     "the token may not edit load balancers of {}: {refusal}",
                     record.zone
                 ),
-                "give it Zone / Load Balancers / Edit for this zone: `quoratectl provider policy`",
+                "give it Zone / Load Balancers / Edit for this zone: `quoratectl provider policy cloudflare-pools --zone ZONE --record NAME:POOL`",
             ),
             Err(CallError::Refused(refusal)) if refusal.is_balancer_gone() => Finding::pass(
                 subject::PERMISSIONS,

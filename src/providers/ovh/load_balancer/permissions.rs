@@ -158,7 +158,7 @@ fn may_switch(rules: &[Rule], record: &Record) -> Finding {
         );
     }
     let hint = format!(
-        "make a consumer key with {} as well: `quoratectl provider policy`",
+        "make a consumer key with {} as well: `quoratectl provider policy ovh --zone ZONE --record NAME:POOL`",
         quoted(&missing)
     );
     Finding::fail(
