@@ -218,6 +218,9 @@
 //! * **A nameserver.** Quorate is not in the path of queries or traffic.
 //! * **Invented lag.** What AWS does not report during an outage is unknown, never zero.
 
+// Nodes run only on Linux. For other systems only `quoratectl` is built, and it does not use this crate.
+#![cfg(target_os = "linux")]
+
 pub mod demo;
 #[cfg(feature = "testing")]
 #[path = "../tests/fuzz/targets/mod.rs"]
