@@ -28,7 +28,10 @@ fn the_set_up_and_a_recovery_work_as_written() {
     steps.own("before", "admin", REMEMBER);
     steps.call("lose node-2 node-3");
     let mut has_restored = false;
-    for block in guide("recovery.md") {
+    let mut recovery = guide("recovery.md");
+    // `over_ssh` runs the others.
+    recovery.retain(|block| !block.place.starts_with("laptop"));
+    for block in recovery {
         steps.block("recovery.md", &block);
         if block.script.contains("quoratectl restore --yes") {
             steps.call("return_nodes node-2 node-3");

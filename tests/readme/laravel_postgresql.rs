@@ -1,7 +1,5 @@
 //! A Laravel application with PostgreSQL, from nothing to a failover and back. `regions.sh` has its machines.
 
-use super::over_ssh::RECORD;
-use super::root;
 use super::world::{Steps, guide};
 use crate::common::databases::Kind;
 use crate::common::dns_server::available;
@@ -17,15 +15,7 @@ fn an_application_fails_over_with_its_database_and_returns() {
     let Some(mut steps) = Steps::new() else {
         return;
     };
-    steps.block("manual-setup.md", &guide("manual-setup.md")[0]);
-    steps.own("record", "dns", RECORD);
-    steps.call(&format!(
-        "source '{}/tests/readme/regions.sh'",
-        root().display()
-    ));
-    for block in &guide("quickstart.md")[..2] {
-        steps.block("quickstart.md", block);
-    }
+    steps.scenario("regions.sh");
 
     // A visitor's session is in the database, and counts on wherever DNS leads.
     let mut regions = ["eu", "us", "eu"].into_iter().zip(1..);

@@ -2,6 +2,7 @@
 //!
 //! A comment before a block says where it runs, such as `<!-- run: admin -->`; `step` in `world.sh` lists the places.
 //! `<!-- until: PATTERN -->` above that repeats the block until its output has the pattern.
+//! `<!-- prints -->` marks a later block as that output; `prints.py` compares the two.
 
 mod by_hand;
 mod laravel_postgresql;
@@ -9,7 +10,8 @@ mod over_ssh;
 mod reference;
 mod world;
 
-use std::{fmt::Write as _, fs, path::Path, process::Command};
+use std::path::{Path, PathBuf};
+use std::{fmt::Write as _, fs, process::Command};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -19,10 +21,18 @@ pub fn read(file: &str) -> String {
     fs::read_to_string(root().join(file)).unwrap()
 }
 
+fn pages() -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(root().join("deploy/guide"))
+        .unwrap()
+        .map(|file| file.unwrap().path())
+        .filter(|file| file.extension().is_some_and(|ending| ending == "md"))
+}
+
 /// One block to run.
 pub struct Block {
     place: String,
     until: String,
+    prints: String,
     pub script: String,
     pub line: usize,
 }
@@ -34,31 +44,39 @@ fn comment<'t>(line: &'t str, key: &str) -> Option<&'t str> {
         .strip_suffix(" -->")
 }
 
+/// The text up to the end of a block, without the indentation that it has in a list.
+fn rest_of_block<'t>(lines: impl Iterator<Item = (usize, &'t str)>, indent: &str) -> String {
+    lines
+        .map(|(_, line)| line.strip_prefix(indent).unwrap_or(line))
+        .take_while(|line| *line != "```")
+        .fold(String::new(), |mut text, line| {
+            let _ = writeln!(text, "{line}");
+            text
+        })
+}
+
 /// The blocks to run, in the order of the text.
 pub fn blocks(text: &str) -> Vec<Block> {
-    let mut blocks = Vec::new();
+    let mut blocks = Vec::<Block>::new();
     let (mut until, mut place) = (String::new(), None);
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
+        let (indent, line) = line.split_at(line.len() - line.trim_start().len());
         if let Some(pattern) = comment(line, "until") {
             pattern.clone_into(&mut until);
         } else if let Some(name) = comment(line, "run") {
             place = Some(name.to_owned());
-        } else if line == "```sh"
+        } else if line == "<!-- prints -->" {
+            assert_eq!(lines.next().unwrap().1.trim(), "```text");
+            blocks.last_mut().unwrap().prints = rest_of_block(&mut lines, indent);
+        } else if matches!(line, "```sh" | "```toml")
             && let Some(place) = place.take()
         {
-            let inner = lines
-                .by_ref()
-                .map(|(_, line)| line)
-                .take_while(|line| *line != "```");
-            let script = inner.fold(String::new(), |mut script, line| {
-                let _ = writeln!(script, "{line}");
-                script
-            });
             blocks.push(Block {
                 place,
                 until: std::mem::take(&mut until),
-                script,
+                prints: String::new(),
+                script: rest_of_block(&mut lines, indent),
                 line: number + 1,
             });
         }
@@ -111,11 +129,8 @@ fn has_place(file: &Path, anchor: &str) -> bool {
 
 #[test]
 fn every_link_and_file_name_exists() {
-    let guides = fs::read_dir(root().join("deploy/guide"))
-        .unwrap()
-        .map(|file| file.unwrap().path());
     let mut missing = Vec::new();
-    for page in guides.chain([root().join("README.md"), root().join("tests/README.md")]) {
+    for page in pages().chain([root().join("README.md"), root().join("tests/README.md")]) {
         let text = fs::read_to_string(&page).unwrap();
         let words = text.split(|c: char| c.is_whitespace() || "`()[]\"',;:".contains(c));
         for word in words.filter(|word| {

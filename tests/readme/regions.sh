@@ -4,6 +4,8 @@ repository=${BASH_SOURCE[0]%/*}/../..
 # Leases and steps take longer than a switch of DNS alone.
 export patience=120
 
+start_dns
+
 # The stand-in for systemd learns the units of the guide.
 mv "$scratch/bin/systemctl" "$scratch/bin/node-systemctl"
 tool systemctl <<'END'
@@ -19,13 +21,6 @@ case "$*" in
             setpriv --bounding-set "-all$(value CapabilityBoundingSet | sed -E 's/ ?CAP_([A-Z_]+)/,+\L\1/g')" --no-new-privs \
             sh -ac ". $(value EnvironmentFile); exec $(value ExecStart)" \
             > "$HOME/watchdog.log" 2>&1 < /dev/null &
-        ;;
-    'reload quorated') kill -HUP "$(< "$HOME/quorated.pid")" ;;
-    'start quorated')
-        # The node's own ports stand for the public controls.
-        sed -i 's/1\.1\.1\.1:53/127.0.0.1:7700/; s/8\.8\.8\.8:53/127.0.0.1:7701/' /etc/quorate/node.toml
-        grep -qF '[probes]' /etc/quorate/node.toml || printf '[probes]\nallow = ["public", "127.0.0.1"]\n' >> /etc/quorate/node.toml
-        node-systemctl "$@"
         ;;
     *) node-systemctl "$@" ;;
 esac
@@ -102,6 +97,8 @@ add_region us 198.51.100.20
 use_real_ssh 198.51.100.20
 on laptop ln -s "$package"/quorate_*.deb .
 on laptop apt install "$package"/quorate_*.deb
+follow quickstart.md 'scp '
+follow quickstart.md 'cluster create'
 
 # visit REGION COUNT: DNS leads to this region, where the visitor's session reaches this count.
 visit() {

@@ -4,11 +4,11 @@
 use std::path::PathBuf;
 use std::{fs, process::Command};
 
-use super::{Block, blocks, read, root};
+use super::{Block, blocks, pages, read, root};
 
 /// Whether this machine has what the test needs. If not, it says so, and fails under `QUORATE_NO_SKIP=1`.
 fn can_run() -> bool {
-    let tools = "named dig tsig-keygen unshare setpriv systemd-analyze ip nsenter mount python3 dpkg-deb jq apt sshd ssh scp curl script";
+    let tools = "named dig tsig-keygen unshare setpriv systemd-analyze ip nsenter mount python3 dpkg-deb jq apt sshd ssh scp curl script nft";
     let script = format!(
         "for tool in {tools}; do command -v $tool > /dev/null || {{ echo \"$tool is missing\"; exit 1; }}; done
          unshare --net --mount --pid --fork true 2>&1 || {{ echo 'namespaces need root'; exit 1; }}"
@@ -66,8 +66,10 @@ impl Steps {
             until,
             script,
             line,
+            prints,
         } = block;
         let file = self.file(script);
+        fs::write(file.with_extension("prints"), prints).unwrap();
         self.call(&format!(
             "step {page}:{line} {place} {} '{until}'",
             file.display()
@@ -78,6 +80,26 @@ impl Steps {
     pub fn own(&mut self, name: &str, place: &str, script: &str) {
         let file = self.file(script);
         self.call(&format!("step {name} {place} {} ''", file.display()));
+    }
+
+    /// Runs a script of this directory, which picks blocks of the guides with `follow`.
+    pub fn scenario(&mut self, name: &str) {
+        for page in pages() {
+            let directory = self.directory.path().join(page.file_name().unwrap());
+            fs::create_dir_all(&directory).unwrap();
+            for block in blocks(&fs::read_to_string(page).unwrap()) {
+                for (ending, text) in [
+                    ("sh", block.script),
+                    ("place", block.place),
+                    ("until", block.until),
+                    ("prints", block.prints),
+                ] {
+                    let file = format!("{:03}.{ending}", block.line);
+                    fs::write(directory.join(file), text).unwrap();
+                }
+            }
+        }
+        self.call(&format!("source \"$here/{name}\""));
     }
 
     pub fn run(self) {

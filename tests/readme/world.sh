@@ -2,6 +2,7 @@
 # usage: bash world.sh SCRATCH BINARIES PACKAGE
 set -euo pipefail
 scratch=$1 binaries=$2 package=$3
+here=${BASH_SOURCE[0]%/*}
 export PATH="$scratch/bin:$PATH:/usr/sbin:/sbin"
 
 # --- The network: the nodes have one each, joined by a bridge; everything else shares the bridge's. -----------------------
@@ -26,6 +27,9 @@ add_node node-2 198.51.100.12
 add_node node-3 192.0.2.13
 add_node node-4 198.51.100.14
 add_node node-5 192.0.2.14
+add_node node-6 203.0.113.15
+: > "$scratch/chat"
+for id in {1..6}; do nsenter "--net=/run/netns/node-$id" python3 "$here/chat.py" "$scratch/chat" & done
 
 # --- The machines: each sees the real system and writes into a layer of its own. ------------------------------------------
 layers=$scratch/layers
@@ -35,7 +39,7 @@ export world=$scratch
 machine_of() {
     case $1 in
         203.0.113.11) echo node-1 ;; 198.51.100.12) echo node-2 ;; 192.0.2.13) echo node-3 ;;
-        198.51.100.14) echo node-4 ;; 192.0.2.14) echo node-5 ;;
+        198.51.100.14) echo node-4 ;; 192.0.2.14) echo node-5 ;; 203.0.113.15) echo node-6 ;;
         192.0.2.53) echo dns ;; 203.0.113.10) echo eu ;; 198.51.100.20) echo us ;;
         *) echo "no machine has the address $1" >&2; return 1 ;;
     esac
@@ -88,7 +92,16 @@ END
 tool systemctl <<'END'
 #!/bin/bash
 set -euo pipefail
-case "$*" in
+# A node runs with a copy of its settings in which the chat's port stands for the public controls. An edit of the file itself would
+# look like a person's.
+copy=/etc/quorate-loopback.toml
+copy_settings() {
+    sed 's/1\.1\.1\.1:53/127.0.0.1:8065/; s/8\.8\.8\.8:53/127.0.0.2:8065/; s/^allow = \[/&"127.0.0.0\/8", /' /etc/quorate/node.toml > $copy
+    grep -qx '\[probes\]' $copy || printf '\n[probes]\n' >> $copy
+    grep -q '^allow = ' $copy || sed -i '/^\[probes\]/a allow = ["public", "127.0.0.0/8"]' $copy
+    chmod 644 $copy
+}
+case "${*%.service}" in
     'restart named')
         mkdir -p /run/named
         chown bind:bind /run/named
@@ -97,8 +110,16 @@ case "$*" in
         setsid named -u bind -f -4 > "$world/named.log" 2>&1 < /dev/null &
         until dig +short +time=1 +tries=1 @192.0.2.53 example.com SOA | grep -q hostmaster; do sleep 0.1; done
         ;;
-    'stop nginx') kill "$(cat "$world/eu.pid")" ;;
-    'start nginx') setsid "$world/bin/region" 203.0.113.10 "$world/eu.pid" ;;
+    'stop nginx') kill "$(cat "$world/$(basename "${HOME%/*}").pid")" ;;
+    'start nginx')
+        case $HOME in
+            */eu/home) setsid region 203.0.113.10 "$world/eu.pid" ;;
+            */us/home) setsid region 198.51.100.20 "$world/us.pid" ;;
+        esac
+        ;;
+    'reload quorated') copy_settings && kill -HUP "$(cat "$HOME/quorated.pid")" ;;
+    'show --property MainPID --value quorated') cat "$HOME/quorated.pid" ;;
+    'restart quorated') systemctl stop quorated && systemctl start quorated ;;
     daemon-reload) ;;
     'is-active quorated') kill -0 "$(cat "$HOME/quorated.pid")" ;;
     'try-restart quorated') ! systemctl is-active quorated 2> /dev/null || { systemctl stop quorated && systemctl start quorated; } ;;
@@ -106,7 +127,8 @@ case "$*" in
         [[ -e $HOME/quorated.pid ]] || systemd-analyze verify /usr/lib/systemd/system/quorate{d.service,-backup.service,-backup.timer}
         systemctl start quorated
         ;;
-    'stop quorated')
+    'stop quorated' | 'disable --now quorated quorate-backup.timer')
+        [[ -e $HOME/quorated.pid ]] || exit 0
         pid=$(cat "$HOME/quorated.pid")
         kill "$pid" || true
         while kill -0 "$pid" 2> /dev/null; do sleep 0.1; done
@@ -116,11 +138,19 @@ case "$*" in
         unit=/usr/lib/systemd/system/quorated.service
         as_user="setpriv --reuid quorate --regid quorate --init-groups --inh-caps=-all --no-new-privs"
         $as_user $(sed -n 's/^ExecStartPre=//p' "$unit")
-        setsid $as_user $(sed -n 's/^ExecStart=//p' "$unit") >> "$HOME/quorated.log" 2>&1 < /dev/null &
+        copy_settings
+        setsid $as_user $(sed -n "s|/etc/quorate/node.toml|$copy|; s/^ExecStart=//p" "$unit") >> "$HOME/quorated.log" 2>&1 < /dev/null &
         echo $! > "$HOME/quorated.pid"
         ;;
     *) echo "systemctl $*: not available in this test" >&2; exit 1 ;;
 esac
+END
+# Every command over ssh sums the programs, which are huge in a test build. OpenSSL gives the same sums several times faster.
+tool sha256sum <<'END'
+#!/bin/bash
+set -o pipefail
+[[ $* == */usr/bin/quorated* ]] || exec /usr/bin/sha256sum "$@"
+openssl dgst -sha256 -r "$@" | sed 's/ \*/  /'
 END
 # A region's health endpoint; returns once it listens.
 tool region <<'END'
@@ -182,7 +212,8 @@ END
             -o "AuthorizedKeysFile $scratch/user-key.pub" -o 'StrictModes no' -o "Subsystem sftp internal-sftp -d $layers/$machine/home" \
             -o "SetEnv PATH=$PATH HOME=$layers/$machine/home world=$world"
     done
-    # The controls of a new node.
+    on laptop sh -c 'umask 077; echo http://127.0.0.1:8065/hooks/only-the-nodes-know > slack-url.txt'
+    # `cluster create` connects to the default controls once. In this network their addresses are the bridge's own.
     python3 -c '
 import socket, threading
 def serve(server):
@@ -190,6 +221,28 @@ def serve(server):
 for address in "1.1.1.1", "8.8.8.8":
     threading.Thread(target=serve, args=[socket.create_server((address, 5353))]).start()' &
     nft 'table ip controls { chain in { type nat hook prerouting priority -100; ip daddr { 1.1.1.1, 8.8.8.8 } tcp dport 53 dnat to :5353; }; }'
+}
+
+# BIND, whose zone has the record before Quorate comes.
+start_dns() {
+    follow manual-setup.md tsig-keygen
+    printf 'server 192.0.2.53\nupdate add app.example.com 300 A 203.0.113.10\nsend\n' | on dns nsupdate -k /etc/bind/quorate.key
+}
+
+# Serves the release files on loopback, at GitHub's paths. The laptop's curl asks there in place of the repository.
+serve_release() {
+    local releases=$scratch/site/releases repository
+    repository=$(sed -n 's/^repository = "\(.*\)"/\1/p' "$here/../../Cargo.toml")
+    export QUORATE_REPOSITORY=http://127.0.0.1:8000
+    mkdir -p "$releases"/{latest,download}
+    ln -s "$package" "$releases/latest/download"
+    ln -s "$package" "$releases/download/v$("$binaries/quorated" --version | cut -d' ' -f2)"
+    python3 -m http.server --bind 127.0.0.1 --directory "$scratch/site" 8000 > /dev/null 2>&1 &
+    tool curl <<END
+#!/bin/bash
+exec $(command -v curl) "\${@/#"$repository"/$QUORATE_REPOSITORY}"
+END
+    until (exec 3<> /dev/tcp/127.0.0.1/8000) 2> /dev/null; do sleep 0.1; done
 }
 
 # Waits for a pattern in a file.
@@ -228,13 +281,16 @@ as_person() {
         admin) (cd "$clone" && HOME=$scratch/home PATH="$binaries:$PATH" bash -euo pipefail "$2") ;;
         laptop) on laptop env -u XDG_CONFIG_HOME TMPDIR="$layers/tmp" no_proxy='*' bash -euo pipefail "$2" < /dev/null ;;
         # At a terminal, where the person answers yes.
-        laptop-asks) echo y | on laptop env -u XDG_CONFIG_HOME script --quiet --return --command "bash -euo pipefail $2" /dev/null ;;
+        laptop-asks) echo y | on laptop env -u XDG_CONFIG_HOME NO_COLOR=1 no_proxy='*' script --echo never --quiet --return --command "bash -euo pipefail $2" /dev/null ;;
     esac
 }
 
 # Nodes die with their machines, and return later.
 lose() { for node in "$@"; do kill -KILL "$(cat "$layers/$node/home/quorated.pid")"; done; }
 return_nodes() { for node in "$@"; do on "$node" systemctl start quorated; done; }
+
+# Whether a block has printed what its page shows.
+is_as_shown() { [[ ! -s ${1%.sh}.prints ]] || python3 "$here/prints.py" "${1%.sh}.prints" "$scratch/out" > "$scratch/difference"; }
 
 # Runs one block: its page and line, its place, its file, and the pattern that its output must come to have.
 step() {
@@ -266,21 +322,41 @@ step() {
                 on "$(machine_of "${first##*=}")" bash -euo pipefail "$file.new" < /dev/null || fail "$line" "$first"
             done < "$file"
             ;;
+        # A table goes to the end of the file, and a key to its top.
+        cluster.toml)
+            if [[ $(< "$file") == \[* ]]; then on laptop sed -i "\$r $file" cluster.toml; else on laptop sed -i "1e cat $file" cluster.toml; fi
+            ;;
         trial) trial "$file" || fail "$line" "$place" ;;
         admin | laptop | laptop-asks)
             while true; do
+                : > "$scratch/difference"
                 as_person "$place" "$file" > "$scratch/out" 2>&1 && status=0 || status=$?
-                ((status == 0)) && { [[ -z $until ]] || grep -q -- "$until" "$scratch/out"; } && break
+                ((status == 0)) && { [[ -z $until ]] || grep -q -- "$until" "$scratch/out"; } && is_as_shown "$file" && break
                 if [[ -z $until ]] || ((SECONDS >= deadline)); then
-                    cat "$scratch/out"
+                    cat "$scratch/out" "$scratch/difference"
                     fail "$line" "$place"
                 fi
                 sleep 0.5
             done
-            cat "$scratch/out"
+            tee -a "$scratch/transcript" < "$scratch/out"
             ;;
         *) echo "$line: no place is called $place" && exit 1 ;;
     esac
+}
+
+# block PAGE PATTERN: the file of the page's first block with this pattern.
+block() { grep -l -- "$2" "$scratch/$1"/*.sh | sed -n 1p || fail "$1 has no block with $2" laptop >&2; }
+
+# follow PAGE [FIRST [LAST]]: runs all blocks of a page, the one with a pattern, or those from one pattern to another.
+follow() {
+    local file first
+    first=$(block "$1" "${2:-}")
+    for file in "$scratch/$1"/*.sh; do
+        [[ $file < $first ]] && continue
+        step "$1:$(basename "$file" .sh)" "$(< "${file%.sh}.place")" "$file" "$(< "${file%.sh}.until")"
+        if (($# > 1)) && grep -q -- "${3:-$2}" "$file"; then return; fi
+    done
+    (($# == 1)) || fail "$1 has no later block with $3" laptop
 }
 
 # shellcheck source=/dev/null

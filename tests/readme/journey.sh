@@ -1,0 +1,221 @@
+# What a new user does in the world of world.sh: the blocks of the guides, and checks between them.
+# shellcheck shell=bash disable=SC2154
+
+# check NAME [PATTERN] < SCRIPT: runs on the laptop; with a pattern, until it prints that.
+check() {
+    cat > "$scratch/check.sh"
+    step "$1" laptop "$scratch/check.sh" "${2:-}"
+}
+
+# refused NAME CODE WORDS COMMAND: the command must end with this code, and say this.
+refused() {
+    check "$1" <<END
+status=0
+$4 > said 2>&1 || status=\$?
+cat said
+grep -qF -- '$3' said
+test \$status = $2
+END
+}
+
+# The settings and the process of each node.
+machines() {
+    local id
+    for id in 1 2 4 5 6; do on "node-$id" sh -c 'sha256sum /etc/quorate/* && cat quorated.pid'; done
+}
+
+try_it() {
+    follow try.md 'quorated try'
+    check 'the trial leaves only its file' <<'END'
+quoratectl service check app.toml
+rm app.toml
+quorated try http://203.0.113.10:81/ http://198.51.100.20/ > /dev/null 2> said &
+until grep -q 'primary has never passed' said; do kill -0 $!; sleep 0.1; done
+kill $! && wait $!
+test -z "$(ls "$TMPDIR")"
+test -z "$(dig +short @192.0.2.53 _quorate.app.example.com TXT)"
+END
+}
+
+# Nobody agrees to these plans, so no provider is called.
+plan_with_other_providers() {
+    local type options
+    for type in cloudflare route53 ovh; do
+        options=$(grep -o -- "--provider $type [^\`]*" "$quickstart")
+        grep -oP '@\K\S+' <<< "$options" | on laptop xargs -I{} sh -c 'umask 077; echo 0123456789abcdef0123 > {}'
+        refused "the line for $type" 3 --yes "${create%--provider*} $options"
+    done
+}
+
+follow_quickstart() {
+    follow quickstart.md 'cluster create' 'notify test'
+    check 'five commands' <<< "test $(sed '/^quoratectl notify test/q' "$quickstart" | grep -c '^quoratectl') = 5"
+    check 'no node has the key of the CA, and the record is adopted' <<'END'
+secret=$(sed -n 2p ~/.config/quorate/prod/ca.key)
+for node in 203.0.113.11 198.51.100.12 192.0.2.13; do
+    ssh "root@$node" 'cat /etc/quorate/*' > files
+    grep -q '^round_trip = ' files
+    if grep -qF -- "$secret" files; then exit 1; fi
+done
+quoratectl verdict get app -o json | jq -e '.verdict | .not_protected == null and .at_risk == null'
+dig +noall +answer @192.0.2.53 app.example.com A | grep -P '\t60\tIN\tA\t203.0.113.10$'
+END
+    follow quickstart.md 'switch drill' 'switch start'
+    echo "cat '$scratch/chat'" > "$scratch/chat.sh"
+    sed -n '/^<!-- chat -->/,/^```$/p' "$quickstart" | sed '1,2d; $d; s/^/…\n/' > "$scratch/chat.prints"
+    [[ -s $scratch/chat.prints ]]
+    echo … >> "$scratch/chat.prints"
+    step 'the chat' laptop "$scratch/chat.sh" .
+}
+
+upgrade_and_replace() {
+    check 'new programs as far as the sums can tell, and an edit by hand' <<'END'
+cp /usr/bin/quoratectl "$world/released-quoratectl"
+echo >> /usr/bin/quoratectl
+ssh root@203.0.113.11 "printf '[log]\nlevel = \"warn\" # edited\n' >> /etc/quorate/node.toml"
+END
+    refused 'a new key is not ignored' 3 differs "tsig-keygen quorate-key > wrong.key; ${create/@quorate.key/@wrong.key} --yes"
+    follow upgrades.md 'cluster upgrade'
+    lose node-3
+    on node-3 rm -r /var/lib/quorate
+    refused 'a lost store' 3 'must not vote again' "$create --yes"
+    follow recovery.md 'cluster replace'
+    check replaced <<'END'
+quoratectl member list -o json | jq -e '[.members[] | [.id, .site]] == [[1, "paris"], [2, "oslo"], [4, "berlin"]]'
+grep -F 192.0.2.14:7700 ~/.config/quorate/config.toml
+for node in 203.0.113.11 198.51.100.12 192.0.2.14; do ssh root@$node cat /usr/bin/quoratectl | cmp - /usr/bin/quoratectl; done
+ssh root@192.0.2.14 cat /etc/quorate/node.toml | grep '# edited'
+ssh root@192.0.2.14 test ! -e /etc/quorate/node-1.key
+quoratectl backup --check ~/.config/quorate/prod/before-upgrade-*.backup
+quoratectl cluster upgrade | grep already
+quoratectl cluster replace rome berlin=root@192.0.2.14 | grep already
+sed -i 's/machine.rome/machine.berlin/; s/192.0.2.13/192.0.2.14/' cluster.toml
+END
+    refused 'an edit by hand' 3 --overwrite "$apply"
+    check overwritten <<< "$apply --overwrite"
+}
+
+# BIND forgets the old key, so the next failover needs the new one.
+change_key() {
+    check 'a wrong key' <<< "sed s/quorate.key/wrong.key/ cluster.toml > bad.toml"
+    refused 'it is taken back' 3 'earlier settings again' "$apply bad.toml"
+    check 'every node has the old key' <<< 'quoratectl provider check'
+    on dns sh -c 'tsig-keygen quorate-key > /etc/bind/quorate.key'
+    kill -HUP "$(< /run/named/named.pid)"
+    on laptop scp root@192.0.2.53:/etc/bind/quorate.key new.key
+    check 'the old key is refused' 'exit code 3' <<< 'quoratectl provider check || echo "exit code $?"'
+    follow cluster.md new.key
+    check 'every node has the new key' <<< 'quoratectl provider check'
+}
+
+grow_and_upgrade_during_an_outage() {
+    follow cluster.md machine.madrid 'cluster apply'
+    check 'five voters' <<< 'quoratectl member list | grep -cE " (voter|leader) " | grep -x 5'
+    : > "$scratch/chat"
+    on eu systemctl stop nginx
+    follow cluster.md 'version = ' 'cluster apply'
+    check 'traffic has moved' '^198.51.100.20$' <<< 'dig +short @192.0.2.53 app.example.com A'
+    check 'the chat knows' 'eu is down' < "$scratch/chat.sh"
+    local id
+    for id in 1 2 4 5 6; do
+        on "node-$id" bash -es "$scratch/released-quoratectl" <<'END' || fail 'the node runs the release' "node $id"
+cmp /usr/bin/quoratectl "$1"
+test "/proc/$(< quorated.pid)/exe" -ef /usr/bin/quorated
+END
+    done
+    on eu systemctl start nginx
+}
+
+change_nothing() {
+    local before
+    before=$(machines)
+    follow cluster.md 'cluster export'
+    grep -q 'nothing to do' "$scratch/out" || fail 'an exported file makes no difference' laptop
+
+    # Only the last machine can tell: its copy of the secret is not for the user quorate.
+    check 'two changes' <<'END'
+for node in 203.0.113.11 198.51.100.12 192.0.2.14 198.51.100.14 203.0.113.15; do
+    ssh root@$node 'cat > /etc/second-url && chgrp quorate /etc/second-url && chmod 640 /etc/second-url' < slack-url.txt
+done
+ssh root@203.0.113.15 chmod 600 /etc/second-url
+printf '[notify.second]\ntype = "slack"\nurl_file = "/etc/second-url"\n' | cat cluster.toml - > bad.toml
+printf '[machine.paris.log]\nlevel = "warn"\n' | cat cluster.toml - > good.toml
+END
+    refused 'a bad setting' 8 /etc/second-url "$apply bad.toml"
+    lose node-4 node-6
+    refused 'a restart of one of the last three' 3 majority "$apply good.toml"
+    diff <(echo "$before") <(machines) || fail 'no machine has changed' laptop
+    return_nodes node-4 node-6
+}
+
+remove_cluster() {
+    local id
+    check 'all have returned' '^5$' <<< 'quoratectl member list | grep -c " ok "'
+    check 'the leader and another node leave' <<'END'
+for role in leader voter; do
+    site=$(quoratectl member list | awk -v role=$role '$4 == role { site = $2 } END { print site }')
+    sed -i "/^\[machine.$site\]/,/^$/d" cluster.toml
+done
+quoratectl cluster apply --yes
+quoratectl member list -o json | jq -e '.members | length == 3'
+END
+    follow cluster.md 'cluster destroy'
+    for id in 1 2 4 5 6; do
+        on "node-$id" sh -c '! systemctl is-active quorated 2> /dev/null && test ! -e /var/lib/quorate/identity && ! grep -rqs . /etc/quorate' ||
+            fail 'the node and its secrets are gone' "node $id"
+    done
+    check 'DNS keeps its answer' <<< 'dig +short @192.0.2.53 app.example.com A | grep -x 198.51.100.20'
+}
+
+# `cluster create` is killed in the middle, then finds a closed port, then a wrong key. Each run goes on from the one before.
+create_again_with_failures() {
+    create=${create/192.0.2.13/192.0.2.14}
+    check killed <<END
+mv cluster.toml removed.toml
+${create/@quorate.key/@new.key} --yes > said 2>&1 &
+until grep -qE '^oslo: (installing|writing)' said; do kill -0 \$!; sleep 0.05; done
+kill -KILL \$!
+cat said
+ssh root@203.0.113.11 systemctl is-active quorated
+ssh root@192.0.2.14 test ! -e /etc/quorate/node.toml
+END
+    on node-2 nft 'table ip wall { chain in { type filter hook input priority 0; ip saddr 192.0.2.14 tcp dport 7700 drop; }; }'
+    refused 'a closed port' 5 'from rome to 198.51.100.12:7700: no answer' "${create/@quorate.key/@new.key} --yes"
+    on node-2 nft delete table ip wall
+    refused 'a wrong key' 3 'not every node could change app.example.com' "$create --yes"
+    check 'the right key' <<< "${create/@quorate.key/@new.key} --yes"
+}
+
+find_no_secret() {
+    local home=$layers/laptop/home
+    {
+        grep -hoP 'secret "\K[^"]+' "$home"/{quorate,new,wrong}.key
+        basename "$(< "$home/slack-url.txt")"
+        cat "$home/page-password"
+    } > "$scratch/secrets"
+    if grep -Ff "$scratch/secrets" "$scratch"/{transcript,chat} "$home"/*.toml "$layers"/*/home/quorated.log; then
+        fail 'no output has a secret' laptop
+    fi
+}
+
+quickstart=$here/../../deploy/guide/quickstart.md
+create=$(< "$(block quickstart.md 'cluster create')")
+apply='quoratectl cluster apply --yes'
+
+start_dns
+serve_release
+use_real_ssh 198.51.100.14 203.0.113.15
+follow quickstart.md install.sh 'scp '
+try_it
+plan_with_other_providers
+follow_quickstart
+follow git.md
+[[ -z ${grpc_tools:-} ]] || PATH=$grpc_tools:$PATH follow grpc.md
+upgrade_and_replace
+follow cluster.md page-password 'cluster apply'
+change_key
+grow_and_upgrade_during_an_outage
+change_nothing
+remove_cluster
+create_again_with_failures
+find_no_secret
