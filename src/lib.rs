@@ -205,7 +205,6 @@
 //! 26. While a majority is connected and the active region takes no writes, an alarm is on.
 //!
 //! Cluster version 0 has the rules of Quorate 0.2.0, which do not keep invariants 23 and 24.
-//! The product still breaks some of them in version 1 too: see `tests/simulation/scripts/known_faults.txt`.
 //!
 //! # Absent on purpose
 //!
