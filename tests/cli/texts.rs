@@ -17,6 +17,8 @@ pub(crate) async fn transcript(world: &World, commands: &[&str]) -> String {
         let line = command.replace("./", &directory);
         let said = world.run(&line.split(' ').collect::<Vec<_>>()).await;
         let printed = format!("{}{}", said.out, said.err).replace(&directory, "./");
+        // A hint repeats the command line, and the node's port differs between runs.
+        let printed = printed.replace(&format!("--node {}", world.server.address), "--node NODE");
         let _ = write!(text, "$ quoratectl {command}\n{printed}");
         let _ = match said.code {
             0 => writeln!(text),
