@@ -127,10 +127,12 @@ impl Context {
     fn of_node(path: &Path) -> Result<Self, ConfigError> {
         let (node, tls) = config::load_node(path)?;
         let (ip, port) = (node.listen.ip(), node.listen.port());
-        let address = if ip.is_unspecified() {
-            format!("localhost:{port}")
-        } else {
-            node.listen.to_string()
+        // A minimal machine cannot resolve `localhost`.
+        let address = match (ip.is_unspecified(), ip.is_ipv4()) {
+            (true, true) => format!("127.0.0.1:{port}"),
+            // Such a socket usually takes IPv4 too, and the loopback may have only that.
+            (true, false) => format!("localhost:{port}"),
+            (false, _) => node.listen.to_string(),
         };
         Ok(Self {
             nodes: vec![address],

@@ -27,6 +27,7 @@ refuses quorated setup --certificates pki --site paris --address 127.0.0.1 \
 [[ -z $(ls /etc/quorate) ]]
 set_up() {
     quorated setup --certificates pki --site paris --address 127.0.0.1 \
+        --control 127.0.0.1:7700 --control 127.0.0.2:7700 --allow 127.0.0.0/8 \
         --provider rfc2136 server=127.0.0.1 key.name=k key.secret=@tsig
 }
 set_up

@@ -1,7 +1,16 @@
-//! A new user's way from the release files to the removal of the cluster, over a real sshd. `journey.sh` has the steps.
+//! A new user's way from the release files to the removal of the cluster, over a real sshd.
 
 use super::world::Steps;
 use crate::common::{conda, python};
+
+#[test]
+fn the_quickstart_ends_with_a_message_in_the_chat() {
+    let Some(mut steps) = Steps::new() else {
+        return;
+    };
+    steps.scenario("quickstart.sh");
+    steps.run();
+}
 
 #[test]
 fn a_new_user_tries_creates_and_keeps_a_cluster() {
@@ -16,6 +25,7 @@ fn a_new_user_tries_creates_and_keeps_a_cluster() {
             grpcurl.display()
         ));
     }
+    steps.scenario("quickstart.sh");
     steps.scenario("journey.sh");
     steps.run();
 }

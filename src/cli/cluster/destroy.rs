@@ -31,6 +31,9 @@ pub struct Arguments {
     /// Leave out a machine that is lost
     #[arg(long, value_name = "SITE")]
     without: Vec<Site>,
+    /// Go on if no backup can be saved, as after the loss of a majority
+    #[arg(long)]
+    without_backup: bool,
     /// Do not ask whether the plan is right
     #[arg(long, short)]
     yes: bool,
@@ -120,9 +123,18 @@ pub(super) async fn run(
     let rows = present
         .iter()
         .map(|(node, _)| [node.id.to_string(), node.site.to_string(), node.ssh.clone()]);
+    let needs_backup = !arguments.without_backup
+        && present
+            .iter()
+            .any(|(node, host)| node.may_have_voted && host.found.has_store);
+    let condition = if needs_backup {
+        ""
+    } else {
+        ", if a majority works"
+    };
     let plan = format!(
         "The plan for cluster {name}: stop these nodes, and delete their stores, settings and secrets.\n\n{}\n\
-         A backup is saved first, if a majority works. DNS is not changed.\n",
+         A backup is saved first{condition}. DNS is not changed.\n",
         table(["ID", "SITE", "SSH"], rows)
     );
     agree_on(&plan, arguments.yes, screen)?;
@@ -135,8 +147,14 @@ pub(super) async fn run(
     )
     .await
     {
-        // This machine cannot write the file.
-        Err(failure) if failure.exit == Exit::Usage => return Err(failure),
+        Err(failure) if needs_backup => {
+            let message = format!(
+                "nothing was deleted, because no backup could be saved: {}",
+                failure.message
+            );
+            return Err(Failure { message, ..failure }
+                .hint("to delete the stores anyway, add --without-backup"));
+        }
         Err(failure) => screen.warn(format!("no backup was saved: {}", failure.message)),
         Ok(_) => {}
     }

@@ -73,6 +73,7 @@ check_programs() {
     [ ! -e quorate.deb ] || dpkg-deb --extract quorate.deb root
     [ ! -e quorate.tar.gz ] || tar -xzpf quorate.tar.gz -C "$staged" --no-same-owner
     chmod 755 "$staged/bin/quorated" "$staged/bin/quoratectl"
+    [ ! -d "$staged/lib/quorate" ] || find "$staged/lib/quorate" -type f ! -name '*.py' -exec chmod 755 {} +
     chmod -R a+rX,go-w .
     "$staged/bin/quorated" --version > /dev/null
     "$staged/bin/quoratectl" --version > /dev/null

@@ -24,9 +24,11 @@ mod rolling;
 mod settings;
 mod ssh;
 mod sums;
+mod turns;
 mod upgrade;
 mod version;
 mod wanted;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::str::FromStr;

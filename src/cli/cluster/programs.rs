@@ -23,6 +23,9 @@ const UNPACK_DEBIAN: &str = r#"if command -v dpkg-deb; then dpkg-deb --extract "
 /// The files that `all_sums` in `host.sh` looks at.
 const LIST_PROGRAMS: &str = r"ls usr/bin/quorated usr/bin/quoratectl
     find usr -type f \( -path 'usr/lib/quorate/*' -o -path 'usr/lib/systemd/system/quorate*' \)";
+/// The actions and providers that were installed with the programs of a directory, within its parent.
+const LIST_SHIPPED: &str =
+    "cd -P ..; [ ! -d lib/quorate ] || find lib/quorate -type f ! -name '*.pyc'";
 const NAMES: [&str; 2] = ["quorated", "quoratectl"];
 /// What the package has beside the programs, and a node needs, within `/usr/lib`.
 const UNITS: [(&str, &str); 4] = [
@@ -233,6 +236,10 @@ impl Programs {
                     .sums
                     .insert(format!("/usr/bin/{name}"), sums::of_file(&path.join(name))?);
             }
+            for file in shell(LIST_SHIPPED, path, path).await?.lines() {
+                let sum = sums::of_file(&path.join("..").join(file))?;
+                programs.sums.insert(format!("/usr/{file}"), sum);
+            }
             let printed = shell("./quorated --version", path, path).await.ok();
             programs.version = printed.map(|text| text.trim_start_matches("quorated ").to_owned());
             return Ok(programs);
@@ -311,13 +318,13 @@ impl Programs {
                     .await?
             }
             Form::Directory => {
-                for name in NAMES {
-                    host.send_file(
-                        Stage::Programs,
-                        &format!("root/usr/bin/{name}"),
-                        &self.path.join(name),
-                    )
-                    .await?;
+                for there in self.sums.keys() {
+                    let here = match there.strip_prefix("/usr/bin/") {
+                        Some(name) => self.path.join(name),
+                        None => self.path.join(there.replacen("/usr", "..", 1)),
+                    };
+                    host.send_file(Stage::Programs, &format!("root{there}"), &here)
+                        .await?;
                 }
                 for (name, text) in UNITS {
                     host.send(

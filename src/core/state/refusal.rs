@@ -95,7 +95,7 @@ pub enum Refusal {
     NoRollout(ServiceName),
     /// Only in audit entries of earlier releases, which did not keep the service. See [`Self::RolloutRunning`].
     #[error(
-        "a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort`"
+        "a rollout to `{0}` is under way: wait until it is complete, or run `quoratectl rollout abort SERVICE`"
     )]
     RolloutUnderWay(RegionName),
     #[error(
@@ -133,7 +133,7 @@ pub enum Refusal {
     #[error("no service has a region `{0}`: see `quoratectl region list`")]
     UnknownRegion(RegionName),
     #[error(
-        "all regions of `{0}` are active, so there is nothing to roll out: `quoratectl region drain` takes one out"
+        "all regions of `{0}` are active, so there is nothing to roll out: `quoratectl region drain REGION --reason TEXT` takes one out"
     )]
     ActiveActive(ServiceName),
     #[error(

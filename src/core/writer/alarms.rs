@@ -127,6 +127,6 @@ impl State {
             service.roster.members().iter().filter_map(describe),
             ", and ",
         );
-        (!expiring.is_empty()).then(|| format!("{expiring}. Writes stop without it: run `quoratectl pki renew`, and copy the files there"))
+        (!expiring.is_empty()).then(|| format!("{expiring}. Writes stop without it: run `quoratectl pki renew DIR`, and copy the files there"))
     }
 }

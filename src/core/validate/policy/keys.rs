@@ -35,7 +35,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         ),
         default: Fallback::Unset("probes keep their interval"),
         needs: &[],
-        meaning: "after a first failure, all sites [probe faster](timing.md#how-long-an-outage-must-last), so that `fall` failures take this time. Refused with `fall = 1`",
+        meaning: "after a first failure, all sites [probe faster](timing.md#how-long-an-outage-must-last), and confirm the outage within this time. With 1 s and `fall = 3`, they probe every 500 ms. Refused with `fall = 1`",
         read: |reader, policy| policy.confirm = rules::confirm(reader, policy.fall),
         show: |service| duration_or(service.policy.confirm, "from the probes"),
     },
@@ -53,7 +53,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Quorum { most: MAX_SITES },
         default: Fallback::Word("majority"),
         needs: &[],
-        meaning: "how many sites must agree. A number below a majority counts as a majority, and one above the sites as all",
+        meaning: "how many sites must agree. It is never less than a majority or more than all sites: with five sites, 2 means 3, and 7 means 5",
         read: |reader, policy| policy.quorum = rules::quorum(reader),
         show: |service| match service.policy.quorum {
             Quorum::AtLeast(sites) => sites.to_string(),
@@ -109,7 +109,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values: Values::Words(&["alarm", "spread"]),
         default: Fallback::Word("alarm"),
         needs: &[Need::Version1(|service| service.policy.spreads_overload)],
-        meaning: r#"regions or servers that [die in turn as they get traffic](regions.md#overload) raise an alarm. `"spread"` also puts them all into the records for a while. It needs `active = "all"`, or a region with two probed addresses in one record, and is refused with steps"#,
+        meaning: r#"what to do in a [cascading overload](regions.md#overload), where each region or server fails once it gets the traffic. `"alarm"` only alerts you. `"spread"` also puts all of them into DNS for a while; this needs `active = "all"`, or a region with two probed addresses in one record, and is refused with steps"#,
         read: rules::overload,
         show: |service| {
             let spreads = service.policy.spreads_overload;

@@ -1,0 +1,75 @@
+# What a new user does in the world of world.sh: the blocks of the guides, and checks between them.
+# shellcheck shell=bash disable=SC2154
+
+# check NAME [PATTERN] < SCRIPT: runs on the laptop; with a pattern, until it prints that.
+check() {
+    cat > "$scratch/check.sh"
+    step "$1" laptop "$scratch/check.sh" "${2:-}"
+}
+
+# refused NAME CODE WORDS COMMAND: the command must end with this code, and say this.
+refused() {
+    check "$1" <<END
+status=0
+$4 > said 2>&1 || status=\$?
+cat said
+grep -qF -- '$3' said
+test \$status = $2
+END
+}
+
+try_it() {
+    follow try.md 'quorated try'
+    check 'the trial leaves only its file' <<'END'
+quoratectl service check app.toml
+rm app.toml
+quorated try http://203.0.113.10:81/ http://198.51.100.20/ > /dev/null 2> said &
+until grep -q 'primary has never passed' said; do kill -0 $!; sleep 0.1; done
+kill $! && wait $!
+test -z "$(ls "$TMPDIR")"
+test -z "$(dig +short @192.0.2.53 _quorate.app.example.com TXT)"
+END
+}
+
+# Nobody agrees to these plans, so no provider is called.
+plan_with_other_providers() {
+    local type options
+    for type in cloudflare route53 ovh; do
+        options=$(grep -o -- "--provider $type [^\`]*" "$quickstart")
+        grep -oP '@\K\S+' <<< "$options" | on laptop xargs -I{} sh -c 'umask 077; echo 0123456789abcdef0123 > {}'
+        refused "the line for $type" 3 --yes "${create%--provider*} $options"
+    done
+}
+
+follow_quickstart() {
+    follow quickstart.md 'cluster create' 'notify test'
+    check 'five commands' <<< "test $(sed '/^quoratectl notify test/q' "$quickstart" | grep -c '^quoratectl') = 5"
+    check 'no node has the key of the CA, and the record is adopted' <<'END'
+secret=$(sed -n 2p ~/.config/quorate/prod/ca.key)
+for node in 203.0.113.11 198.51.100.12 192.0.2.13; do
+    ssh "root@$node" 'cat /etc/quorate/*' > files
+    grep -q '^round_trip = ' files
+    ssh "root@$node" test -x /usr/lib/quorate/actions/postgresql
+    if grep -qF -- "$secret" files; then exit 1; fi
+done
+quoratectl verdict get app -o json | jq -e '.verdict | .not_protected == null and .at_risk == null'
+dig +noall +answer @192.0.2.53 app.example.com A | grep -P '\t60\tIN\tA\t203.0.113.10$'
+END
+    follow quickstart.md 'switch drill' 'switch start'
+    echo "cat '$scratch/chat'" > "$scratch/chat.sh"
+    sed -n '/^<!-- chat -->/,/^```$/p' "$quickstart" | sed '1,2d; $d; s/^/…\n/' > "$scratch/chat.prints"
+    [[ -s $scratch/chat.prints ]]
+    echo … >> "$scratch/chat.prints"
+    step 'the chat' laptop "$scratch/chat.sh" .
+}
+
+quickstart=$here/../../deploy/guide/quickstart.md
+create=$(< "$(block quickstart.md 'cluster create')")
+
+start_dns
+serve_release
+use_real_ssh 198.51.100.14 203.0.113.15
+follow quickstart.md install.sh 'scp '
+try_it
+plan_with_other_providers
+follow_quickstart
