@@ -123,8 +123,13 @@ async fn apply(
         arguments.file.display()
     );
     for turn in turns.iter().filter(|turn| turn.is_down()) {
+        let trouble = if turn.host.found.is_running {
+            "runs, but is cut off or has no majority"
+        } else {
+            "is stopped"
+        };
         screen.warn(format!(
-            "{}: node {} does not work",
+            "{}: node {} {trouble}",
             turn.node.site, turn.node.id
         ));
     }
@@ -135,12 +140,7 @@ async fn apply(
         return screen.answer(&applied, |_| format!("nothing to do: {matches}"));
     }
 
-    for turn in turns
-        .iter()
-        .filter(|turn| turn.change.effect != Effect::Keep)
-    {
-        stage(turn, &cluster.cluster, screen).await?;
-    }
+    check_everywhere(turns, &cluster.cluster, screen).await?;
     warn(turns, leavers, cluster, &rolling.members, screen).await?;
     let plan = describe(&applied);
     if let Some(refusal) = refusal(turns, arguments.overwrite) {
@@ -162,7 +162,36 @@ async fn apply(
     screen.answer(&applied, |_| matches + &version)
 }
 
-/// Sends programs and files to their stages, and checks them there.
+/// Checks the new settings on each machine that changes, and names the mistakes of all.
+async fn check_everywhere(
+    turns: &[Turn],
+    cluster: &str,
+    screen: &mut Screen<'_>,
+) -> Result<(), Failure> {
+    let (mut sites, mut violations) = (vec![], vec![]);
+    for turn in turns
+        .iter()
+        .filter(|turn| turn.change.effect != Effect::Keep)
+    {
+        stage(turn, cluster, screen).await?;
+        if let Err(failure) = turn.host.step(&["check_files"]).await {
+            sites.push(turn.node.site.as_str());
+            violations.extend(failure.more.violations);
+        }
+    }
+    if sites.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "nothing was changed: the new settings fail their check on {}",
+        sites.join(", ")
+    );
+    let mut failure = Failure::new(Exit::Invalid, message);
+    failure.more.violations = violations;
+    Err(failure.hint("an absolute path names a file on the node, which the user quorate must be able to read; a relative one is copied from here"))
+}
+
+/// Sends programs and files to their stages.
 async fn stage(turn: &Turn, cluster: &str, screen: &mut Screen<'_>) -> Result<(), Failure> {
     let Turn {
         node,
@@ -199,10 +228,7 @@ async fn stage(turn: &Turn, cluster: &str, screen: &mut Screen<'_>) -> Result<()
             host.step(&["make_executable", &file.name]).await?;
         }
     }
-    host.step(&["check_files"]).await.map_err(|failure| {
-        let message = format!("nothing was changed: the new settings fail their check on {}", node.site);
-        Failure { exit: Exit::Invalid, message, ..failure }.hint("an absolute path names a file on the node, which the user quorate must be able to read; a relative one is copied from here")
-    })
+    Ok(())
 }
 
 fn changes(turns: &[Turn], leavers: &[Leaver]) -> Vec<NodeChange> {
@@ -240,7 +266,7 @@ fn describe(applied: &Applied) -> String {
         }
     }
     let mut text = format!(
-        "The plan for cluster {}, one node at a time:\n",
+        "The plan for cluster {}, one node at a time and the leader last:\n",
         applied.cluster
     );
     for (mut sites, change) in groups {

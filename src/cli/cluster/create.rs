@@ -284,7 +284,12 @@ fn check_settings(inventory: &Inventory, shared: &Shared) -> Result<(), Failure>
         )?;
         config::load(&place("node.toml")).map_err(|error| {
             let why = node_file::explain(&error).replace("\n  ", "; ");
-            Failure::new(Exit::Invalid, format!("nothing was changed: {why}"))
+            let failure = Failure::new(Exit::Invalid, format!("nothing was changed: {why}"));
+            if why.contains("`allow` of [probes]") {
+                failure.hint("add --allow with that address's network")
+            } else {
+                failure
+            }
         })?;
     }
     Ok(())

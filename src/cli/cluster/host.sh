@@ -157,6 +157,9 @@ check_files() {
     [ ! -e "$staged/lib/quorate" ] || sed -i "s|\"/usr/lib/quorate/|\"$staged/lib/quorate/|g" "$preview/node.toml"
     status=0
     said=$(check_as_node "$program" "$preview/node.toml" 2>&1) || status=$?
+    # The user never sees this node.toml, so a line's key says more than its number.
+    said=$(printf '%s\n' "$said" | awk 'NR == FNR { key[FNR] = $1; next }
+        match($0, /[^ ]*node[.]toml:[0-9]+:[0-9]+/) { split(substr($0, RSTART), at, ":"); $0 = key[at[2]] substr($0, RSTART + RLENGTH) } 1' "$preview/node.toml" -)
     rm -rf "$preview"
     [ "$status" != 0 ] || return 0
     rm -rf "$file_stage"
