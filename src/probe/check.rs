@@ -2,14 +2,14 @@
 //!
 //! Nothing here counts, retries or remembers.
 
-use std::{panic::AssertUnwindSafe, time::Duration};
+use std::{panic::AssertUnwindSafe, pin::pin, time::Duration};
 
 use futures::FutureExt;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::{Answer, Failure, Progress, Stage};
 use super::client::Client;
-use super::http::ParseJson;
+use super::http::{KeptRequest, ParseJson};
 use super::own_trouble::missing_route;
 use super::route::{self, Route};
 use super::{database, dns, dynamodb, grpc, http, tcp};
@@ -29,6 +29,16 @@ pub async fn probe_once(
     probe: &Probe,
     other_regions: &[RegionName],
 ) -> Result<Observation, String> {
+    probe_again(client, probe, other_regions, &KeptRequest::default()).await
+}
+
+/// As [`probe_once`]. `kept` must serve no other probe.
+pub(super) async fn probe_again(
+    client: &Client,
+    probe: &Probe,
+    other_regions: &[RegionName],
+    kept: &KeptRequest,
+) -> Result<Observation, String> {
     let progress = Progress::default();
     let asked = ask(
         client,
@@ -36,6 +46,7 @@ pub async fn probe_once(
         other_regions,
         ParseJson::IfIndicated,
         &progress,
+        kept,
     )
     .await;
     let mut observation = match asked {
@@ -81,7 +92,8 @@ pub async fn read_number(
     within: Duration,
 ) -> Result<f64, String> {
     let probe = Probe::new(within * 2, within, Check::Http(check));
-    let number = match ask(client, &probe, &[], ParseJson::Always, &Progress::default()).await {
+    let (progress, kept) = (Progress::default(), KeptRequest::default());
+    let number = match ask(client, &probe, &[], ParseJson::Always, &progress, &kept).await {
         Ok((
             Answer {
                 mismatch: Some(failure),
@@ -102,6 +114,7 @@ async fn ask(
     other_regions: &[RegionName],
     parse: ParseJson,
     progress: &Progress,
+    kept: &KeptRequest,
 ) -> Result<(Answer, Duration), Failure> {
     if let Check::Dynamodb(check) = &*probe.check {
         Box::pin(dynamodb::sign_in(client, check))
@@ -111,17 +124,20 @@ async fn ask(
     let route = route::prepare(client, probe, progress).await?;
 
     let began = Instant::now();
-    let check = async {
+    // Pinned, or each wrapper would copy it.
+    let check = pin!(async {
         match &*probe.check {
-            Check::Http(check) => http::check(&route, check, other_regions, parse, progress).await,
+            Check::Http(check) => {
+                http::check(&route, check, other_regions, parse, progress, kept).await
+            }
             Check::Tcp(check) => tcp::check(&route, check, progress).await,
-            Check::Dns(check) => dns::check(&route, check, progress).await,
             // Boxed, or every probe would need as much memory as these.
+            Check::Dns(check) => Box::pin(dns::check(&route, check, progress)).await,
             Check::Grpc(check) => Box::pin(grpc::check(&route, check, progress)).await,
             Check::Dynamodb(check) => Box::pin(dynamodb::check(client, check, progress)).await,
             Check::Database(check) => Box::pin(database::check(client, check, probe.timeout)).await,
         }
-    };
+    });
     let ended = AssertUnwindSafe(timeout_at(began + probe.timeout, check))
         .catch_unwind()
         .await;

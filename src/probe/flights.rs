@@ -42,6 +42,8 @@ impl Flights {
 
     /// No two begin at the same time.
     pub fn begin(&mut self, started: Instant, abort: AbortHandle) {
+        // Most endpoints never have a second one.
+        self.0.reserve_exact(1);
         self.0.push_back(Flight {
             started,
             abort,

@@ -33,6 +33,8 @@ impl Memory {
             self.bad
                 .push_back((self.checks, observation.is_slow || !goes_on));
             self.reason.clone_from(&observation.reason);
+        } else if self.bad.is_empty() {
+            (self.bad, self.reason) = (VecDeque::new(), String::new());
         }
 
         // A probe that fails may not have come far enough to see a warning.

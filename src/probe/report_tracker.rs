@@ -37,14 +37,15 @@ const DEPENDENCIES_PAUSE: Duration = Duration::from_secs(30);
 pub struct RecentCheck {
     /// Whether the endpoint answered as configured.
     pub passed: bool,
-    pub took: Duration,
+    pub took_ms: u32,
 }
 
 /// The runs that one node observed, and how far they are reported.
 #[derive(Debug, Default)]
 pub struct ReportTracker {
     node: NodeId,
-    endpoints: BTreeMap<EndpointId, EndpointRuns>,
+    /// Boxed, because half of the places in the map stay empty.
+    endpoints: BTreeMap<EndpointId, Box<EndpointRuns>>,
     blind_reason: Option<String>,
     /// When the node last became blind, or stopped being so. Probes that began before do not count.
     sight_changed_at: Option<Instant>,
@@ -57,6 +58,8 @@ pub struct ReportTracker {
     in_flight: Option<InFlight>,
     is_urgent: bool,
     overdue: BTreeSet<EndpointId>,
+    /// The endpoints with a spell that the state may not know as it is.
+    with_spell_news: BTreeSet<EndpointId>,
     /// The results of the controls, and which peers are reached.
     self_check: SelfCheck,
     reported_self_check: Option<SelfCheck>,
@@ -186,6 +189,7 @@ impl ReportTracker {
     /// over.
     pub fn set_blind(&mut self, reason: Option<String>, now: Instant) {
         if reason.is_some() != self.blind_reason.is_some() {
+            self.with_spell_news.extend(self.endpoints.keys());
             for runs in self.endpoints.values_mut() {
                 runs.clear();
                 if reason.is_some() {
@@ -215,7 +219,7 @@ impl ReportTracker {
                 .zip(&controls)
                 .any(has_begun_to_fail)
         {
-            self.endpoints.values_mut().for_each(EndpointRuns::clear);
+            self.endpoints.values_mut().for_each(|runs| runs.clear());
             self.is_urgent = true;
         }
         self.self_check.controls = controls
@@ -304,28 +308,22 @@ impl ReportTracker {
     ) {
         self.overdue.remove(&id);
         self.self_check.troubles.remove(&id);
-        if let Some(runs) = self.endpoints.get_mut(&id) {
-            if runs.recent.len() == RECENT_CHECKS {
-                runs.recent.pop_front();
-            }
-            let (passed, took) = (
-                observation.outcome == Outcome::Pass,
-                now.saturating_duration_since(started),
-            );
-            runs.recent.push_back(RecentCheck { passed, took });
-        }
-        if self.sight_changed_at.is_some_and(|at| started < at) {
-            return;
-        }
         let Some(runs) = self.endpoints.get_mut(&id) else {
             return;
         };
+        runs.keep_check(observation.outcome, now.saturating_duration_since(started));
+        if self.sight_changed_at.is_some_and(|at| started < at) {
+            return;
+        }
         if self.blind_reason.is_none() || runs.blind_passes >= runs.rise {
             let thresholds = Thresholds {
                 fall: runs.fall,
                 rise: runs.rise,
             };
             runs.spells.observe(&observation, started, thresholds);
+            if runs.spells.has_news() {
+                self.with_spell_news.insert(id);
+            }
             self.is_urgent |= runs.observe(observation, now);
             return;
         }
@@ -463,7 +461,18 @@ impl ReportTracker {
         let is_full = report.base.is_none();
         let mut room = REPORT_LIMIT.saturating_sub(report.length());
         let mut spells = vec![];
-        for (id, runs) in &mut self.endpoints {
+        if is_full {
+            self.with_spell_news.extend(self.endpoints.keys());
+        }
+        debug_assert!(
+            self.endpoints
+                .iter()
+                .all(|(id, runs)| !runs.spells.has_news() || self.with_spell_news.contains(id))
+        );
+        for id in &self.with_spell_news {
+            let Some(runs) = self.endpoints.get_mut(id) else {
+                continue;
+            };
             if is_full {
                 runs.spells.send_again();
             }
@@ -500,9 +509,12 @@ impl ReportTracker {
                 runs.set_reported(reported);
             }
         }
-        for runs in self.endpoints.values_mut() {
-            runs.spells.confirm(seq);
-        }
+        self.with_spell_news.retain(|id| {
+            self.endpoints.get_mut(id).is_some_and(|runs| {
+                runs.spells.confirm(seq);
+                runs.spells.has_news()
+            })
+        });
         if report.self_check.is_some() {
             self.reported_self_check = report.self_check;
         }
@@ -528,6 +540,18 @@ impl ReportTracker {
 }
 
 impl EndpointRuns {
+    fn keep_check(&mut self, outcome: Outcome, took: Duration) {
+        match self.recent.len() {
+            0 => self.recent.reserve_exact(RECENT_CHECKS),
+            RECENT_CHECKS => drop(self.recent.pop_front()),
+            _ => {}
+        }
+        self.recent.push_back(RecentCheck {
+            passed: outcome == Outcome::Pass,
+            took_ms: u32::try_from(took.as_millis()).unwrap_or(u32::MAX),
+        });
+    }
+
     /// Counts one observation and returns whether it is urgent.
     fn observe(&mut self, mut observation: Observation, now: Instant) -> bool {
         self.drop_stale_run(now);

@@ -18,6 +18,8 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +33,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::flights::{Flights, Landing};
 use super::offsets::{interval, next_after, offset, until_offset};
-use super::{Phase, Shared, check::probe_once, client::Client};
+use super::{Phase, Shared, check::probe_again, client::Client, http::KeptRequest};
 use quorate_base::runtime::WallClock;
 use quorate_core::{Catalogue, Endpoint, EndpointId, Outcome};
 
@@ -51,8 +53,8 @@ pub(super) async fn run(
     let mut schedule = Schedule::new(shared, client, *phase.borrow_and_update());
     let first = Arc::clone(&catalogue.borrow_and_update());
     schedule.update(&first);
+    drop(first);
     loop {
-        let due = schedule.next_due();
         tokio::select! {
             changed = catalogue.changed() => {
                 if changed.is_err() {
@@ -69,14 +71,7 @@ pub(super) async fn run(
                 let new = failing.borrow_and_update().clone();
                 schedule.set_failing(new);
             }
-            Some(result) = schedule.probes.next() => {
-                schedule.finish(result);
-                // Probes that began together often end together.
-                while let Some(Some(result)) = schedule.probes.next().now_or_never() {
-                    schedule.finish(result);
-                }
-            }
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => schedule.start_due(),
+            never = schedule.work() => match never {},
         }
     }
 }
@@ -100,6 +95,7 @@ struct Schedule {
 
 struct Slot {
     endpoint: Arc<Endpoint>,
+    request: KeptRequest,
     turn: u64,
     flights: Flights,
     /// The longest time that recent passes took.
@@ -148,10 +144,34 @@ impl Schedule {
         }
     }
 
+    /// Starts and counts probes. Cancel safe.
+    async fn work(&mut self) -> Infallible {
+        // Setting a timer can cost a system call, so it stays set while answers arrive.
+        let mut timer = pin!(sleep_until(Instant::now()));
+        loop {
+            let due = self.next_due();
+            if let Some(due) = due
+                && due != timer.deadline()
+            {
+                timer.as_mut().reset(due);
+            }
+            tokio::select! {
+                // A probe whose answer is there must not look overdue.
+                biased;
+                Some(result) = self.probes.next() => self.finish(result),
+                () = &mut timer, if due.is_some() => self.start_due(),
+                else => std::future::pending().await,
+            }
+        }
+    }
+
     /// Adds, removes and restarts endpoints as the catalogue changed. All others keep their schedule and their run.
     fn update(&mut self, catalogue: &Catalogue) {
-        let named: BTreeMap<EndpointId, &Endpoint> =
+        let mut named: BTreeMap<EndpointId, &Endpoint> =
             catalogue.endpoints.iter().map(|e| (e.id, e)).collect();
+        let endpoints = u32::try_from(named.len()).unwrap_or(u32::MAX);
+        self.quick_interval = QUICK_INTERVAL.max(QUICK_SPACING * endpoints);
+
         let mut tracker = self.shared.tracker();
         self.slots.retain(|id, slot| {
             let named = named.get(id);
@@ -166,17 +186,19 @@ impl Schedule {
             }
             is_unchanged
         });
+        named.retain(|id, endpoint| {
+            self.slots
+                .get(id)
+                .is_none_or(|slot| *slot.endpoint != **endpoint)
+        });
         for endpoint in named.values() {
             tracker.track(endpoint);
         }
         drop(tracker);
-        let endpoints = u32::try_from(named.len()).unwrap_or(u32::MAX);
-        self.quick_interval = QUICK_INTERVAL.max(QUICK_SPACING * endpoints);
+
         for (id, endpoint) in named {
             if let Some(slot) = self.slots.get_mut(&id) {
-                if *slot.endpoint != *endpoint {
-                    slot.endpoint = Arc::new(endpoint.clone());
-                }
+                slot.endpoint = Arc::new(endpoint.clone());
             } else {
                 let (endpoint, now) = (Arc::new(endpoint.clone()), Instant::now());
                 let (service, region) = (endpoint.service.to_string(), endpoint.region.to_string());
@@ -187,6 +209,7 @@ impl Schedule {
                 };
                 let slot = Slot {
                     endpoint,
+                    request: KeptRequest::default(),
                     turn: 0,
                     flights: Flights::default(),
                     usual_time: Duration::ZERO,
@@ -356,8 +379,10 @@ impl Schedule {
             return;
         };
         let (client, endpoint) = (Arc::clone(&self.client), Arc::clone(&slot.endpoint));
+        let request = slot.request.clone();
         let probe = async move {
-            let result = probe_once(&client, &endpoint.probe, &endpoint.other_regions).await;
+            let result =
+                probe_again(&client, &endpoint.probe, &endpoint.other_regions, &request).await;
             let landing = Landing {
                 started,
                 ended: Instant::now(),

@@ -53,6 +53,7 @@ impl Spells {
             self.kept.remove(1);
         }
         self.number = self.number.wrapping_add(1);
+        self.kept.reserve_exact(1);
         self.kept.push_back(Spell {
             number: self.number,
             began,
@@ -79,6 +80,10 @@ impl Spells {
             }
             !is_known || spell.end.is_none()
         });
+    }
+
+    pub fn has_news(&self) -> bool {
+        self.kept.iter().any(|spell| spell.sent_in.is_none())
     }
 
     /// A full report follows.

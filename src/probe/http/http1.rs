@@ -25,16 +25,17 @@ const INFORMATION_COST: usize = 16 * 1024;
 
 pub async fn exchange(
     mut stream: Connection,
-    request: Request<Bytes>,
+    method: &Method,
+    request: &[u8],
     expectation: &Expectation<'_>,
 ) -> Result<Reply, Failure> {
     expectation.progress.enter(Stage::Waiting);
-    stream.write_all(&encode(&request)).await.map_err(broken)?;
+    stream.write_all(request).await.map_err(broken)?;
     stream.flush().await.map_err(broken)?;
 
     let mut reader = Reader {
         stream: BufReader::with_capacity(4096, stream),
-        line: Vec::new(),
+        line: Vec::with_capacity(128),
     };
     let (status, headers) = loop {
         let (status, headers) = reader.head().await?;
@@ -43,13 +44,12 @@ pub async fn exchange(
         }
         expectation.progress.receive(INFORMATION_COST);
     };
-    let framing = Framing::of(request.method(), status, &headers);
-    expectation
-        .read(status, &headers, reader.body(framing))
-        .await
+    let framing = Framing::of(method, status, &headers);
+    let body = std::pin::pin!(reader.body(framing));
+    expectation.read(status, &headers, body).await
 }
 
-fn encode(request: &Request<Bytes>) -> Vec<u8> {
+pub fn encode(request: &Request<Bytes>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     bytes.extend(format!("{} {} HTTP/1.1\r\n", request.method(), request.uri()).bytes());
     for (name, value) in request.headers() {
@@ -176,7 +176,7 @@ impl Reader {
         }
     }
 
-    async fn body(mut self, framing: Framing) -> Result<Body, Failure> {
+    async fn body(&mut self, framing: Framing) -> Result<Body, Failure> {
         let mut bytes = Vec::new();
         match framing {
             Framing::Length(length) => self.read_exactly(length, &mut bytes).await?,

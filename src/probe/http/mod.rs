@@ -16,6 +16,9 @@ mod json;
 pub(super) mod request;
 mod response;
 
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
+
 use http::{Method, StatusCode};
 
 pub(super) use self::json::number_at;
@@ -26,6 +29,33 @@ use super::connect::{bounded, connect};
 use super::route::Route;
 use quorate_core::{HttpCheck, RegionName};
 
+/// The first request of a probe in HTTP/1.1, which is the same each time.
+#[derive(Debug, Default, Clone)]
+pub(super) struct KeptRequest(Arc<OnceLock<Box<[u8]>>>);
+
+impl KeptRequest {
+    fn encode(
+        &self,
+        check: &HttpCheck,
+        step: &Step,
+        route: &Route,
+    ) -> Result<Cow<'_, [u8]>, Failure> {
+        let anew = || request::build(check, step, route, None).map(|it| http1::encode(&it));
+        // A reload may replace a secret.
+        if step.redirects > 0 || !route.secrets.is_empty() {
+            return anew().map(Cow::Owned);
+        }
+        if let Some(kept) = self.0.get() {
+            debug_assert_eq!(**kept, *anew()?);
+            return Ok(Cow::Borrowed(kept));
+        }
+        let first = anew()?;
+        Ok(Cow::Borrowed(
+            self.0.get_or_init(|| first.as_slice().into()),
+        ))
+    }
+}
+
 /// Sends the request, and follows as many redirects within the same host as configured.
 pub(super) async fn check(
     route: &Route,
@@ -33,6 +63,7 @@ pub(super) async fn check(
     other_regions: &[RegionName],
     parse: ParseJson,
     progress: &Progress,
+    kept: &KeptRequest,
 ) -> Result<Answer, Failure> {
     let expectation = Expectation {
         check,
@@ -42,7 +73,7 @@ pub(super) async fn check(
     };
     let mut step = Step::first(check)?;
     loop {
-        match ask(route, &step, &expectation).await? {
+        match ask(route, &step, &expectation, kept).await? {
             Reply::Answer(mut answer) => {
                 if step.redirects > 0 && !route.secrets.is_empty() {
                     answer.mismatch = answer
@@ -71,7 +102,12 @@ pub(super) async fn check(
     }
 }
 
-async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Result<Reply, Failure> {
+async fn ask(
+    route: &Route,
+    step: &Step,
+    expectation: &Expectation<'_>,
+    kept: &KeptRequest,
+) -> Result<Reply, Failure> {
     let Expectation {
         check, progress, ..
     } = *expectation;
@@ -84,9 +120,9 @@ async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Resul
         && is_plain
         && is_url_enough()
     {
-        let request = request::build(check, step, route, Some(proxy))?;
+        let request = http1::encode(&request::build(check, step, route, Some(proxy))?);
         let stream = bounded(Box::pin(proxy.connect(progress)).await?, progress);
-        return match Box::pin(http1::exchange(stream, request, expectation)).await? {
+        return match Box::pin(http1::exchange(stream, &step.method, &request, expectation)).await? {
             Reply::Answer(Answer {
                 mismatch: Some(Failure::Status { got: 407, .. }),
                 ..
@@ -95,11 +131,14 @@ async fn ask(route: &Route, step: &Step, expectation: &Expectation<'_>) -> Resul
         };
     }
 
-    let request = request::build(check, step, route, None)?;
-    let stream = connect(route, &check.target, check.tls.as_ref(), progress).await?;
+    let connect = || connect(route, &check.target, check.tls.as_ref(), progress);
     if check.is_http2 {
+        let request = request::build(check, step, route, None)?;
+        let stream = connect().await?;
         Box::pin(http2::exchange(stream, request, expectation)).await
     } else {
-        http1::exchange(stream, request, expectation).await
+        let request = kept.encode(check, step, route)?;
+        let stream = connect().await?;
+        http1::exchange(stream, &step.method, &request, expectation).await
     }
 }

@@ -163,7 +163,8 @@ fn http_conversation(input: &[u8], is_http2: bool) {
     let reply = converse(input, async |stream| {
         let request = request::build(&check, &Step::first(&check)?, &Route::default(), None)?;
         if !is_http2 {
-            return http1::exchange(Box::new(stream), request, &expectation).await;
+            let bytes = http1::encode(&request);
+            return http1::exchange(Box::new(stream), request.method(), &bytes, &expectation).await;
         }
         // HTTP/2 keeps a connection open while the frames are valid.
         let asked = http2::exchange(Box::new(stream), request, &expectation);
