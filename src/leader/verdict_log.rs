@@ -3,15 +3,15 @@
 use tracing::{info, warn};
 
 use quorate_base::runtime::WallClock;
-use quorate_core::{LogTime, RegionName, Rule, ServiceName, State, Tally, millis};
+use quorate_core::{LogTime, RegionName, Rule, ServiceName, Services, State, Tally, millis};
 
-/// The regions that were down when the state was last read.
+/// The verdicts when the state was last read.
 ///
 /// Every node keeps this log up to date, and the leader prints it. An election voids all opinions, so that every verdict is
 /// undecided for a moment. That changes nothing here, and a new leader does not repeat what the old one printed.
 #[derive(Debug, Default)]
 pub struct VerdictLog {
-    down: Vec<(ServiceName, RegionName)>,
+    seen: Services,
 }
 
 /// A region that went down or came back up.
@@ -26,47 +26,30 @@ pub struct VerdictChange {
     pub at: LogTime,
     /// The time of day at this node, in ms since 1970.
     pub wall: u64,
-    /// What the sites report.
-    pub tally: Tally,
-    /// The rule that blocks the failover of the service at that time.
-    pub blocked_by: Option<Rule>,
 }
 
 impl VerdictLog {
     /// Reads the state; returns what changed since the last call.
     pub fn update(&mut self, state: &State) -> Vec<VerdictChange> {
-        // Both are in the order of the names, so one walk compares them.
-        let mut before = std::mem::take(&mut self.down).into_iter().peekable();
+        let before = std::mem::replace(&mut self.seen, state.services().clone());
         let (mut changes, wall) = (vec![], millis(WallClock::default().now()));
-        for (name, service) in state.services() {
+        for name in self.seen.changed_since(&before) {
+            let Some(service) = self.seen.get(&name) else {
+                continue;
+            };
+            let earlier = before.get(&name);
             for (region, current) in service.verdicts() {
                 let is_down = current.down_since().is_some();
-                let key = || (name.clone(), region.clone());
-                let mut was_down = false;
-                while !was_down
-                    && let Some(known) = before.next_if(|it| (&it.0, &it.1) <= (name, region))
-                {
-                    was_down = (&known.0, &known.1) == (name, region);
-                }
-                if is_down {
-                    self.down.push(key());
-                }
+                let was_down = earlier
+                    .and_then(|it| it.verdicts().get(region)?.down_since())
+                    .is_some();
                 if is_down != was_down {
-                    let tally = state.tally(service, region);
-                    let at = current
-                        .decided
-                        .map(|decided| decided.since)
-                        .unwrap_or_default();
-                    let blocked_by = state.failover_status(service).blocked_by();
-                    let (service, region) = key();
                     changes.push(VerdictChange {
-                        service,
-                        region,
+                        service: name.clone(),
+                        region: region.clone(),
                         is_down,
-                        at,
+                        at: current.decided.map(|it| it.since).unwrap_or_default(),
                         wall,
-                        tally,
-                        blocked_by,
                     });
                 }
             }
@@ -76,13 +59,24 @@ impl VerdictLog {
 }
 
 impl VerdictChange {
-    /// Prints the change.
-    pub fn log(&self) {
+    /// What the sites report, and the rule that blocks the failover of the service.
+    fn circumstances(&self, state: &State) -> Option<(Tally, Option<Rule>)> {
+        let service = state.services().get(&self.service)?;
+        Some((
+            state.tally(service, &self.region),
+            state.failover_status(service).blocked_by(),
+        ))
+    }
+
+    /// Prints the change. `state` is the one in which it was found.
+    pub fn log(&self, state: &State) {
+        let Some((tally, blocked_by)) = self.circumstances(state) else {
+            return;
+        };
         let Self {
             service,
             region,
             is_down,
-            tally,
             ..
         } = self;
         if *is_down {
@@ -90,7 +84,7 @@ impl VerdictChange {
         } else {
             info!(%service, %region, "region {region} is up again ({} of {} sites report it up)", tally.up, tally.sites);
         }
-        if let Some(rule) = self.blocked_by {
+        if let Some(rule) = blocked_by {
             warn!(%service, "failover blocked by rule `{rule}`: see `quoratectl explain {service}`");
         }
     }
@@ -105,7 +99,10 @@ mod tests {
     fn changes(log: &mut VerdictLog, cluster: &Cluster) -> Vec<(String, bool, u32)> {
         let changes = log.update(&cluster.state).into_iter();
         changes
-            .map(|change| (change.region.to_string(), change.is_down, change.tally.down))
+            .map(|change| {
+                let (tally, _) = change.circumstances(&cluster.state).unwrap();
+                (change.region.to_string(), change.is_down, tally.down)
+            })
             .collect()
     }
 
@@ -123,7 +120,8 @@ mod tests {
             for node in 1..=3 {
                 cluster.sees(node, endpoint, outcome, 3);
             }
-            assert_eq!(log.update(&cluster.state)[0].blocked_by, blocked_by);
+            let change = &log.update(&cluster.state)[0];
+            assert_eq!(change.circumstances(&cluster.state).unwrap().1, blocked_by);
         }
     }
 

@@ -133,7 +133,10 @@ impl Node {
     }
 
     /// The channels to which no node can send. A notice that is `open` stays until its channel is known to work, or to be gone.
-    pub(super) fn failing_channels(&self, open: &BTreeSet<Topic>) -> Vec<Finding> {
+    pub(super) fn failing_channels<'t>(
+        &self,
+        open: impl Iterator<Item = &'t Topic>,
+    ) -> Vec<Finding> {
         let status = self.raft.status();
         let all = self.all_channels();
         let known = self.known_channels();
@@ -147,7 +150,7 @@ impl Node {
 
         let names = all.iter().map(|channel| &channel.name);
         let failing = names.filter(|name| works(name) == Some(false));
-        let untried = open.iter().filter_map(|topic| match topic {
+        let untried = open.filter_map(|topic| match topic {
             Topic::Channel(name) if works(name).is_none() && may_exist(name) => Some(name),
             _ => None,
         });

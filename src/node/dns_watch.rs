@@ -10,7 +10,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::{info, warn};
 
 use super::Node;
-use quorate_core::{DnsOpinion, Sabotage, ServiceName, State, WatchedDns};
+use super::selection::Selection;
+use quorate_core::{DnsOpinion, Sabotage, ServiceName, ServiceState, State, WatchedDns};
 use quorate_probe::networks::Networks;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
@@ -71,6 +72,7 @@ impl Node {
     /// Never returns. `networks` are those that probes may reach.
     pub(super) async fn watch_dns(self: Arc<Self>, networks: Networks) {
         let mut watches = BTreeMap::<ServiceName, Watch>::new();
+        let mut with_dns = Selection::new(|file| file.dns.is_some());
         let mut busy = BTreeSet::new();
         let mut rounds = JoinSet::new();
         let places = Arc::new(Semaphore::new(PARALLEL_ROUNDS));
@@ -78,12 +80,13 @@ impl Node {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let now = ticks.tick().await;
+            follow_files(
+                &mut watches,
+                with_dns.of(&self.raft.with_state(State::clone)),
+            );
             // What a blind node has seen must not count when it sees again.
             if self.prober.tracker().is_blind() || Sabotage::NoDnsWatch.active() {
                 watches.clear();
-            } else {
-                self.raft
-                    .with_state(|state| follow_files(&mut watches, state));
             }
 
             while let Some(done) = rounds.try_join_next() {
@@ -141,9 +144,13 @@ impl Node {
 }
 
 /// A table that changes is watched from the beginning.
-fn follow_files(watches: &mut BTreeMap<ServiceName, Watch>, state: &State) {
+fn follow_files<'s>(
+    watches: &mut BTreeMap<ServiceName, Watch>,
+    services: impl Iterator<Item = &'s ServiceState>,
+) {
     let mut earlier = std::mem::take(watches);
-    for (name, service) in state.services() {
+    for service in services {
+        let name = &service.config().name;
         if let Some(dns) = service.config().dns.as_deref() {
             let kept = earlier.remove(name).filter(|watch| *watch.dns == *dns);
             watches.insert(name.clone(), kept.unwrap_or_else(|| Watch::new(dns)));

@@ -30,7 +30,7 @@ const DOUBT_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct Fences {
     /// What leases still wait for. `None` until the look has begun: then all wait.
-    unread: Option<BTreeSet<(ServiceName, ProviderName)>>,
+    unread: Option<BTreeMap<ProviderName, BTreeSet<ServiceName>>>,
     /// A fence that a later incarnation of this cluster wrote.
     of_successor: Option<FencedRecord>,
 }
@@ -58,7 +58,7 @@ impl Node {
         let mut fences = self.fences.subscribe();
         let read = fences.wait_for(|fences| {
             let unread = fences.unread.as_ref();
-            unread.is_some_and(|unread| unread.iter().all(|(name, _)| name != service))
+            unread.is_some_and(|unread| !unread.values().any(|it| it.contains(service)))
         });
         timeout(READ_TIMEOUT * 2, read).await.is_ok()
     }
@@ -82,7 +82,7 @@ impl Node {
             }
             // People delete a successor's fence if the successor is gone. Then this node goes on.
             let next = of_successor.or_else(|| {
-                let all = self.raft.with_state(fenced_records);
+                let all = fenced_records(&self.raft.with_state(State::clone));
                 let all: Vec<_> = all.into_values().flatten().collect();
                 all.get(turn % all.len().max(1)).cloned()
             });
@@ -96,8 +96,11 @@ impl Node {
     }
 
     async fn look_at_all_fences(&self) {
-        let by_provider = self.raft.with_state(fenced_records);
-        let unread = by_provider.values().flatten().map(FencedRecord::key);
+        let by_provider = fenced_records(&self.raft.with_state(State::clone));
+        let unread = by_provider.iter().map(|(provider, records)| {
+            let services = records.iter().map(|it| it.service.clone());
+            (provider.clone(), services.collect())
+        });
         self.fences
             .send_modify(|fences| fences.unread = Some(unread.collect()));
         let looks = by_provider
@@ -117,16 +120,16 @@ impl Node {
             if reads.iter().all(Result::is_err) || self.superseded_at().is_some() {
                 break;
             }
-            self.release_leases(batch);
+            self.release_leases(provider, batch);
         }
-        self.release_leases(records);
+        self.release_leases(provider, records);
     }
 
-    fn release_leases(&self, records: &[FencedRecord]) {
+    fn release_leases(&self, provider: &ProviderName, records: &[FencedRecord]) {
         self.fences.send_modify(|fences| {
-            if let Some(unread) = &mut fences.unread {
+            if let Some(unread) = fences.unread.as_mut().and_then(|it| it.get_mut(provider)) {
                 for fenced in records {
-                    unread.remove(&fenced.key());
+                    unread.remove(&fenced.service);
                 }
             }
         });
@@ -168,12 +171,6 @@ impl Node {
                 fences.of_successor = None;
             }
         });
-    }
-}
-
-impl FencedRecord {
-    fn key(&self) -> (ServiceName, ProviderName) {
-        (self.service.clone(), self.record.provider.clone())
     }
 }
 

@@ -1,6 +1,6 @@
 //! A leader hands over if it cannot write and another node can, or if another node hears more sites in an outage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::Node;
 use quorate_api::grpc::run_audited;
+use quorate_base::runtime::aside_now;
 use quorate_core::{Actor, MembershipChange, NodeId, Record, ServiceName, State};
 
 /// How long another node must seem to have more links. Nodes notice a dead peer up to three seconds apart.
@@ -65,7 +66,8 @@ impl Node {
     /// A record that no node can write must not hide one that another node can.
     pub(super) async fn hand_over_for_records(self: Arc<Self>, records: Vec<Unwritable>) {
         let (own_id, checks) = (self.raft.id(), self.write_checks());
-        let choose = |state: &State| {
+        let state = self.raft.with_state(State::clone);
+        let choose = move || {
             let rescue =
                 |it: &Unwritable| state.rescuer(own_id, state.services().get(&it.service)?);
             let relieve = |it: &Unwritable| {
@@ -80,12 +82,14 @@ impl Node {
                 .iter()
                 .find_map(|it| Some((rescue(it)?, it.clone())));
             rescued.or_else(|| {
+                let mut zones = BTreeSet::new();
                 records
                     .iter()
+                    .filter(|it| zones.insert(it.record.zone_place()))
                     .find_map(|it| Some((relieve(it)?, it.clone())))
             })
         };
-        let Some((to, Unwritable { record, error, .. })) = self.raft.with_state(choose) else {
+        let Some((to, Unwritable { record, error, .. })) = aside_now(choose).await else {
             return;
         };
         // The other node's last check may be hours old. The provider may have failed for all nodes since then.

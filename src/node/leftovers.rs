@@ -35,7 +35,7 @@ impl Sweep {
         {
             self.keys.push_front(no_leader());
         }
-        let is_ailing = |id: &NodeId| state.notices().open().any(|it| *it == Topic::Node(*id));
+        let is_ailing = |id: &NodeId| state.notices().is_open(&Topic::Node(*id));
         self.ailing = state.voters().keys().copied().filter(is_ailing).collect();
 
         if !self.has_keys_of_restore

@@ -14,9 +14,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Node;
+use super::news_pace::NewsPace;
 use quorate_api::findings;
 use quorate_api::grpc::Cluster;
-use quorate_core::{Action, Finding, NoticeChange, Site, Topic};
+use quorate_base::runtime::aside_now;
+use quorate_core::{Action, Finding, NoticeChange, Site, State, Topic};
 use quorate_notify::Channel;
 
 /// The shortest pause between two checks for news, so that related notices are sent together.
@@ -29,6 +31,17 @@ const MEMBERS_KNOWN_AFTER: Duration = Duration::from_secs(10);
 const ENTRY_LENGTH: usize = 128 * 1024;
 /// About how many bytes a notice takes beside its text.
 const NOTICE_OVERHEAD: usize = 150;
+
+/// When this leader first saw each topic.
+type Since = BTreeMap<Topic, Instant>;
+
+/// The news, compared with the open notices.
+struct Comparison {
+    changes: Vec<NoticeChange>,
+    /// The topics whose delay has not passed yet.
+    waiting: Vec<Topic>,
+    since: Since,
+}
 
 impl Node {
     /// Tells people what happens, on all channels, until dropped.
@@ -64,7 +77,8 @@ impl Node {
     /// While this node leads: commits the beginning and the end of each notice.
     async fn log_notices(self: Arc<Self>) {
         let mut applied = self.raft.applied();
-        let mut since: BTreeMap<Topic, Instant> = BTreeMap::new();
+        let mut since = Since::new();
+        let mut pace = NewsPace::default();
         let mut followed_at = Instant::now();
         let mut term = 0;
         loop {
@@ -73,19 +87,21 @@ impl Node {
             if term != last_term {
                 since.clear();
             }
-            let mut pause = PAUSE;
             if self.leads() && self.has_readers() {
-                // With many services the search takes long, and no entry is applied meanwhile.
-                let began = Instant::now();
-                let open = self
-                    .raft
-                    .with_state(|state| state.notices().open().cloned().collect());
-                let news = self.news(&open);
-                pause = (began.elapsed() * 10).clamp(PAUSE, INTERVAL / 2);
-
-                self.log_changes(news, open, &mut since, followed_at.elapsed())
-                    .await;
+                let state = self.raft.with_state(State::clone);
+                let own = self.own_findings(&state);
+                if pace.begin_search(&state, &own, Instant::now()) {
+                    let (node, leading_for) = (self.clone(), followed_at.elapsed());
+                    let found =
+                        aside_now(move || node.compare(&state, own, since, leading_for)).await;
+                    since = found.since;
+                    // Another leader may have logged the same meanwhile.
+                    if self.raft.status().term == term {
+                        self.log_changes(found.changes, found.waiting).await;
+                    }
+                }
             } else {
+                pace = NewsPace::default();
                 // A leader that regains its quorum in the same term has missed no entry, so these delays go on. The other
                 // topics may only show that reports did not reach it.
                 since.retain(|topic, _| {
@@ -93,7 +109,7 @@ impl Node {
                 });
                 followed_at = Instant::now();
             }
-            sleep(pause).await;
+            sleep(PAUSE).await;
             tokio::select! {
                 _ = applied.changed() => {}
                 () = sleep(INTERVAL) => {}
@@ -101,23 +117,29 @@ impl Node {
         }
     }
 
-    /// Compares the news with the notices that are `open`. `since` has the time at which this leader first saw each topic.
-    async fn log_changes(
+    /// Reads all services, which takes long if there are many.
+    fn compare(
         &self,
-        news: BTreeMap<Topic, String>,
-        open: BTreeSet<Topic>,
-        since: &mut BTreeMap<Topic, Instant>,
+        state: &State,
+        own: Vec<Finding>,
+        mut since: Since,
         leading_for: Duration,
-    ) {
+    ) -> Comparison {
+        let news = state.news_with(own);
+        let open: BTreeSet<&Topic> = state.notices().open().collect();
         since.retain(|topic, _| news.contains_key(topic));
         let mut changes = vec![];
-        for topic in open.iter().filter(|topic| !news.contains_key(topic)) {
+        for topic in open
+            .iter()
+            .copied()
+            .filter(|topic| !news.contains_key(topic))
+        {
             // A new leader has not yet had the time to find a member silent.
             let is_about_member = matches!(topic, Topic::Node(_) | Topic::Certificate(_));
             if is_about_member && leading_for < MEMBERS_KNOWN_AFTER {
                 continue;
             }
-            if let Some(text) = self.end_of(topic) {
+            if let Some(text) = self.end_of(state, topic) {
                 let topic = topic.clone();
                 changes.push(NoticeChange::Ends { topic, text });
             }
@@ -127,29 +149,32 @@ impl Node {
         let mut waiting = vec![];
         for (topic, text) in news {
             let began = *since.entry(topic.clone()).or_insert_with(Instant::now);
-            if open.contains(&topic)
-                && !self
-                    .raft
-                    .with_state(|state| state.notices().is_inherited(&topic))
-            {
+            if open.contains(&topic) && !state.notices().is_inherited(&topic) {
                 continue;
             }
-            if self
-                .raft
-                .with_state(|state| state.is_notice_due(&topic, began.elapsed()))
-            {
+            if state.is_notice_due(&topic, began.elapsed()) {
                 due.insert(topic, text);
             } else {
                 waiting.push(topic);
             }
         }
-        changes.extend(
-            self.raft
-                .with_state(|state| state.begin_notices(due, &waiting)),
-        );
+        changes.extend(state.begin_notices(due, &waiting));
+        Comparison {
+            changes,
+            waiting,
+            since,
+        }
+    }
 
-        if self.commit_notices(changes).await {
-            let summaries = self.raft.with_state(|state| state.due_summaries(&waiting));
+    /// Logs the changes, and then the summaries that are due.
+    async fn log_changes(&self, changes: Vec<NoticeChange>, waiting: Vec<Topic>) {
+        if !self.commit_notices(changes).await {
+            return;
+        }
+        let state = self.raft.with_state(State::clone);
+        let term = state.position().term;
+        let summaries = aside_now(move || state.due_summaries(&waiting)).await;
+        if self.raft.status().term == term {
             self.commit_notices(summaries).await;
         }
     }
@@ -175,28 +200,26 @@ impl Node {
         }
     }
 
-    /// Everything that people should know now, with its text.
-    fn news(&self, open: &BTreeSet<Topic>) -> BTreeMap<Topic, String> {
+    /// What people should know, and the log does not show.
+    fn own_findings(&self, state: &State) -> Vec<Finding> {
         let mut own = findings::of_members(&self.membership());
         own.extend(
             self.version_news()
                 .map(|text| Finding::about(Topic::VERSION, text)),
         );
-        own.extend(self.failing_channels(open));
-        self.raft.with_state(|state| state.news_with(own))
+        own.extend(self.failing_channels(state.notices().open()));
+        own
     }
 
     /// The end of a notice that is not in the news, if it is over.
-    fn end_of(&self, topic: &Topic) -> Option<String> {
+    fn end_of(&self, state: &State, topic: &Topic) -> Option<String> {
         match topic {
             Topic::Node(id) | Topic::Certificate(id)
                 if *topic != Topic::VERSION && self.raft.member(*id).is_none() =>
             {
                 Some(format!("node {id} is no member of the cluster any more"))
             }
-            _ => self
-                .raft
-                .with_state(|state| state.is_over(topic).then(|| state.resolved_text(topic))),
+            _ => state.is_over(topic).then(|| state.resolved_text(topic)),
         }
     }
 }

@@ -13,6 +13,7 @@ use tracing::{info, warn};
 
 use super::Node;
 use super::channels::ChannelId;
+use super::following::USUAL_STEP;
 use super::leftovers::Sweep;
 use quorate_core::{Action, Audience, NodeId, State};
 use quorate_notify::{Channel, Message, Progress, SendError};
@@ -105,7 +106,7 @@ impl Node {
             // A leader that was cut off would repeat what its successor sends.
             if !is_due || !self.leads() || self.raft.confirm().await.is_err() {
                 tokio::select! {
-                    _ = applied.changed() => {}
+                    _ = applied.changed() => self.rest(USUAL_STEP).await,
                     () = sleep(INTERVAL) => {}
                 }
                 continue;
@@ -244,7 +245,8 @@ impl Node {
 
     /// Sends the head of the queue. Returns the index of the last notice that was sent, that was refused, or that the channel does not want.
     async fn send_notices(&self, channel: &Channel) -> Result<u64, SendError> {
-        let (indexes, queue, last, is_new) = self.raft.with_state(|state| {
+        let (indexes, queue, last, is_new) = {
+            let state = &self.raft.with_state(State::clone);
             let (indexes, queue): (Vec<_>, Vec<_>) = self.queue(state, channel).into_iter().unzip();
             let notices = state.notices();
             (
@@ -253,7 +255,7 @@ impl Node {
                 notices.last_index(),
                 notices.is_new_channel(&channel.name),
             )
-        });
+        };
         // A new channel gets all that is open at once. A mark in between would bring it the ends of the other notices.
         if is_new || queue.is_empty() {
             let mut done = 0;

@@ -12,7 +12,7 @@ use tracing::{error, info};
 
 use super::Node;
 use quorate_api::grpc::{self, ClusterError, Retirement, STANDING_INTERVAL, Standing};
-use quorate_core::{LEASE, State};
+use quorate_core::{LEASE, Services};
 
 /// How long a linearizable read may take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(5);
@@ -20,6 +20,9 @@ const CATCH_UP: Duration = Duration::from_secs(5);
 const STALE_AFTER: Duration = Duration::from_millis(2_500);
 /// After this time without an entry, the node asks for a sign. Reports are usually more frequent.
 const ASK_AFTER: Duration = Duration::from_millis(1_200);
+
+/// Every lease is longer than this.
+const USUAL_SILENCE: Duration = Duration::from_secs(1);
 
 /// The last sign of a quorum.
 #[derive(Debug, Clone, Copy)]
@@ -82,9 +85,9 @@ impl Node {
         applied.map_err(|why| self.unavailable(format!("this node is behind: {why}"), None))?;
 
         // A restored cluster waits for the length of a lease before it gives one. In so long a silence, it may have begun to.
-        let shortest = self.raft.with_state(shortest_lease);
+        let services = self.raft.with_state(|state| state.services().clone());
         self.quorum_sign.send_modify(|sign| {
-            if sign.silence() >= shortest {
+            if outlasts_a_lease(sign.silence(), &services) {
                 self.require_look_at_fences();
             }
             *sign = QuorumSign::At(Instant::now());
@@ -132,12 +135,12 @@ impl Node {
     }
 }
 
-/// Never more than the default: a backup may be older than the setting.
-fn shortest_lease(state: &State) -> Duration {
-    let services = state.services().values();
-    services
-        .map(|service| service.config().policy.lease_length())
-        .fold(LEASE, Duration::min)
+/// The default length counts too: a backup may be older than the setting.
+fn outlasts_a_lease(silence: Duration, services: &Services) -> bool {
+    let lengths = services
+        .values()
+        .map(|service| service.config().policy.lease_length());
+    silence >= USUAL_SILENCE && silence >= lengths.fold(LEASE, Duration::min)
 }
 
 #[cfg(test)]
@@ -151,7 +154,9 @@ mod tests {
             let mut app = service("app", &["west", "east"]);
             app.policy.lease = Some(Duration::from_secs(lease));
             let cluster = Cluster::serving(&[app]);
-            assert_eq!(shortest_lease(&cluster.state), Duration::from_secs(silence));
+            let outlasts =
+                |ms| outlasts_a_lease(Duration::from_millis(ms), cluster.state.services());
+            assert!(outlasts(silence * 1_000) && !outlasts(silence * 1_000 - 1));
         }
     }
 }

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 use super::Node;
 use super::handover::WriteErrors;
 use super::record_checks::{CHECK_INTERVAL, CHECK_PAUSE, RECHECK_INTERVAL};
+use super::selection::Selection;
 use quorate_core::{Lag, NodeId, Replica, RuleOutcome, State, TABLES_LIMIT, Table, clean};
 use quorate_inspect::{InspectionRequest, RecordFindings, TABLE_SUBJECT};
 use quorate_providers::inspect::subject;
@@ -33,9 +34,10 @@ impl Node {
     /// Checks every table now and then, and more often while it fails here or the leader cannot measure it.
     pub(super) async fn check_tables(self: Arc<Self>) {
         let mut checks = BTreeMap::<Table, TableCheck>::new();
+        let mut with_tables = Selection::new(|file| file.tables().next().is_some());
         loop {
             sleep(CHECK_PAUSE).await;
-            let used = self.raft.with_state(used_tables);
+            let used = used_tables(&self.raft.with_state(State::clone), &mut with_tables);
             checks.retain(|table, _| used.contains_key(table));
             let is_due = |table: &&Table| {
                 checks.get(*table).is_none_or(|last| {
@@ -140,11 +142,10 @@ impl Node {
 }
 
 /// The tables that a leader must measure, and for each whether the log says that it cannot.
-fn used_tables(state: &State) -> BTreeMap<Table, bool> {
+fn used_tables(state: &State, with_tables: &mut Selection) -> BTreeMap<Table, bool> {
     let mut tables = BTreeMap::new();
-    for service in state
-        .services()
-        .values()
+    for service in with_tables
+        .of(state)
         .filter(|service| !service.is_only_observed())
     {
         let mut samples = service

@@ -1,6 +1,6 @@
 //! Which checks of actions are due, and what their results mean. It takes the time as data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -24,12 +24,15 @@ pub(super) struct Wanted {
 }
 
 /// Names one call. Its result is dropped if the question has changed meanwhile.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket(u64);
 
 #[derive(Default)]
 pub(in crate::node) struct Book {
     services: BTreeMap<ServiceName, ServiceChecks>,
+    /// The checks that were due at the last search, in order: since when, whose, and which of its checks.
+    backlog: VecDeque<(Instant, ServiceName, usize)>,
+    running: BTreeMap<Ticket, ServiceName>,
     calls_begun: u64,
 }
 
@@ -61,6 +64,7 @@ enum LastResult {
 impl Book {
     /// Keeps the results that still apply. All other checks are due at once.
     pub(super) fn follow(&mut self, wanted: Vec<(ServiceName, Wanted)>, now: Instant) {
+        self.backlog.clear();
         let mut before = std::mem::take(&mut self.services);
         for (
             name,
@@ -118,23 +122,45 @@ impl Book {
 
     /// The check that has been due for longest, so that failing ones keep no other from its turn.
     pub(super) fn begin_next(&mut self, now: Instant) -> Option<(Ticket, ActionCall)> {
+        if self.backlog.is_empty() {
+            self.backlog = self.due(now);
+        }
+        let (_, service, place) = self.backlog.pop_front()?;
+        let check = self.services.get_mut(&service)?.checks.get_mut(place)?;
         let ticket = Ticket(self.calls_begun);
-        let due = self.checks_mut().filter_map(|check| match check.turn {
-            Turn::DueAt(at) if at <= now => Some((at, check)),
-            _ => None,
-        });
-        let (_, check) = due.min_by_key(|(at, _)| *at)?;
-        check.turn = Turn::Running(ticket);
-        let call = check.call.clone();
         self.calls_begun += 1;
-        Some((ticket, call))
+        check.turn = Turn::Running(ticket);
+        self.running.insert(ticket, service);
+        Some((ticket, check.call.clone()))
+    }
+
+    fn due(&self, now: Instant) -> VecDeque<(Instant, ServiceName, usize)> {
+        let mut due = vec![];
+        for (name, service) in &self.services {
+            for (place, check) in service.checks.iter().enumerate() {
+                if let Turn::DueAt(at) = check.turn
+                    && at <= now
+                {
+                    due.push((at, name.clone(), place));
+                }
+            }
+        }
+        due.sort_by_key(|(at, ..)| *at);
+        due.into()
+    }
+
+    /// Whether checks are known to wait for their turn.
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.backlog.is_empty()
     }
 
     pub(super) fn note(&mut self, ticket: Ticket, answer: &ActionAnswer, now: Instant) {
-        let Some(check) = self
-            .checks_mut()
-            .find(|check| check.turn == Turn::Running(ticket))
-        else {
+        let service = self
+            .running
+            .remove(&ticket)
+            .and_then(|name| self.services.get_mut(&name));
+        let mut checks = service.into_iter().flat_map(|it| &mut it.checks);
+        let Some(check) = checks.find(|check| check.turn == Turn::Running(ticket)) else {
             return;
         };
         let ActionCall { service, to, .. } = &check.call;

@@ -15,14 +15,16 @@ pub(super) use self::book::Book;
 use self::book::Wanted;
 use super::record_checks::CHECK_PAUSE;
 use super::reload::next_reload;
+use super::selection::Selection;
 use super::{Node, Reloads};
-use quorate_core::{ServiceName, ServiceState};
+use quorate_core::{ServiceName, ServiceState, State};
 use quorate_inspect::actions::CHECKS_AT_ONCE;
 
 impl Node {
     /// Never returns.
     pub(super) async fn check_actions(self: Arc<Self>, mut reloads: Reloads) {
         let checker = &self.action_checker;
+        let mut with_checks = Selection::new(|file| file.has_steps() || !file.gates.is_empty());
         let mut running = FuturesUnordered::new();
         let mut ticks = interval(CHECK_PAUSE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -37,10 +39,17 @@ impl Node {
                 biased;
                 _ = next_reload(&mut reloads) => self.action_book().doubt(None, Instant::now()),
                 _ = ticks.tick() => {
-                    let wanted = self.raft.with_state(|state| state.services().values().filter_map(wanted).collect());
+                    let state = self.raft.with_state(State::clone);
+                    let wanted = with_checks.of(&state).filter_map(wanted).collect();
                     self.action_book().follow(wanted, Instant::now());
                 }
-                Some((ticket, answer)) = running.next() => self.action_book().note(ticket, &answer, Instant::now()),
+                Some((ticket, answer)) = running.next() => {
+                    self.action_book().note(ticket, &answer, Instant::now());
+                    // A summary reads all services. In a long round, the ticks make one.
+                    if self.action_book().has_backlog() {
+                        continue;
+                    }
+                }
             }
             let summary = self.action_book().summary(Instant::now());
             self.prober.tracker().set_action_checks(summary);
@@ -57,8 +66,7 @@ impl Node {
 /// `None` if the service needs no checks now. While steps move the writer, checks would only see the work half done.
 fn wanted(service: &ServiceState) -> Option<(ServiceName, Wanted)> {
     let file = service.config();
-    let has_checks = file.has_steps() || !file.gates.is_empty();
-    if !has_checks || service.pending().is_some() || service.is_only_observed() {
+    if service.pending().is_some() || service.is_only_observed() {
         return None;
     }
     let wanted = Wanted {

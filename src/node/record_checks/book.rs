@@ -11,8 +11,8 @@ use super::job::{Job, Pace, Reason, Target};
 use super::zone::Zone;
 use crate::node::handover::{Unwritable, WriteErrors};
 use quorate_core::{
-    DomainName, NAMED_SERVICES_LIMIT, ProviderName, Record, RecordChecks, ServiceName, State,
-    ZONES_LIMIT,
+    DomainName, NAMED_SERVICES_LIMIT, ProviderName, Record, RecordChecks, ServiceName,
+    ServiceState, Services, State, ZONES_LIMIT,
 };
 use quorate_inspect::write_check::WriteFailure;
 
@@ -26,22 +26,31 @@ pub(super) struct Book {
     zones: BTreeMap<(ProviderName, DomainName), Zone>,
     /// The latest revision of any service.
     revision: u64,
+    /// The services whose records it has.
+    seen: Services,
 }
 
 fn zone_of(record: &Record) -> (ProviderName, DomainName) {
     (record.provider.clone(), record.zone.clone())
 }
 
+fn written_records(service: &ServiceState) -> &[Record] {
+    if service.is_only_observed() {
+        &[]
+    } else {
+        &service.config().records
+    }
+}
+
 impl Book {
     /// Takes over the records of the services that Quorate writes.
     pub(super) fn follow(&mut self, state: &State, pace: impl Fn(&Record) -> Pace) {
+        let before = std::mem::replace(&mut self.seen, state.services().clone());
+        let changed = state.services().changed_since(&before);
         let mut current = BTreeSet::new();
-        for service in state.services().values() {
+        for service in changed.iter().filter_map(|name| state.services().get(name)) {
             self.revision = self.revision.max(service.revision());
-            if service.is_only_observed() {
-                continue;
-            }
-            for record in &service.config().records {
+            for record in written_records(service) {
                 current.insert(record);
                 let zone = self.zones.entry(zone_of(record));
                 let zone = zone.or_insert_with(|| Zone::new(pace(record)));
@@ -52,8 +61,17 @@ impl Book {
             }
         }
 
+        // A record has one writer. So one that has moved is among those of the changed services.
+        let earlier = changed.iter().filter_map(|name| before.get(name));
+        for record in earlier.flat_map(written_records) {
+            if !current.contains(record)
+                && let Some(zone) = self.zones.get_mut(&zone_of(record))
+            {
+                zone.entries.remove(record);
+            }
+        }
+
         self.zones.retain(|_, zone| {
-            zone.entries.retain(|record, _| current.contains(record));
             if let Some(record) = zone.entries.keys().next() {
                 zone.set_pace(pace(record));
             }
@@ -142,23 +160,23 @@ impl Book {
         zones.flat_map(|zone| zone.entries.values().map(move |it| (zone, it)))
     }
 
-    /// As [`Zone::result`], for every record.
-    fn results(&self) -> impl Iterator<Item = (&Target, Option<Result<(), String>>)> {
+    /// Each zone, with whether its checks are overdue.
+    fn with_lateness(&self) -> impl Iterator<Item = (&Zone, bool)> {
         let limited = self.zones.values().filter(|it| it.pace.is_limited());
         let limited = u32::try_from(limited.count()).unwrap_or(u32::MAX);
-        self.entries().map(move |(zone, entry)| {
+        self.zones.values().map(move |zone| {
             let period = CHECK_INTERVAL.max(zone.pace.longest_pause.saturating_mul(limited));
-            (
-                &entry.target,
-                zone.result(entry, period.saturating_mul(PERIODS)),
-            )
+            (zone, zone.is_unasked_for(period.saturating_mul(PERIODS)))
         })
     }
 
     /// What the node reports of each service.
     pub(super) fn summary(&self) -> RecordChecks {
         let mut by_revision: BTreeMap<(u64, &ServiceName), Option<String>> = BTreeMap::new();
-        for (target, result) in self.results() {
+        let results = self
+            .with_lateness()
+            .flat_map(|(zone, is_overdue)| zone.results(is_overdue));
+        for (target, result) in results {
             let error = match result {
                 Some(Ok(())) => continue,
                 Some(Err(error)) => Some(error),
@@ -185,14 +203,16 @@ impl Book {
 
     /// The result of the record that speaks for each zone. So the broken record of a forgotten service does not decide it.
     pub(super) fn zones(&self) -> WriteErrors {
-        let mut speakers: BTreeMap<_, (&Target, Result<(), String>)> = BTreeMap::new();
-        for (target, result) in self.results() {
-            let zone = (&target.record.zone, &target.record.provider);
-            let outranks = speakers
-                .get(&zone)
-                .is_none_or(|(it, _)| target.rank() > it.rank());
-            if outranks && let Some(result) = result {
-                speakers.insert(zone, (target, result));
+        let mut speakers = BTreeMap::new();
+        for (zone, is_overdue) in self.with_lateness() {
+            let known = zone
+                .results(is_overdue)
+                .filter_map(|(target, result)| Some((target, result?)));
+            if let Some((target, result)) = known.min_by_key(|(target, _)| Reverse(target.rank())) {
+                speakers.insert(
+                    (&target.record.zone, &target.record.provider),
+                    (target, result),
+                );
             }
         }
         let zones = speakers.into_values().take(ZONES_LIMIT);

@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use self::book::Book;
 use self::job::{Calls, Job, Pace, Reason};
 use super::Node;
-use quorate_core::{ProviderName, Record};
+use quorate_core::{ProviderName, Record, State};
 use quorate_inspect::write_check::{Cause, WriteFailure};
 use quorate_providers::budget::{CheckPrice, Schedule};
 use quorate_providers::inspect::Inspector;
@@ -58,7 +58,8 @@ impl Node {
                     note_results(&mut book, results);
                 }
                 _ = ticks.tick() => {
-                    self.raft.with_state(|state| book.follow(state, |record| self.pace(record, state.voters().len())));
+                    let state = self.raft.with_state(State::clone);
+                    book.follow(&state, |record| self.pace(record, state.voters().len()));
                     self.update_write_checks(|all| book.compare(&std::mem::take(&mut all.inspected)));
                     for (provider, due) in book.due() {
                         if busy.insert(provider.clone()) {

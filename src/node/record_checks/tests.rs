@@ -291,3 +291,33 @@ async fn names_that_were_never_granted_do_not_speak_for_one_that_has_passed() {
     }
     assert_eq!(failing(&book).len(), 8);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_book_that_follows_changes_has_the_records_of_a_new_one() {
+    let owners = |book: &Book| {
+        let jobs = book.due().into_values().flatten();
+        jobs.map(|job| (job.target.service, job.target.record))
+            .collect::<BTreeSet<_>>()
+    };
+    let mut heir = service("heir", &["eu", "us"]);
+    heir.records = service("app-2", &["eu", "us"]).records;
+    let mut inherited = cluster(1);
+    inherited.apply_service(&heir);
+    let mut observed = cluster(1);
+    heir.observe_only = true;
+    observed.apply_service(&heir);
+
+    let mut book = Book::default();
+    for (cluster, records) in [
+        (cluster(3), 3),
+        (inherited, 2),
+        (observed, 1),
+        (cluster(0), 0),
+    ] {
+        let mut new = Book::default();
+        new.follow(&cluster.state, |_| FREE);
+        book.follow(&cluster.state, |_| FREE);
+        assert_eq!(owners(&book), owners(&new));
+        assert_eq!(owners(&book).len(), records);
+    }
+}

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::entry::Entry;
 use super::failure::Failure;
-use super::job::{Calls, Job, Pace, Reason};
+use super::job::{Calls, Job, Pace, Reason, Target};
 use super::{CHECK_INTERVAL, CHECK_PAUSE, RECHECK_INTERVAL};
 use quorate_core::{DomainName, Record};
 use quorate_inspect::write_check::{Cause, WriteFailure};
@@ -217,8 +217,20 @@ impl Zone {
         }
     }
 
-    /// Whether the node could write a record; `None` while nothing is known. A pass lasts for `patience` after the zone's last check.
-    pub(super) fn result(&self, entry: &Entry, patience: Duration) -> Option<Result<(), String>> {
+    pub(super) fn is_unasked_for(&self, time: Duration) -> bool {
+        has_passed(self.asked_at, time)
+    }
+
+    /// Whether the node could write each record; `None` while nothing is known. A pass ends when the zone's checks are overdue.
+    pub(super) fn results(
+        &self,
+        is_overdue: bool,
+    ) -> impl Iterator<Item = (&Target, Option<Result<(), String>>)> {
+        let entries = self.entries.values();
+        entries.map(move |entry| (&entry.target, self.result(entry, is_overdue)))
+    }
+
+    fn result(&self, entry: &Entry, is_overdue: bool) -> Option<Result<(), String>> {
         let record = &entry.target.record;
         if self.pace.calls == Calls::Paused {
             return Some(Err(format!("{record}: the provider has asked for a pause")));
@@ -230,11 +242,11 @@ impl Zone {
         if entry.request.is_some() && self.losses.len() > 1 {
             return Some(Err(self.last_loss.clone()));
         }
-        let must_wait = self.pace.is_limited() || entry.added_at.elapsed() > CHECK_INTERVAL;
-        if entry.checked_at.is_none() && !(must_wait && self.passed_at.is_some()) {
+        let must_wait = || self.pace.is_limited() || entry.added_at.elapsed() > CHECK_INTERVAL;
+        if entry.checked_at.is_none() && !(must_wait() && self.passed_at.is_some()) {
             return None;
         }
-        if has_passed(self.asked_at, patience) {
+        if is_overdue {
             return Some(Err(format!("{record}: its checks are overdue")));
         }
         Some(Ok(()))
