@@ -57,6 +57,9 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .with_state(cluster)
 }
 
+/// How many services a refusal lists. gRPC sends it in a header.
+const NAMED_SERVICES: usize = 20;
+
 type Names = Path<(String, String)>;
 
 async fn active(
@@ -144,12 +147,13 @@ pub(super) async fn confirm_lease(
     kind: LeaseKind,
     watchdog: Option<&WatchdogId>,
 ) -> Result<LeaseReading, Refusal> {
-    let read = cluster.read(Consistency::Linearizable, |state| {
-        LeaseReading::of(state, names, kind, watchdog)
-    });
-    let (reading, _) = read
+    cluster
+        .catch_up(Consistency::Linearizable)
         .await
         .map_err(|why| Refusal::Unknown(why.to_string()))?;
+    // Not with `read`, where a renewal would wait behind other clients.
+    let mut reading = Err(Refusal::Unknown("the state was not shown".into()));
+    cluster.with_state(&mut |state, _| reading = LeaseReading::of(state, names, kind, watchdog));
     let reading = reading?;
 
     // The quorum that confirmed the read may be one of lost nodes, beside a restored cluster.
@@ -185,7 +189,11 @@ fn find<'s>(
         .ok()
         .and_then(|name| state.services().get(&name))
         .ok_or_else(|| {
-            let known = list(state.services().keys().map(ToString::to_string).collect());
+            let first = state.services().keys().take(NAMED_SERVICES);
+            let mut known = list(first.map(ToString::to_string).collect());
+            if let more @ 1.. = state.services().len().saturating_sub(NAMED_SERVICES) {
+                known += &format!(" and {more} more");
+            }
             Refusal::NoService(format!(
                 "there is no service {:?}; the services are: {known}",
                 names.0

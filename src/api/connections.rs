@@ -321,6 +321,15 @@ pub struct VerifiedConnection {
 }
 
 impl VerifiedConnection {
+    /// Whether the client has the certificate of a node.
+    pub(crate) fn is_peer(&self) -> bool {
+        self.is_peer
+    }
+
+    pub(crate) fn socket(&mut self) -> &mut AcceptedConnection {
+        self.stream.get_mut().0
+    }
+
     async fn accept(
         connection: AcceptedConnection,
         callers: &Places<Option<Identity>>,

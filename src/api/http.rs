@@ -7,13 +7,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Json, Router};
 use hyper::{body::Incoming, server::conn::http1};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -27,7 +27,7 @@ use tower::ServiceExt;
 use tracing::debug;
 
 use super::connections::{Places, accept};
-use super::reads::compute;
+use super::long_text::{Bodies, LongText};
 use super::tokens::Tokens;
 use quorate_base::runtime::{AcceptedConnection, Listener};
 
@@ -47,11 +47,11 @@ pub trait Answers: Send + Sync + 'static {
     /// Whether this node can answer for the cluster.
     fn ready(&self) -> Result<(), String>;
 
-    /// `/v1/verdicts`.
-    fn verdicts(&self) -> serde_json::Value;
+    /// `/v1/verdicts`, in JSON.
+    fn verdicts(&self) -> LongText;
 
     /// `/metrics`, in the text format of Prometheus.
-    fn metrics(&self) -> String;
+    fn metrics(&self) -> LongText;
 }
 
 /// What the HTTP server serves.
@@ -134,7 +134,7 @@ fn router(
     let with_token = Router::new()
         .route("/metrics", get(metrics))
         .route("/v1/verdicts", get(verdicts))
-        .with_state(answers.clone())
+        .with_state((answers.clone(), Bodies::new()))
         .merge(for_programs)
         .route_layer(from_fn_with_state(security, require_token));
     // Supervisors ask these, and learn nothing about a service.
@@ -156,12 +156,9 @@ async fn require_token(
     }
 }
 
-async fn metrics(State(answers): State<Arc<dyn Answers>>) -> Response {
-    (
-        [(header::CONTENT_TYPE, PROMETHEUS)],
-        compute(|| answers.metrics()).await,
-    )
-        .into_response()
+async fn metrics(State((answers, bodies)): State<(Arc<dyn Answers>, Bodies)>) -> Response {
+    let body = bodies.of(|| answers.metrics()).await;
+    ([(header::CONTENT_TYPE, PROMETHEUS)], body).into_response()
 }
 
 async fn readyz(State(answers): State<Arc<dyn Answers>>) -> Response {
@@ -171,12 +168,14 @@ async fn readyz(State(answers): State<Arc<dyn Answers>>) -> Response {
     }
 }
 
-async fn verdicts(State(answers): State<Arc<dyn Answers>>) -> Response {
-    Json(compute(|| answers.verdicts()).await).into_response()
+async fn verdicts(State((answers, bodies)): State<(Arc<dyn Answers>, Bodies)>) -> Response {
+    let body = bodies.of(|| answers.verdicts()).await;
+    ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::iter::once;
     use std::net::SocketAddr;
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -191,12 +190,12 @@ mod tests {
             self.0.clone()
         }
 
-        fn verdicts(&self) -> serde_json::Value {
-            serde_json::json!({ "verdicts": [] })
+        fn verdicts(&self) -> LongText {
+            Box::new(once(r#"{"verdicts":[]}"#.into()))
         }
 
-        fn metrics(&self) -> String {
-            "quorate_term 3\n".into()
+        fn metrics(&self) -> LongText {
+            Box::new(once("quorate_term 3\n".into()))
         }
     }
 

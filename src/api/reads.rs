@@ -1,21 +1,49 @@
-//! Where clients' reads are computed: never on more than two threads, and never on those of consensus.
+//! Where clients' reads are computed: never on the threads of consensus.
+//!
+//! Reads of one service and reads of all services have separate queues. Leases and health checks wait in neither.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
-/// How many reads this process computes at a time. Further ones wait.
-static THREADS: Semaphore = Semaphore::const_new(2);
+use quorate_base::runtime::aside;
 
-/// Computes an answer while the runtime's other tasks continue on another thread.
+/// How many short reads this process computes at a time. Further ones wait.
+static THREADS: Semaphore = Semaphore::const_new(2);
+/// Long reads take turns, so that clients cannot fill the queue in which snapshots wait too.
+static TURN: Semaphore = Semaphore::const_new(1);
+
+/// Computes a short answer while the runtime's other tasks continue on another thread.
 pub async fn compute<T>(answer: impl FnOnce() -> T) -> T {
-    // Simulations and tests have a single thread. Their paused clock would jump ahead while they wait for another runtime's read.
-    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+    if has_single_thread() {
         return answer();
     }
     // Nobody closes the semaphore.
     let _permit = THREADS.acquire().await;
     block_in_place(answer)
+}
+
+/// Does long work aside. The `copy` for it is taken only when its turn has come, so those who wait hold no memory.
+pub async fn survey<C: Send + 'static, T: Send + 'static>(
+    copy: impl FnOnce() -> C,
+    work: impl FnOnce(C) -> T + Send + 'static,
+) -> T {
+    if has_single_thread() {
+        return work(copy());
+    }
+    let turn = TURN.acquire().await;
+    let copy = copy();
+    aside(move || {
+        // The work goes on if the client hangs up.
+        let _turn = turn;
+        work(copy)
+    })
+    .await
+}
+
+/// Simulations and tests do. Their paused clock would jump ahead while they wait for another runtime's read.
+fn has_single_thread() -> bool {
+    Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread
 }
 
 #[cfg(test)]

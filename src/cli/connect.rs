@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
@@ -43,6 +43,10 @@ const ELECTION: Duration = Duration::from_millis(1_500);
 const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 /// A lasting connection gets a ping after this silence, and counts as broken after as much again.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
+/// A kept connection that was idle for longer may be dead, and a change that is sent over it would have an unknown outcome.
+const KEPT_IDLE: Duration = Duration::from_secs(1);
+/// The error of a call that found its connection closed, and so was not sent.
+const BROKEN: &str = "the connection broke";
 /// The largest answer, in bytes.
 const ANSWER_LIMIT: usize = 64 << 20;
 
@@ -119,6 +123,7 @@ impl Session {
                 .unwrap_or(DEFAULT_TIMEOUT)
                 .max(Duration::from_millis(1)),
             consistency: context.consistency.unwrap_or_default(),
+            kept: None,
         })
     }
 }
@@ -172,6 +177,15 @@ pub struct Session {
     tls: TlsConnector,
     timeout: Duration,
     consistency: Consistency,
+    /// `None` if each call makes its own connection.
+    kept: Option<Mutex<Option<Kept>>>,
+}
+
+/// The connection that gave the last answer.
+struct Kept {
+    node: String,
+    channel: Channel,
+    answered: Instant,
 }
 
 /// Why a node gave no usable answer.
@@ -185,6 +199,32 @@ enum NoAnswer {
 }
 
 impl Session {
+    /// A session for many calls in a row. They go first to the node that answered last, over the same connection.
+    #[must_use]
+    pub fn keeping_connection(&self) -> Self {
+        Self {
+            nodes: self.nodes.clone(),
+            tls: self.tls.clone(),
+            kept: Some(Mutex::default()),
+            ..*self
+        }
+    }
+
+    fn kept(&self) -> Option<MutexGuard<'_, Option<Kept>>> {
+        Some(
+            self.kept
+                .as_ref()?
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
+    }
+
+    fn kept_channel(&self, node: &str) -> Option<Channel> {
+        let kept = self.kept()?;
+        let kept = kept.as_ref()?;
+        (kept.node == node && kept.answered.elapsed() < KEPT_IDLE).then(|| kept.channel.clone())
+    }
+
     /// The consistency of reads, as the protocol has it.
     pub fn consistency(&self) -> i32 {
         match self.consistency {
@@ -203,6 +243,13 @@ impl Session {
     ) -> Result<T, Failure> {
         let mut attempts: Vec<(Attempt, NoAnswer)> = vec![];
         let mut next: VecDeque<String> = self.nodes.iter().cloned().collect();
+        if let Some(last) = self
+            .kept()
+            .and_then(|kept| Some(kept.as_ref()?.node.clone()))
+        {
+            next.retain(|node| *node != last);
+            next.push_front(last);
+        }
         let mut give_up_at = None;
         loop {
             while let Some(node) = next.pop_front() {
@@ -264,19 +311,45 @@ impl Session {
             .collect()
     }
 
-    async fn ask<C: Client, M, T>(
+    async fn ask<C: Client, M: Clone, T>(
         &self,
         node: &str,
         message: M,
         method: &impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
     ) -> Result<Result<T, Status>, NoAnswer> {
-        let mut client = C::on(self.connect(node, |endpoint| endpoint).await?);
+        if let Some(channel) = self.kept_channel(node) {
+            match self.ask_over(channel, node, message.clone(), method).await {
+                Err(NoAnswer::Lost(error)) if error == BROKEN => {}
+                answer => return answer,
+            }
+        }
+        let channel = self.connect(node, |endpoint| endpoint).await?;
+        self.ask_over(channel, node, message, method).await
+    }
+
+    async fn ask_over<C: Client, M, T>(
+        &self,
+        channel: Channel,
+        node: &str,
+        message: M,
+        method: &impl AsyncFn(&mut C, Request<M>) -> Reply<T>,
+    ) -> Result<Result<T, Status>, NoAnswer> {
+        let mut client = C::on(channel.clone());
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
         let late = || NoAnswer::Lost(format!("no answer within {}", human_duration(self.timeout)));
         let status = match timeout(self.timeout, method(&mut client, request)).await {
             Err(_) => return Err(late()),
-            Ok(Ok(answer)) => return Ok(Ok(answer.into_inner())),
+            Ok(Ok(answer)) => {
+                if let Some(mut kept) = self.kept() {
+                    *kept = Some(Kept {
+                        node: node.to_owned(),
+                        channel,
+                        answered: Instant::now(),
+                    });
+                }
+                return Ok(Ok(answer.into_inner()));
+            }
             Ok(Err(status)) => status,
         };
         // A node's own status has a reason. Without one, the status comes from the transport.
@@ -360,9 +433,7 @@ pub(crate) async fn channel_over(
 ) -> Result<Channel, tonic::transport::Error> {
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_: http::Uri| {
-        let stream = stream
-            .take()
-            .ok_or_else(|| io::Error::other("the connection broke"));
+        let stream = stream.take().ok_or_else(|| io::Error::other(BROKEN));
         std::future::ready(stream)
     });
     // The scheme is `http` because the stream is encrypted already.

@@ -1,6 +1,6 @@
 //! The holds that a command ends and the moves that follow it, for people.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use quorate_core::{human_duration, printable};
@@ -62,15 +62,14 @@ fn owner(hold: &Hold) -> &str {
 /// Takes out what a plan has shown already. Waits have run on since then.
 pub fn omit(consequences: &mut Consequences, shown: Option<&Consequences>) {
     let Some(shown) = shown else { return };
+    let ended: HashSet<_> = shown.ended.iter().collect();
+    consequences.ended.retain(|hold| !ended.contains(hold));
+
+    let key = |coming: &ComingMove| (coming.service.clone(), coming.placement.clone());
+    let moves: HashSet<_> = shown.moves.iter().map(key).collect();
     consequences
-        .ended
-        .retain(|hold| !shown.ended.contains(hold));
-    consequences.moves.retain(|coming| {
-        !shown
-            .moves
-            .iter()
-            .any(|other| other.service == coming.service && other.placement == coming.placement)
-    });
+        .moves
+        .retain(|coming| !moves.contains(&key(coming)));
 }
 
 /// Replaces what a preview has shown with what the change did. Returns the lines that the preview lacked.

@@ -1,6 +1,6 @@
 //! What `region` and `server` share: the plan of a drain, its progress, its result and its end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -142,12 +142,10 @@ pub async fn run(
     if !options.dry_run {
         planned.lines().try_for_each(|line| screen.progress(line))?;
     }
-    let is_planned = |coming: &v1::ComingMove| {
-        coming.due_in_ms == 0
-            && plan
-                .iter()
-                .any(|each| each.service == coming.service && each.status() == DrainStatus::Due)
-    };
+    let due = plan.iter().filter(|each| each.status() == DrainStatus::Due);
+    let due: BTreeSet<_> = due.map(|each| &each.service).collect();
+    let is_planned =
+        |coming: &v1::ComingMove| coming.due_in_ms == 0 && due.contains(&coming.service);
     screen.report_only(consequences, |shown| {
         shown.moves.retain(|coming| !is_planned(coming))
     });

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::InspectionRequest;
-use quorate_core::ProviderName;
+use quorate_core::{ProviderName, Record};
 use quorate_providers::budget::{Budget, Limit, Usage};
 use quorate_providers::inspect::Inspectors;
 
@@ -65,6 +65,16 @@ pub fn share_calls(
         }
     }
     (own, others)
+}
+
+/// Whether all records are on servers that the user runs and has given no limit. Hosted providers may have limits that nobody knows.
+pub fn is_unmetered(providers: &Inspectors, records: &[Record]) -> bool {
+    records.iter().all(|record| {
+        providers.get(&record.provider).is_some_and(|provider| {
+            matches!(provider.kind(), "rfc2136" | "powerdns")
+                && provider.budget().and_then(Budget::usage).is_none()
+        })
+    })
 }
 
 /// Books the calls that another node has made.

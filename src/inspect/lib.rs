@@ -6,6 +6,7 @@
 pub mod actions;
 pub mod allowance;
 mod api_region;
+mod bursts;
 pub mod drill;
 mod drill_steps;
 mod fresh_probe;
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use self::allowance::{NO_CALLS_LEFT, Tally};
+pub use self::bursts::Bursts;
 pub use self::fresh_probe::ProbeResult;
 pub use self::tables::TABLE as TABLE_SUBJECT;
 use quorate_aws::dynamodb::Tables;
@@ -111,13 +113,17 @@ pub struct InspectionRequest {
 }
 
 impl InspectionRequest {
-    /// How long one node may take.
-    pub fn time_limit(&self) -> Duration {
-        let is_preview = !self.new_records.is_empty()
+    /// Whether it is about a service file that is not applied yet.
+    pub fn is_preview(&self) -> bool {
+        !self.new_records.is_empty()
             || !self.new_probes.is_empty()
             || !self.tables.is_empty()
-            || !self.new_actions.is_empty();
-        if is_preview {
+            || !self.new_actions.is_empty()
+    }
+
+    /// How long one node may take.
+    pub fn time_limit(&self) -> Duration {
+        if self.is_preview() {
             PREVIEW_TIMEOUT
         } else {
             INSPECTION_TIMEOUT
@@ -261,6 +267,7 @@ pub struct InspectContext {
     pub tables: Arc<dyn Tables>,
     /// The channels to people.
     pub channels: Arc<Vec<Channel>>,
+    pub bursts: Bursts,
 }
 
 /// A copy of the services that an inspection is about.
@@ -274,12 +281,11 @@ pub struct InspectedServices {
 impl InspectedServices {
     #[must_use]
     pub fn of(state: &State, request: &InspectionRequest) -> Self {
-        let requested = state.services().values().filter(|service| {
-            request
-                .service
-                .as_ref()
-                .is_none_or(|name| *name == service.config().name)
-        });
+        let requested: Vec<_> = match &request.service {
+            Some(name) => state.services().get(name).into_iter().collect(),
+            None => state.services().values().collect(),
+        };
+        let requested = requested.into_iter();
         let seconds = |service: &ServiceState| {
             (
                 service.config().name.clone(),
@@ -551,7 +557,7 @@ impl InspectContext {
             return Err(format!("{NO_CALLS_LEFT}; apply it again in some minutes"));
         }
         if request.observe_only {
-            let (reading, fence_place) = self.read(service, record).await?;
+            let (reading, fence_place) = self.bursts.spread(self.read(service, record)).await?;
             let fence = (reading.fence != FenceReading::Absent).then_some(fence_place);
             return Ok(NewRecord {
                 answer: reading.rrset,
@@ -562,11 +568,13 @@ impl InspectContext {
                 has_unchecked_rights: false,
             });
         }
-        let (read, refusal) = tokio::join!(self.read(service, record), async {
+        let (read, refusal) = tokio::join!(self.bursts.spread(self.read(service, record)), async {
             if request.skips_rights {
                 None
             } else {
-                self.write_refusal(service, record).await
+                self.bursts
+                    .spread(self.write_refusal(service, record))
+                    .await
             }
         });
         let (reading, fence_place) = read?;

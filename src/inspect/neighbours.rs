@@ -30,7 +30,8 @@ impl InspectContext {
             {
                 return None;
             }
-            let finding = check_other_family(&inspector, record, &service.records).await?;
+            let check = check_other_family(&inspector, record, &service.records);
+            let finding = self.bursts.spread(check).await?;
             Some(format!("{}; hint: {}", finding.detail, finding.hint))
         });
         join_all(warnings).await.into_iter().flatten().collect()

@@ -143,6 +143,7 @@ impl World {
         let tables = DynamoDb::new(Access::new(Settings::default()));
         let context = InspectContext {
             node: 1,
+            bursts: Bursts::default(),
             cluster: "prod".parse().unwrap(),
             providers: read_only(&providers),
             nameservers: Arc::new(AgreeingNameservers),

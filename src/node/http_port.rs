@@ -3,7 +3,6 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -13,7 +12,7 @@ use super::certificates::READ_INTERVAL;
 use super::reload::{Reloads, next_reload};
 use super::{Node, RunError};
 use quorate_api::http::{self, Routes, Security};
-use quorate_api::metrics::{self, NodeAnswers};
+use quorate_api::metrics::{self, Counters, NodeAnswers};
 use quorate_api::tokens::Tokens;
 use quorate_api::{activity, page};
 use quorate_base::runtime::Listener;
@@ -23,7 +22,7 @@ use quorate_config::{HttpAccess, HttpTls};
 /// A port that is bound, and does not answer yet.
 pub(super) struct HttpPort {
     listener: Listener,
-    counters: PrometheusHandle,
+    counters: Counters,
     protection: Protection,
 }
 
@@ -45,7 +44,7 @@ impl HttpPort {
         let listener = Listener::bind(address)
             .await
             .map_err(|error| RunError::Listen { address, error })?;
-        let counters = metrics::install().map_err(|error| RunError::Serve(error.to_string()))?;
+        let counters = metrics::install();
         if !address.ip().to_canonical().is_loopback()
             && (access.tokens.is_empty() || access.tls.is_none())
         {
@@ -79,13 +78,12 @@ impl HttpPort {
             protection,
         } = self;
         let routes = Routes {
-            answers: Arc::new(NodeAnswers::new(node.clone(), counters.clone())),
+            answers: Arc::new(NodeAnswers::new(node.clone(), counters)),
             page: page::routes(node.clone(), protection.page.subscribe()),
             for_programs: activity::router(node),
         };
         tokio::select! {
             () = http::serve(listener, limit, routes, protection.security.subscribe(), stop) => {}
-            () = metrics::fold_durations(counters) => {}
             () = protection.keep_current(reloads) => {}
         }
     }

@@ -8,7 +8,7 @@ use tonic::Status;
 
 use super::Node;
 use quorate_core::{NodeId, ProviderName, Record, RuleOutcome, ServiceState};
-use quorate_inspect::allowance::{book_calls, share_calls};
+use quorate_inspect::allowance::{book_calls, is_unmetered, share_calls};
 use quorate_inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFindings};
 use quorate_providers::budget::Plan;
 use quorate_providers::inspect::{Finding, subject};
@@ -18,8 +18,13 @@ impl Node {
     /// Makes an inspection from this node.
     async fn inspect_here(&self, request: &InspectionRequest) -> Result<NodeFindings, String> {
         let inspection = async {
-            let permit = self
-                .inspections
+            let providers = &self.inspect_context.providers;
+            let places = if request.is_preview() && is_unmetered(providers, &request.new_records) {
+                &self.previews
+            } else {
+                &self.inspections
+            };
+            let permit = places
                 .acquire()
                 .await
                 .map_err(|_| "the node is shutting down".to_owned())?;
@@ -102,7 +107,11 @@ impl Node {
         encoded: Bytes,
     ) -> NodeAnswer {
         let began = Instant::now();
-        let found = if member.id == self.raft.id() {
+        let is_here = member.id == self.raft.id();
+        let found = if is_here && request.is_preview() {
+            // A preview shows no budgets, and they take a look at every service.
+            self.inspect_here(request).await
+        } else if is_here {
             self.inspect_here(request)
                 .await
                 .map(|found| self.with_budgets(found))

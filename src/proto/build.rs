@@ -46,6 +46,10 @@ fn derive_serialize(config: &mut Config, public: &FileDescriptorSet) {
         ".quorate.v1.PreviewServiceResponse.confirmation",
         "#[serde(skip)]",
     );
+    config.field_attribute(
+        ".quorate.v1.PreviewServiceResponse.allows_batches",
+        "#[serde(skip)]",
+    );
     let files = || {
         public
             .file

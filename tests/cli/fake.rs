@@ -42,6 +42,10 @@ pub struct Fake {
     pub fails_next: Mutex<Vec<ClusterError>>,
     /// No proposal is ever answered while this is set.
     pub hangs: AtomicBool,
+    /// The file of this service is proposed in vain, with an unknown outcome.
+    pub lost_file: Mutex<Option<String>>,
+    /// The providers limit their calls.
+    pub is_metered: AtomicBool,
     /// How often the members were read.
     pub membership_reads: AtomicUsize,
     /// How often the state was looked at.
@@ -90,6 +94,8 @@ impl Fake {
             fails: Mutex::default(),
             fails_next: Mutex::default(),
             hangs: AtomicBool::default(),
+            lost_file: Mutex::default(),
+            is_metered: AtomicBool::default(),
             membership_reads: AtomicUsize::default(),
             state_reads: AtomicUsize::default(),
             is_alone: AtomicBool::default(),
@@ -360,7 +366,17 @@ impl Cluster for Fake {
         if self.hangs.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
+        if let Action::Audited { action, .. } = &action
+            && let Action::ApplyService { service, .. } = &**action
+            && self.lost_file.lock().unwrap().as_deref() == Some(service.name.as_str())
+        {
+            return Err(ClusterError::OutcomeUnknown);
+        }
         self.failing().map(|()| self.apply(action))
+    }
+
+    fn allows_batches(&self, _: &quorate::core::Service) -> bool {
+        !self.is_metered.load(Ordering::Relaxed)
     }
 
     async fn inspect(&self, request: InspectionRequest, to: mpsc::Sender<NodeAnswer>) {
@@ -589,7 +605,10 @@ impl Pki {
         grpc::set_health(&api.health, true).await;
         let until = stop.clone().cancelled_owned();
         let serving = grpc::serve(
-            Listener::System(listener),
+            grpc::Port {
+                listener: Listener::System(listener),
+                consensus: tokio::runtime::Handle::current(),
+            },
             watch::channel(self.tls("node-1")).1,
             Limits::for_descriptors(1_024),
             self.cluster.parse().unwrap(),

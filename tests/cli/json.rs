@@ -96,7 +96,8 @@ async fn json_is_as_documented() {
     compare_command("freeze", &["freeze", "app", "--reason", "storm"]).await;
     compare_command("verdict-get", &["verdict", "get", "app"]).await;
     compare_command("status", &["status"]).await;
-    compare("v1-verdicts", grpc::verdicts_json(&*world.fake));
+    let verdicts: String = grpc::verdicts_json(&*world.fake).collect();
+    compare("v1-verdicts", serde_json::from_str(&verdicts).unwrap());
     compare_command("unfreeze", &["unfreeze", "app"]).await;
     let overrides = [
         "--override",

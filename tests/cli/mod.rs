@@ -14,6 +14,7 @@ mod json;
 pub(crate) mod lease;
 mod lease_holders;
 mod maintenance;
+mod many_services;
 mod permissions;
 mod pipeline;
 mod revocation;

@@ -18,7 +18,6 @@ use std::{env, sync::Mutex, time::Duration};
 use ::metrics::histogram;
 use parent::{Outcome, Plan};
 use quorate::api::metrics;
-use tokio::{runtime::Builder, time::sleep};
 
 /// The default of `FUZZ_SECONDS`.
 const SECONDS: u64 = 60;
@@ -118,19 +117,9 @@ fn child_process() {
 /// A node counts thousands of durations a minute, also if nobody ever reads its metrics.
 #[test]
 fn counted_durations_take_no_memory() {
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
     let ((), most, _) = bounds::measured(|| {
-        runtime.block_on(async {
-            tokio::spawn(metrics::fold_durations(metrics::install().unwrap()));
-            for _ in 0..100 {
-                (0..10_000).for_each(|_| histogram!("quorate_probe_seconds").record(0.1));
-                sleep(Duration::from_secs(10)).await;
-            }
-        });
+        metrics::install();
+        (0..1_000_000).for_each(|_| histogram!("quorate_probe_seconds").record(0.1));
     });
-    assert!(most < 4_000_000, "{most} bytes for a million durations");
+    assert!(most < 100_000, "{most} bytes for a million durations");
 }

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use axum::{body::Body, http::Request};
 use http_body_util::BodyExt;
 use quorate::api::http;
-use quorate::api::metrics::NodeAnswers;
+use quorate::api::metrics::{Counters, NodeAnswers};
 use quorate::api::page::{self, Access};
 use quorate::core::{Action, Actor, Freeze, Response};
 use quorate::runtime::Listener;
@@ -45,9 +45,7 @@ impl Page {
     async fn serve(fake: Arc<Fake>, access: Access) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
-        let counters = metrics_exporter_prometheus::PrometheusBuilder::new()
-            .build_recorder()
-            .handle();
+        let counters = Counters::default();
         let answers = Arc::new(NodeAnswers::new(fake.clone(), counters));
         let page = page::routes(fake.clone(), tokio::sync::watch::channel(access).1);
         let routes = http::Routes {

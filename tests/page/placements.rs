@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use metrics_exporter_prometheus::PrometheusBuilder;
-use quorate::api::{http::Answers, metrics::NodeAnswers};
+use quorate::api::{
+    http::Answers,
+    metrics::{Counters, NodeAnswers},
+};
 use quorate::core::{Action, Response};
 
 use super::APP;
@@ -54,8 +56,10 @@ pub fn mixed() -> Arc<Fake> {
 
 /// The regions for which a metric is 1.
 fn regions_with(fake: &Arc<Fake>, metric: &str) -> Vec<String> {
-    let counters = PrometheusBuilder::new().build_recorder().handle();
-    let text = NodeAnswers::new(fake.clone(), counters).metrics();
+    let counters = Counters::default();
+    let text = NodeAnswers::new(fake.clone(), counters)
+        .metrics()
+        .collect::<String>();
     let region = |line: &str| {
         let labels = line.strip_prefix(metric)?.strip_suffix("\"} 1")?;
         Some(labels.split_once("region=\"")?.1.to_owned())

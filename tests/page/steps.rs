@@ -1,7 +1,10 @@
 //! Page and metrics while a step holds a switch.
 
-use metrics_exporter_prometheus::PrometheusBuilder;
-use quorate::api::{http::Answers, metrics::NodeAnswers, page::Access};
+use quorate::api::{
+    http::Answers,
+    metrics::{Counters, NodeAnswers},
+    page::Access,
+};
 use quorate::core::Intervention;
 
 use super::overview::Routes;
@@ -41,11 +44,14 @@ async fn a_held_switch_is_urgent_and_has_moved_nothing() {
 #[test]
 fn the_metric_of_a_hold_ends_with_it_and_the_times_stay() {
     let stage = held();
-    let answers = NodeAnswers::new(
-        stage.fake.clone(),
-        PrometheusBuilder::new().build_recorder().handle(),
-    );
-    let has = |wanted: &str| answers.metrics().lines().any(|line| line == wanted);
+    let answers = NodeAnswers::new(stage.fake.clone(), Counters::default());
+    let has = |wanted: &str| {
+        answers
+            .metrics()
+            .collect::<String>()
+            .lines()
+            .any(|line| line == wanted)
+    };
     let hold = r#"quorate_service_switch_held{service="app",by="step"} 1"#;
     assert!(has(hold));
 

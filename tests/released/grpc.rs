@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use http::uri::PathAndQuery;
 use quorate::api::grpc::Cluster;
 use quorate::api::http::Answers;
-use quorate::api::metrics::NodeAnswers;
+use quorate::api::metrics::{Counters, NodeAnswers};
 use quorate::core::{Action, ServiceName};
 use quorate::proto::v1;
 use quorate::tls::ANY_NODE;
@@ -237,13 +237,12 @@ fn an_earlier_node_gets_its_own_effect_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_gauge_of_trouble_follows_its_successor() {
     let world = World::new().await;
-    let counters = metrics_exporter_prometheus::PrometheusBuilder::new()
-        .build_recorder()
-        .handle();
+    let counters = Counters::default();
     let answers = NodeAnswers::new(world.fake.clone(), counters);
     assert!(
         answers
             .metrics()
+            .collect::<String>()
             .contains("quorate_service_trouble{service=\"app\"} 0\n")
     );
 
@@ -262,7 +261,7 @@ async fn the_gauge_of_trouble_follows_its_successor() {
         service,
         text: Some("the provider does not answer".into()),
     });
-    let metrics = answers.metrics();
+    let metrics = answers.metrics().collect::<String>();
     assert!(
         metrics.contains("quorate_service_trouble{service=\"app\"} 1\n"),
         "{metrics}"

@@ -19,17 +19,6 @@ const BEGIN: Duration = Duration::from_secs(1_000_000);
 
 thread_local! {
     static SIMULATED: Cell<Option<Duration>> = const { Cell::new(None) };
-    /// How far each reading moves the clock.
-    static STEP: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
-
-/// Runs code that spins until some time has passed. Each of its readings is a second later.
-pub fn hurry(work: impl FnOnce()) {
-    let before = SIMULATED.replace(Some(BEGIN));
-    STEP.set(Duration::from_secs(1));
-    work();
-    STEP.set(Duration::ZERO);
-    SIMULATED.set(before);
 }
 
 /// Sets this thread's monotonic clock to a time since the simulation began. From then on only this function moves it.
@@ -77,7 +66,6 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, to: *mut timespec) -> c_int
         let done = unsafe { syscall(SYS_clock_gettime, c_long::from(clock), to) };
         return c_int::try_from(done).unwrap_or(-1);
     };
-    SIMULATED.set(Some(now + STEP.get()));
     let now = timespec {
         tv_sec: time_t::try_from(now.as_secs()).unwrap_or(time_t::MAX),
         tv_nsec: c_long::from(now.subsec_nanos()),

@@ -28,8 +28,6 @@ pub const PAGE_PASSWORD: &str = "simulated";
 /// All nodes would share the counters of this process, so they get none. Their gauges are their own.
 pub fn prepare_metrics() {
     let _ = metrics::set_global_recorder(metrics::NoopRecorder);
-    // The first recorder calibrates a clock against the system's, which stands still here.
-    super::clock::hurry(|| drop(quorate::api::metrics::install()));
 }
 
 pub fn cluster_id() -> ClusterId {
@@ -82,6 +80,7 @@ pub async fn run(
         tables: Some(Arc::new(world.clone())),
         actions: Some(Arc::new(world)),
         probes: Handle::current(),
+        consensus: Handle::current(),
     };
     let ended = node::run_with(config, deps, Box::pin(std::future::pending())).await;
     ended.map_err(|error| format!("node {id} has stopped: {error}").into())

@@ -15,7 +15,7 @@ use super::{
     audit, confirmation, consequences, convert, drill, home, preview, provider_test, providers,
     regions, servers, steps,
 };
-use crate::reads::compute;
+use crate::reads::survey;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
 use quorate_core::{
@@ -225,7 +225,12 @@ impl AdminService for Admin {
             by: by.name.clone(),
             confirmed,
         };
-        let (applied, consequences) = self.change(by, action).await?;
+        self.cluster.redirect_to_leader()?;
+        // A quorum has confirmed the state for the plan.
+        let consequences =
+            consequences::foresee_with(self.cluster.as_ref(), &action, v1::Consistency::Stale)
+                .await?;
+        let applied = self.propose(by, action).await?;
         let result = apply_result(&applied, is_known);
         let warnings = warnings.iter().map(describe_warning).collect();
         let answer = v1::ApplyServiceResponse {
@@ -272,7 +277,7 @@ impl AdminService for Admin {
                 })
                 .collect()
         };
-        let (services, read) = self.cluster.read(consistency, look).await?;
+        let (services, read) = self.cluster.read_all(consistency, look).await?;
         Ok(Response::new(v1::ListServicesResponse {
             services,
             read: Some(read),
@@ -624,7 +629,7 @@ impl AdminService for Admin {
         request: Request<v1::ListRegionsRequest>,
     ) -> Reply<v1::ListRegionsResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
-        let (regions, read) = self.cluster.read(consistency, regions::list).await?;
+        let (regions, read) = self.cluster.read_all(consistency, regions::list).await?;
         Ok(Response::new(v1::ListRegionsResponse {
             regions,
             read: Some(read),
@@ -656,7 +661,7 @@ impl AdminService for Admin {
         request: Request<v1::ListServersRequest>,
     ) -> Reply<v1::ListServersResponse> {
         let consistency = convert::consistency(request.into_inner().consistency);
-        let (servers, read) = self.cluster.read(consistency, servers::list).await?;
+        let (servers, read) = self.cluster.read_all(consistency, servers::list).await?;
         Ok(Response::new(v1::ListServersResponse {
             servers,
             read: Some(read),
@@ -742,7 +747,8 @@ impl AdminService for Admin {
         &self,
         _: Request<v1::ListMembersRequest>,
     ) -> Reply<v1::ListMembersResponse> {
-        let (applied_index, state_hash) = compute(|| self.cluster.state_hash()).await;
+        let (applied_index, state_hash) =
+            survey(|| self.cluster.clone(), |cluster| cluster.state_hash()).await;
         let membership = v1::ListMembersResponse {
             applied_index,
             state_hash,

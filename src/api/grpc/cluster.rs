@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 
 use super::Standing;
-use crate::reads::compute;
+use crate::reads::{compute, survey};
 use quorate_base::tls::Identity;
 use quorate_core::{
     Action, Actor, EndpointId, Holder, MembershipChange, NodeId, Position, ProviderName, Record,
@@ -135,6 +135,11 @@ pub trait Cluster: Send + Sync + 'static {
         vec![]
     }
 
+    /// Whether the nodes can preview many services at this one's providers at a time.
+    fn allows_batches(&self, _: &Service) -> bool {
+        true
+    }
+
     /// Whether the record's provider can give a part of the traffic other values.
     fn supports_weights(&self, _: &Record) -> bool {
         true
@@ -233,7 +238,28 @@ pub trait Cluster: Send + Sync + 'static {
 }
 
 impl dyn Cluster {
-    /// Reads from the state, as new as asked for.
+    /// A copy of the applied state. It shares the services with the original, so it is cheap.
+    pub fn copy(&self) -> (State, ReadInfo) {
+        let mut copy = None;
+        self.with_state(&mut |state, read| copy = Some((state.clone(), read)));
+        copy.expect("`with_state` calls its argument")
+    }
+
+    /// As [`Self::read`], for work that grows with the services. It runs aside, on a copy.
+    pub async fn read_all<T: Send + 'static>(
+        &self,
+        consistency: Consistency,
+        look: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<(T, ReadInfo), ClusterError> {
+        self.catch_up(consistency).await?;
+        let (seen, mut read) = survey(|| self.copy(), |(state, read)| (look(&state), read)).await;
+        if consistency != Consistency::Stale {
+            read.age_ms = None;
+        }
+        Ok((seen, read))
+    }
+
+    /// Reads from the state, as new as asked for. No entry is applied meanwhile, so `look` must be short.
     pub async fn read<T>(
         &self,
         consistency: Consistency,

@@ -16,6 +16,9 @@ use quorate_core::{
 };
 use quorate_proto::v1::{self, Consequences, Consistency};
 
+/// So many services are rehearsed at once. More wait for their turn aside, which a freeze or a switch must not.
+const FEW_SERVICES: usize = 8;
+
 /// Applies an action to a copy of the state, as the next entry.
 pub(super) fn rehearse(copy: &mut State, action: Action) -> Result<Response, Refusal> {
     let next = Position {
@@ -52,7 +55,7 @@ pub(super) async fn of_next_version(
     foresee_with(cluster, &action, consistency).await
 }
 
-async fn foresee_with(
+pub(super) async fn foresee_with(
     cluster: &dyn Cluster,
     action: &Action,
     consistency: Consistency,
@@ -60,28 +63,46 @@ async fn foresee_with(
     // An excerpt has the cluster's holds, whether or not its service exists.
     let any_name = convert::name("service", "any")?;
     let look = |state: &State| {
-        let concerned = state
-            .services()
-            .values()
-            .filter(|service| concerns(state, action, service));
-        let names: Vec<_> = concerned
-            .map(|service| service.config().name.clone())
-            .collect();
-        (of_cluster(state.excerpt(&any_name), action), names)
+        let names: Vec<_> = match only_service(action) {
+            Some(name) => Vec::from_iter(state.services().get(name).map(|_| name.clone())),
+            None => {
+                let concerned = state
+                    .services()
+                    .iter()
+                    .filter(|(_, service)| concerns(state, action, service));
+                concerned.map(|(name, _)| name.clone()).collect()
+            }
+        };
+        // A service's file ends no hold of the cluster.
+        let of_cluster = match action {
+            Action::ApplyService { .. } => Consequences::default(),
+            _ => of_cluster(state.excerpt(&any_name), action),
+        };
+        (of_cluster, names)
     };
     let ((mut all, names), _) = cluster.read(consistency, look).await?;
-
-    // One read for each service, so that the log is applied in between.
-    for name in names {
-        let look = |state: &State| of_service(state, &name, action).unwrap_or_default();
-        all.append(cluster.read(Consistency::Stale, look).await?.0);
+    if names.is_empty() {
+        return Ok(all.if_any());
     }
-    Ok(all.if_any())
+
+    let is_short = names.len() <= FEW_SERVICES;
+    let action = action.clone();
+    let look = move |state: &State| {
+        for name in names {
+            all.append(of_service(state, &name, &action).unwrap_or_default());
+        }
+        all.if_any()
+    };
+    let (all, _) = if is_short {
+        cluster.read(Consistency::Stale, look).await?
+    } else {
+        cluster.read_all(Consistency::Stale, look).await?
+    };
+    Ok(all)
 }
 
-/// Spares the copies of services that the action cannot change.
-fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
-    let config = service.config();
+/// The service that the action names.
+fn only_service(action: &Action) -> Option<&ServiceName> {
     match action {
         Action::Authorise(Intent { service: name, .. })
         | Action::Freeze {
@@ -98,8 +119,16 @@ fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
         | Action::RemoveService { service: name }
         | Action::Rollout { service: name, .. }
         | Action::Intervene { service: name, .. }
-        | Action::Upkeep { service: name, .. } => *name == config.name,
-        Action::ApplyService { service: file, .. } => file.name == config.name,
+        | Action::Upkeep { service: name, .. } => Some(name),
+        Action::ApplyService { service: file, .. } => Some(&file.name),
+        _ => None,
+    }
+}
+
+/// Spares the copies of services that an action on the whole cluster cannot change.
+fn concerns(state: &State, action: &Action, service: &ServiceState) -> bool {
+    let config = service.config();
+    match action {
         Action::Drain { region, .. } | Action::Undrain { region } => {
             config.region(region).is_some()
         }

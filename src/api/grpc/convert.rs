@@ -446,7 +446,7 @@ pub fn switch(service: &ServiceName, switch: &Switch) -> v1::Switch {
 /// What a switch was decided on, and how it went.
 pub fn evidence(switch: &Switch) -> v1::Evidence {
     let authorised = switch.authorised.at;
-    let evidence = &switch.evidence;
+    let evidence = switch.evidence.get();
     let answers = evidence.answers.iter();
     let rules = evidence
         .rules

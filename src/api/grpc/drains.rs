@@ -56,13 +56,14 @@ impl Target<'_> {
 pub(super) async fn begin(
     admin: &Admin,
     by: Actor,
-    target: Target<'_>,
     drain: Action,
     plan_only: bool,
+    plan: impl FnOnce(&State, &Action) -> Result<Vec<v1::DrainedService>, Refusal> + Send + 'static,
 ) -> Result<(Vec<v1::DrainedService>, Option<v1::Consequences>), Status> {
     let consequences = foresee(admin.cluster.as_ref(), &drain).await?;
-    let look = |state: &State| plan(state, target, &drain);
-    let (plan, _) = admin.cluster.read(Consistency::Stale, look).await?;
+    let rehearsed = drain.clone();
+    let look = move |state: &State| plan(state, &rehearsed);
+    let (plan, _) = admin.cluster.read_all(Consistency::Stale, look).await?;
     if !plan_only {
         admin.propose(by, drain).await?;
     }
@@ -70,7 +71,7 @@ pub(super) async fn begin(
 }
 
 /// Applies the drain to an excerpt of each service, so that the plan follows the real rules.
-fn plan(
+pub(super) fn plan(
     state: &State,
     target: Target<'_>,
     drain: &Action,

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
 use super::{cluster::Cluster, convert, errors::status, incidents};
-use crate::reads::compute;
+use crate::reads::survey;
 use quorate_core::NodeId;
 use quorate_proto::v1;
 use quorate_proto::v1::history_service_server::HistoryService;
@@ -122,7 +122,7 @@ impl HistoryService for Histories {
         let consistency = convert::consistency(request.consistency);
         let (answer, read) = self
             .cluster
-            .read(consistency, |state| incidents::list(state, &request))
+            .read_all(consistency, move |state| incidents::list(state, &request))
             .await?;
         Ok(Response::new(v1::ListIncidentsResponse {
             read: Some(read),
@@ -138,7 +138,7 @@ impl HistoryService for Histories {
         let consistency = convert::consistency(request.consistency);
         let (answer, read) = self
             .cluster
-            .read(consistency, |state| incidents::get(state, &request))
+            .read_all(consistency, move |state| incidents::get(state, &request))
             .await?;
         Ok(Response::new(v1::GetIncidentResponse {
             read: Some(read),
@@ -153,11 +153,13 @@ impl HistoryService for Histories {
             .catch_up(convert::consistency(request.into_inner().consistency))
             .await?;
         let permit = self.exports.begin()?;
-        let mut rest = compute(|| self.cluster.backup()).await;
+        let cluster = self.cluster.clone();
         let (messages, backup) = mpsc::channel(BUFFER);
         let shutdown = self.shutdown.clone();
         tokio::spawn(async move {
             let _permit = permit;
+            // Clients limit the wait for the start of the stream, and a large state takes long.
+            let mut rest = survey(|| cluster, |cluster| cluster.backup()).await;
             while !rest.is_empty() {
                 let data = rest.split_to(rest.len().min(CHUNK));
                 let sent = tokio::select! {

@@ -22,6 +22,8 @@ pub(super) const WAIT_PATH: &str = "/quorate.v1.LeaseService/WaitForLeaseChange"
 /// The longest request, in bytes.
 pub(super) const MESSAGE_LIMIT: usize = 64 << 10;
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
+/// An outage of many services makes thousands of entries. So a wait pauses between two looks: 1 ms for each so many services.
+const SERVICES_PER_MS: usize = 100;
 
 pub(super) struct Leases {
     cluster: Arc<dyn Cluster>,
@@ -146,6 +148,10 @@ impl LeaseService for Leases {
         // Only the start of the call shows that the watchdog lives. A paused one leaves its call open.
         self.log_watchdog(&question, &self.read_unconfirmed(&question)?);
 
+        let mut pause = Duration::ZERO;
+        self.cluster.with_state(&mut |state, _| {
+            pause = Duration::from_millis((state.services().len() / SERVICES_PER_MS) as u64);
+        });
         let mut applied = self.cluster.applied();
         let change = async {
             loop {
@@ -156,6 +162,9 @@ impl LeaseService for Leases {
                 // A node that is behind differs too, but has no news.
                 if differs && now.applied_index >= known.applied_index {
                     return Ok::<_, Refusal>(true);
+                }
+                if !pause.is_zero() {
+                    sleep(pause).await;
                 }
                 if applied.changed().await.is_err() {
                     return Ok(false);

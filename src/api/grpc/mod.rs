@@ -22,6 +22,7 @@ pub mod errors;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/fuzz/targets/grpc.rs"]
 pub mod fuzz;
+mod handoff;
 pub mod history;
 mod holds;
 mod home;
@@ -42,15 +43,20 @@ mod status;
 pub(super) mod steps;
 pub mod verdict;
 mod watchdogs;
+mod watchers;
 mod without_records;
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{future::Future, iter::once, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
-use tokio::sync::watch;
+use futures::{StreamExt, future::BoxFuture};
+use serde_json::json;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
+use tower::layer::layer_fn;
 
 pub use audit::run_audited;
 pub use cluster::{Cluster, ClusterError, VersionChange};
@@ -59,16 +65,17 @@ pub use quorate_proto::v1::{Consistency, ReadInfo};
 pub use quorate_proto::{MAX_STATE_AGE, SCRATCH_LABEL};
 pub use standing::{Retirement, STANDING_INTERVAL, Standing};
 
-use crate::connections::{Limits, verified};
-use quorate_base::runtime::Listener;
+use crate::connections::{Limits, VerifiedConnection, verified};
+use crate::long_text::LongText;
+use quorate_base::runtime::{Listener, run_on};
 use quorate_base::tls::PeerTls;
 use quorate_core::{ClusterId, human_duration};
+use quorate_proto::v1::FILE_DESCRIPTOR_SET;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::history_service_server::HistoryServiceServer;
 use quorate_proto::v1::lease_service_server::LeaseServiceServer;
 use quorate_proto::v1::verdict_service_server::VerdictServiceServer;
 use quorate_proto::v1::watchdog_service_server::WatchdogServiceServer;
-use quorate_proto::v1::{self, FILE_DESCRIPTOR_SET};
 use quorate_stored::upgrade::names::json::OutdatedKeys;
 
 /// The names under which `grpc.health.v1` answers; the empty one is the node as a whole.
@@ -157,10 +164,17 @@ pub async fn set_health(health: &HealthReporter, serving: bool) {
     }
 }
 
+/// Where a node serves gRPC.
+pub struct Port {
+    pub listener: Listener,
+    /// Serves the connections of nodes. Handshakes and people stay on the runtime that calls [`serve`].
+    pub consensus: Handle,
+}
+
 /// Serves routes over mutual TLS until `shutdown`, then lets open calls finish. Each call is checked against the table in
 /// [`auth`], and against the revocations that `node` knows. New connections use the newest `tls`.
 pub async fn serve(
-    listener: Listener,
+    port: Port,
     tls: watch::Receiver<PeerTls>,
     limits: Limits,
     cluster: ClusterId,
@@ -168,16 +182,55 @@ pub async fn serve(
     routes: Routes,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), tonic::transport::Error> {
-    Server::builder()
-        .max_concurrent_streams(STREAMS_LIMIT)
-        .http2_max_header_list_size(HEADERS_LIMIT)
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .layer(auth::layer(cluster, node))
-        .layer(open_calls::OpenCallsLayer::default())
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(verified(listener, tls, limits), shutdown)
-        .await
+    let stop = CancellationToken::new();
+    let server = || {
+        // `limits` bounds the connections in this channel.
+        let (sender, connections) = mpsc::unbounded_channel::<VerifiedConnection>();
+        let connections = UnboundedReceiverStream::new(connections).map(std::io::Result::Ok);
+        let workers = Handle::current();
+        let serving: BoxFuture<'static, _> = Box::pin(
+            Server::builder()
+                .max_concurrent_streams(STREAMS_LIMIT)
+                .http2_max_header_list_size(HEADERS_LIMIT)
+                .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+                .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+                .layer(layer_fn(move |inner| handoff::Handoff {
+                    inner,
+                    workers: workers.clone(),
+                }))
+                .layer(auth::layer(cluster.clone(), node.clone()))
+                .layer(open_calls::OpenCallsLayer::default())
+                .add_routes(routes.clone())
+                .serve_with_incoming_shutdown(connections, stop.clone().cancelled_owned()),
+        );
+        (sender, serving)
+    };
+    let (people, serving_people) = server();
+    let (nodes, serving_nodes) = server();
+
+    let sorting = async {
+        let mut accepted =
+            std::pin::pin!(verified(port.listener, tls, limits).take_until(shutdown));
+        while let Some(Ok(mut connection)) = accepted.next().await {
+            let server = if connection.is_peer() {
+                // Without a free descriptor the socket stays where it is, and still works.
+                let _ = connection.socket().move_to(&port.consensus);
+                &nodes
+            } else {
+                &people
+            };
+            // A server that no longer receives has returned its error.
+            let _ = server.send(connection);
+        }
+        stop.cancel();
+        Ok(())
+    };
+    tokio::try_join!(
+        sorting,
+        serving_people,
+        run_on(&port.consensus, serving_nodes)
+    )
+    .map(drop)
 }
 
 /// Whether this node follows a leader: its state is fresh.
@@ -198,22 +251,20 @@ pub fn ready(cluster: &dyn Cluster) -> Result<(), String> {
 }
 
 /// The answer of `/v1/verdicts`: `ListVerdicts` with the state that this node has applied.
-pub fn verdicts_json(cluster: &dyn Cluster) -> serde_json::Value {
-    let mut answer = v1::ListVerdictsResponse::default();
-    cluster.with_state(&mut |state, read| {
-        answer.verdicts = state
-            .services()
-            .values()
-            .map(|service| convert::service_verdict(state, service))
-            .collect();
-        answer.read = Some(read);
-    });
-    if let retired @ Standing::Retired(_) = cluster.standing() {
-        for verdict in &mut answer.verdicts {
-            retired.limit(verdict);
+pub fn verdicts_json(cluster: &dyn Cluster) -> LongText {
+    let (state, read) = cluster.copy();
+    let standing = cluster.standing();
+    let names: Vec<_> = state.services().keys().cloned().collect();
+    let verdicts = names.into_iter().enumerate().map(move |(i, name)| {
+        let mut verdict = convert::service_verdict(&state, &state.services()[&name]);
+        if matches!(standing, Standing::Retired(_)) {
+            standing.limit(&mut verdict);
         }
-    }
-    let mut json = serde_json::to_value(answer).unwrap_or_default();
-    OutdatedKeys::of_verdicts().add_to(&mut json);
-    json
+        let mut list = json!({ "verdicts": [verdict] });
+        OutdatedKeys::of_verdicts().add_to(&mut list);
+        let comma = if i == 0 { "" } else { "," };
+        format!("{comma}{}", list["verdicts"][0])
+    });
+    let start = format!(r#"{{"read":{},"verdicts":["#, json!(read));
+    Box::new(once(start).chain(verdicts).chain(once("]}".to_owned())))
 }

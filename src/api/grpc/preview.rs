@@ -87,6 +87,7 @@ pub async fn preview(
         changes,
         effect,
         confirmation,
+        allows_batches: cluster.allows_batches(plan.service.config()),
         consequences: plan.consequences,
     })
 }
@@ -256,7 +257,10 @@ impl Plan {
             by,
             confirmed,
         };
-        let consequences = consequences::of_service(state, &name, &action)?.if_any();
+        let consequences = match before {
+            Some(_) => consequences::of_service(state, &name, &action)?.if_any(),
+            None => None,
+        };
         let result = apply_result(
             &consequences::rehearse(&mut after, action)?,
             before.is_some(),

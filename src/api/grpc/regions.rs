@@ -23,14 +23,9 @@ pub(super) async fn drain(
         reason: required(request.reason)?,
         lasts: duration(request.for_ms)?,
     };
-    let (plan, consequences) = drains::begin(
-        admin,
-        by,
-        Target::Region(&region),
-        action,
-        request.plan_only,
-    )
-    .await?;
+    let plan =
+        move |state: &State, drain: &Action| drains::plan(state, Target::Region(&region), drain);
+    let (plan, consequences) = drains::begin(admin, by, action, request.plan_only, plan).await?;
     Ok(v1::DrainRegionResponse { plan, consequences })
 }
 
@@ -40,7 +35,10 @@ pub(super) async fn undrain(
     request: v1::UndrainRegionRequest,
 ) -> Result<v1::UndrainRegionResponse, Status> {
     let region: RegionName = convert::name("region", &request.region)?;
-    let look = |state: &State| {
+    let undrain = Action::Undrain {
+        region: region.clone(),
+    };
+    let look = move |state: &State| {
         let mut answer = v1::UndrainRegionResponse::default();
         for service in Target::Region(&region)
             .services(state)
@@ -58,8 +56,11 @@ pub(super) async fn undrain(
         }
         answer
     };
-    let (mut answer, _) = admin.cluster.read(Consistency::Linearizable, look).await?;
-    let (response, consequences) = admin.change(by, Action::Undrain { region }).await?;
+    let (mut answer, _) = admin
+        .cluster
+        .read_all(Consistency::Linearizable, look)
+        .await?;
+    let (response, consequences) = admin.change(by, undrain).await?;
     answer.was_drained = response == Response::Done;
     answer.consequences = consequences;
     Ok(answer)

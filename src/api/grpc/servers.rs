@@ -25,20 +25,15 @@ pub(super) async fn drain(
         reason: required(request.reason)?,
         lasts: duration(request.for_ms)?,
     };
-    let look = |state: &State| require_version(state).map(|()| warnings(state, address));
+    let look = move |state: &State| require_version(state).map(|()| warnings(state, address));
     let warnings = admin
         .cluster
-        .read(Consistency::Linearizable, look)
+        .read_all(Consistency::Linearizable, look)
         .await?
         .0?;
-    let (plan, consequences) = drains::begin(
-        admin,
-        by,
-        Target::Server(address),
-        action,
-        request.plan_only,
-    )
-    .await?;
+    let plan =
+        move |state: &State, drain: &Action| drains::plan(state, Target::Server(address), drain);
+    let (plan, consequences) = drains::begin(admin, by, action, request.plan_only, plan).await?;
     Ok(v1::DrainServerResponse {
         plan,
         consequences,
@@ -79,19 +74,19 @@ pub(super) async fn undrain(
     request: v1::UndrainServerRequest,
 ) -> Result<v1::UndrainServerResponse, Status> {
     let address = convert::name("address", &request.address)?;
-    let leaves_it_out = |service: &&ServiceState| {
+    let leaves_it_out = move |service: &&ServiceState| {
         !service.is_only_observed()
             && service
                 .active_regions()
                 .any(|region| service.dropped_in(region).contains(&address))
     };
-    let look = |state: &State| {
+    let look = move |state: &State| {
         let services = state.services().values().filter(leaves_it_out);
         require_version(state).map(|()| texts(services.map(|service| &service.config().name)))
     };
     let returning = admin
         .cluster
-        .read(Consistency::Linearizable, look)
+        .read_all(Consistency::Linearizable, look)
         .await?
         .0?;
     let (response, consequences) = admin.change(by, Action::UndrainServer { address }).await?;

@@ -6,14 +6,13 @@ use tokio::time::{sleep, timeout};
 
 use super::{Cluster, Consistency, STANDING_INTERVAL, Standing, convert};
 use crate::page::{self, vantage::Vantage};
-use crate::reads::compute;
+use crate::reads::survey;
+use crate::view::NodeView;
 use quorate_core::{Finding, ServiceName};
 use quorate_proto::v1;
 
 /// A node that waits so long for its quorum knows by then that it has none.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many services are read at a time. No log entry is applied meanwhile.
-const BATCH: usize = 50;
 
 struct Surveyed {
     name: ServiceName,
@@ -24,7 +23,7 @@ struct Surveyed {
 pub(super) async fn get(cluster: &dyn Cluster, consistency: Consistency) -> v1::GetStatusResponse {
     let is_confirmed = consistency != Consistency::Stale
         && timeout(CONFIRMATION_TIMEOUT, confirm(cluster)).await == Ok(true);
-    let mut answer = compute(|| read(cluster)).await;
+    let mut answer = survey(|| NodeView::of(cluster), |view| read(&view)).await;
     if is_confirmed
         && answer.has_quorum
         && let Some(read) = &mut answer.read
@@ -45,30 +44,16 @@ async fn confirm(cluster: &dyn Cluster) -> bool {
     false
 }
 
-fn read(cluster: &dyn Cluster) -> v1::GetStatusResponse {
-    let vantage = Vantage::read(cluster);
-    let is_retired = matches!(cluster.standing(), Standing::Retired(_));
-    let mut names = vec![];
-    let mut read = None;
-    cluster.with_state(&mut |state, info| {
-        read = Some(info);
-        if !is_retired {
-            names.extend(state.services().keys().cloned());
-        }
-    });
-
-    let mut services = Vec::with_capacity(names.len());
-    for batch in names.chunks(BATCH) {
-        cluster.with_state(&mut |state, _| {
-            let present = batch
-                .iter()
-                .filter_map(|name| state.services().get_key_value(name));
-            services.extend(present.map(|(name, service)| Surveyed {
-                name: name.clone(),
-                active_regions: convert::texts(service.active_regions()),
-                findings: vantage.of_service(state, service),
-            }));
-        });
+fn read(view: &NodeView) -> v1::GetStatusResponse {
+    let vantage = Vantage::new(view);
+    let state = &view.state;
+    let mut services = vec![];
+    if !matches!(view.standing, Standing::Retired(_)) {
+        services.extend(state.services().iter().map(|(name, service)| Surveyed {
+            name: name.clone(),
+            active_regions: convert::texts(service.active_regions()),
+            findings: vantage.of_service(state, service),
+        }));
     }
     services.sort_by_key(|service| {
         (
@@ -77,7 +62,7 @@ fn read(cluster: &dyn Cluster) -> v1::GetStatusResponse {
         )
     });
 
-    let (severity, sentence) = page::headline(cluster);
+    let (severity, sentence) = page::headline(state, &vantage);
     v1::GetStatusResponse {
         sentence,
         severity: severity.word().to_owned(),
@@ -87,7 +72,7 @@ fn read(cluster: &dyn Cluster) -> v1::GetStatusResponse {
         cluster: vantage.members.cluster,
         findings: convert::findings(vantage.findings),
         services: services.into_iter().map(summarise).collect(),
-        read,
+        read: Some(view.read),
     }
 }
 

@@ -1,28 +1,25 @@
 //! `VerdictService`: reads only.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
-use super::auth::check_certificate;
 use super::cluster::Cluster;
 use super::errors::{refused, status};
 use super::history::{BUFFER as EXPORT_BUFFER, CHUNK, Exports, MAX_WAIT as EXPORT_WAIT};
-use super::{ClusterError, STANDING_INTERVAL, Standing, convert, replication, steps};
+use super::watchers::{Rounds, Watch};
+use super::{convert, replication, steps};
 use crate::reads::compute;
 use quorate_base::runtime::unix_time;
-use quorate_core::{
-    Epoch, Position, Refusal, RegionName, ServiceName, ServiceState, State, millis,
-};
+use quorate_core::{Epoch, Refusal, RegionName, ServiceName, ServiceState, State, millis};
 use quorate_history::evidence::{self, ExportInfo};
 use quorate_proto::v1;
 use quorate_proto::v1::verdict_service_server::VerdictService;
@@ -32,8 +29,6 @@ use quorate_proto::{Messages, Reply};
 const MAX_WATCHERS: usize = 64;
 /// Messages that may wait for a watcher.
 const BUFFER: usize = 16;
-/// A watcher that leaves a message unread for longer is disconnected.
-const MAX_WAIT: Duration = Duration::from_secs(5);
 /// Switches in a list without a limit.
 const DEFAULT_LIMIT: usize = 50;
 
@@ -46,6 +41,8 @@ pub struct Verdicts {
     cluster: Arc<dyn Cluster>,
     shutdown: CancellationToken,
     watchers: Arc<Semaphore>,
+    /// For the watchers of all services.
+    rounds: Arc<Rounds>,
     exports: Exports,
 }
 
@@ -57,6 +54,7 @@ impl Verdicts {
             cluster,
             shutdown,
             watchers: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            rounds: Rounds::of(BTreeSet::new()),
             exports,
         }
     }
@@ -81,27 +79,23 @@ impl Verdicts {
     }
 
     /// What `look` finds in one service, or in all of them if `name` is empty.
-    async fn list<T>(
+    async fn list<T: Send + 'static>(
         &self,
         consistency: i32,
         name: &str,
-        look: impl Fn(&State, &ServiceState) -> Vec<T> + Send + Sync,
+        look: impl FnOnce(&State, Vec<&ServiceState>) -> Vec<T> + Send + 'static,
     ) -> Result<(Vec<T>, v1::ReadInfo), Status> {
         if !name.is_empty() {
             return self
-                .read_service(consistency, name, |state, service| Ok(look(state, service)))
+                .read_service(consistency, name, |state, service| {
+                    Ok(look(state, vec![service]))
+                })
                 .await;
         }
-        let look = |state: &State| {
-            state
-                .services()
-                .values()
-                .flat_map(|service| look(state, service))
-                .collect()
-        };
+        let look = |state: &State| look(state, state.services().values().collect());
         Ok(self
             .cluster
-            .read(convert::consistency(consistency), look)
+            .read_all(convert::consistency(consistency), look)
             .await?)
     }
 }
@@ -140,9 +134,13 @@ impl VerdictService for Verdicts {
         request: Request<v1::ListVerdictsRequest>,
     ) -> Reply<v1::ListVerdictsResponse> {
         let consistency = request.into_inner().consistency;
-        let verdict =
-            |state: &State, service: &ServiceState| vec![convert::service_verdict(state, service)];
-        let (verdicts, read) = self.list(consistency, "", verdict).await?;
+        let look = |state: &State, services: Vec<&ServiceState>| {
+            services
+                .iter()
+                .map(|service| convert::service_verdict(state, service))
+                .collect()
+        };
+        let (verdicts, read) = self.list(consistency, "", look).await?;
         Ok(Response::new(v1::ListVerdictsResponse {
             verdicts,
             read: Some(read),
@@ -173,9 +171,11 @@ impl VerdictService for Verdicts {
         let watch = Watch {
             cluster: self.cluster.clone(),
             caller,
-            services,
-            known: BTreeMap::new(),
-            is_stale: false,
+            rounds: if services.is_empty() {
+                self.rounds.clone()
+            } else {
+                Rounds::of(services.into_iter().collect())
+            },
             to,
         };
         tokio::spawn(watch.run(end, self.shutdown.clone(), permit));
@@ -236,9 +236,13 @@ impl VerdictService for Verdicts {
             service,
             consistency,
         } = request.into_inner();
-        let (replications, read) = self
-            .list(consistency, &service, replication::inactive_tables)
-            .await?;
+        let look = |state: &State, services: Vec<&ServiceState>| {
+            services
+                .iter()
+                .flat_map(|service| replication::inactive_tables(state, service))
+                .collect()
+        };
+        let (replications, read) = self.list(consistency, &service, look).await?;
         Ok(Response::new(v1::ListReplicationResponse {
             replications,
             read: Some(read),
@@ -259,15 +263,8 @@ impl VerdictService for Verdicts {
         } else {
             limit as usize
         };
-        let switches_of = |_: &State, service: &ServiceState| -> Vec<v1::Switch> {
-            service
-                .switches()
-                .map(|switch| convert::switch(&service.config().name, switch))
-                .collect()
-        };
-        let (mut switches, read) = self.list(consistency, &service, switches_of).await?;
-        switches.sort_by_key(|switch| std::cmp::Reverse(switch.index));
-        switches.truncate(limit);
+        let look = move |_: &State, services: Vec<&ServiceState>| newest_switches(&services, limit);
+        let (switches, read) = self.list(consistency, &service, look).await?;
         Ok(Response::new(v1::ListSwitchesResponse {
             switches,
             read: Some(read),
@@ -298,7 +295,7 @@ impl VerdictService for Verdicts {
                 .history()
                 .iter()
                 .position(|finished| finished.epoch == switch.epoch);
-            let sealed = over.and_then(|i| service.chain().nth(i));
+            let finished = over.map(|i| (service.clone(), i));
             let step_progress = if switch.epoch == service.newest_epoch() {
                 steps::under_way(state, service)
             } else {
@@ -307,12 +304,17 @@ impl VerdictService for Verdicts {
             Ok((
                 convert::switch(name, switch),
                 convert::evidence(switch),
-                sealed,
+                finished,
                 step_progress,
             ))
         };
-        let ((switch, evidence, sealed, step_progress), read) =
+        let ((switch, evidence, finished, step_progress), read) =
             self.read_service(consistency, &service, look).await?;
+        // Hashing takes a while, so it must not hold the state's lock.
+        let sealed = match finished {
+            Some((service, i)) => compute(|| service.chain().nth(i)).await,
+            None => None,
+        };
         let previous_hash = sealed
             .as_ref()
             .and_then(|sealed| sealed.bundle["previous"].as_str())
@@ -371,14 +373,32 @@ impl VerdictService for Verdicts {
         };
         let (to, parts) = mpsc::channel(EXPORT_BUFFER);
         tokio::task::spawn_blocking(move || {
-            let _permit = permit;
             let mut out = BufWriter::with_capacity(CHUNK, EvidenceWriter { to, read });
+            // It is dropped before the stream ends, so the client's next export finds the place free.
+            let _permit = permit;
             // It fails only when the client no longer reads.
             let _ = evidence::export(&state, &exported, None, epoch, &mut out)
                 .and_then(|()| out.flush());
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(parts))))
     }
+}
+
+/// Only those that are listed are put into words.
+fn newest_switches(services: &[&ServiceState], limit: usize) -> Vec<v1::Switch> {
+    let mut all = vec![];
+    for service in services {
+        all.extend(
+            service
+                .switches()
+                .map(|switch| (&service.config().name, switch)),
+        );
+    }
+    all.sort_by_key(|(_, switch)| std::cmp::Reverse(switch.authorised.index));
+    let newest = all.into_iter().take(limit);
+    newest
+        .map(|(name, switch)| convert::switch(name, switch))
+        .collect()
 }
 
 /// Sends what is written as messages. Only for threads that may block.
@@ -405,184 +425,4 @@ impl Write for EvidenceWriter {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-/// One watcher. Only a few messages are buffered for it. While it is slow, changes merge in the state.
-struct Watch {
-    cluster: Arc<dyn Cluster>,
-    /// The caller, whose certificate may be revoked or expire meanwhile.
-    caller: Request<()>,
-    /// All when empty.
-    services: Vec<ServiceName>,
-    /// The last verdicts that the watcher got.
-    known: BTreeMap<String, v1::ServiceVerdict>,
-    /// Whether the last message said that the stream is stale.
-    is_stale: bool,
-    to: mpsc::Sender<v1::WatchVerdictsResponse>,
-}
-
-impl Watch {
-    async fn run(
-        mut self,
-        end: oneshot::Sender<Box<Status>>,
-        shutdown: CancellationToken,
-        _permit: OwnedSemaphorePermit,
-    ) {
-        let stopping = || {
-            status(
-                Code::Unavailable,
-                "SHUTTING_DOWN",
-                "the node is shutting down",
-                [],
-            )
-        };
-        let applied = self.cluster.applied();
-        let why = tokio::select! {
-            why = self.follow(applied) => why,
-            () = shutdown.cancelled() => Some(stopping()),
-        };
-        // A client that has disconnected needs no reason.
-        let _ = why.map(|why| end.send(Box::new(why)));
-    }
-
-    /// Until the watcher goes (`None`), is too slow, or the node stops or is retired.
-    async fn follow(&mut self, mut applied: watch::Receiver<Position>) -> Option<Status> {
-        loop {
-            applied.mark_unchanged();
-            if let Err(void) = check_certificate(self.cluster.as_ref(), &self.caller) {
-                return Some(*void);
-            }
-            let standing = self.cluster.standing();
-            for message in compute(|| self.changes(&standing)).await {
-                match timeout(MAX_WAIT, self.to.send(message)).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) => return None,
-                    Err(_) => {
-                        let message = format!(
-                            "a change was unread for {} s: watch again",
-                            MAX_WAIT.as_secs()
-                        );
-                        return Some(status(
-                            Code::ResourceExhausted,
-                            "WATCHER_TOO_SLOW",
-                            message,
-                            [],
-                        ));
-                    }
-                }
-            }
-            // The watcher should go to another node.
-            if let Standing::Retired(why) = &standing {
-                let why = why.to_string();
-                return Some(ClusterError::Unavailable { why, leader: None }.into());
-            }
-            let standing_changes = async {
-                while self.cluster.standing() == standing {
-                    sleep(STANDING_INTERVAL).await;
-                }
-            };
-            tokio::select! {
-                () = standing_changes => {}
-                changed = applied.changed() => if changed.is_err() {
-                    return Some(status(Code::Unavailable, "SHUTTING_DOWN", "the node is shutting down", []));
-                },
-                () = self.to.closed() => return None,
-            }
-        }
-    }
-
-    /// The changes since the last messages, read from one state.
-    fn changes(&mut self, standing: &Standing) -> Vec<v1::WatchVerdictsResponse> {
-        let mut seen: Option<(Vec<v1::ServiceVerdict>, v1::ReadInfo)> = None;
-        let wanted = |name: &ServiceName| self.services.is_empty() || self.services.contains(name);
-        self.cluster.with_state(&mut |state, read| {
-            let services = state.services().iter().filter(|(name, _)| wanted(name));
-            seen = Some((
-                services
-                    .map(|(_, service)| convert::service_verdict(state, service))
-                    .collect(),
-                read,
-            ));
-        });
-        let Some((now, read)) = seen else {
-            return vec![];
-        };
-        let read = Some(read);
-        let present: BTreeMap<_, _> = now
-            .into_iter()
-            .map(|mut verdict| {
-                standing.limit(&mut verdict);
-                (verdict.service.clone(), verdict)
-            })
-            .collect();
-        let stale = *standing != Standing::Current;
-        let is_turning = std::mem::replace(&mut self.is_stale, stale) != stale;
-        let mut messages = vec![];
-        for (name, verdict) in &present {
-            let fingerprint = without_details(verdict);
-            if is_turning || self.known.get(name) != Some(&fingerprint) {
-                self.known.insert(name.clone(), fingerprint);
-                messages.push(v1::WatchVerdictsResponse {
-                    verdict: Some(verdict.clone()),
-                    removed: false,
-                    stale,
-                    read,
-                });
-            }
-        }
-        let gone: Vec<_> = self
-            .known
-            .keys()
-            .filter(|name| !present.contains_key(*name))
-            .cloned()
-            .collect();
-        for name in gone {
-            self.known.remove(&name);
-            let verdict = Some(v1::ServiceVerdict {
-                service: name,
-                ..Default::default()
-            });
-            messages.push(v1::WatchVerdictsResponse {
-                verdict,
-                removed: true,
-                stale,
-                read,
-            });
-        }
-        // Without a service, silence would mean that there still is none.
-        if is_turning && messages.is_empty() {
-            messages.push(v1::WatchVerdictsResponse {
-                verdict: Some(v1::ServiceVerdict::default()),
-                removed: false,
-                stale,
-                read,
-            });
-        }
-        messages
-    }
-}
-
-/// A verdict without durations and reasons, which change with every log entry.
-fn without_details(verdict: &v1::ServiceVerdict) -> v1::ServiceVerdict {
-    let mut verdict = verdict.clone();
-    if let Some(progress) = &mut verdict.step_progress {
-        progress.next = None;
-        progress.next_within_ms = None;
-        progress.lost_writes = None;
-        for gate in &mut progress.gates {
-            gate.detail.clear();
-            gate.clears_in_ms = None;
-        }
-    }
-    for finding in &mut verdict.findings {
-        finding.text.clear();
-        finding.cause = None;
-    }
-    for region in &mut verdict.regions {
-        region.since_ms = 0;
-        for opinion in &mut region.opinions {
-            opinion.reason.clear();
-        }
-    }
-    verdict
 }

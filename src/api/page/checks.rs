@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::grpc::Cluster;
 use quorate_core::{NodeId, RegionName, ServiceState, Site, State};
 use quorate_probe::RECENT_CHECKS;
 use quorate_proto::raft::{Check, EndpointChecks};
@@ -10,35 +11,37 @@ use quorate_proto::raft::{Check, EndpointChecks};
 /// is negative if it failed.
 type Checks<'c> = BTreeMap<&'c RegionName, BTreeMap<&'c Site, Vec<Vec<i64>>>>;
 
-/// The last checks of every node that answers.
-pub(super) type AllChecks = BTreeMap<NodeId, Vec<EndpointChecks>>;
+/// The last checks of every node that answers, in the order of the endpoints.
+#[derive(Default)]
+pub(super) struct AllChecks(BTreeMap<NodeId, Vec<EndpointChecks>>);
 
-pub(super) fn by_endpoint(checks: &AllChecks) -> BTreeMap<(NodeId, u32), &[Check]> {
-    let mut by_endpoint = BTreeMap::new();
-    for (node, endpoints) in checks {
-        by_endpoint.extend(
-            endpoints
-                .iter()
-                .map(|checks| ((*node, checks.endpoint), checks.checks.as_slice())),
-        );
+pub(super) async fn fetch(cluster: &dyn Cluster) -> AllChecks {
+    let mut all = cluster.recent_checks().await;
+    for endpoints in all.values_mut() {
+        endpoints.sort_by_key(|checks| checks.endpoint);
     }
-    by_endpoint
+    AllChecks(all)
+}
+
+impl AllChecks {
+    fn get(&self, node: NodeId, endpoint: u32) -> Option<&[Check]> {
+        let endpoints = self.0.get(&node)?;
+        let place = endpoints.binary_search_by_key(&endpoint, |checks| checks.endpoint);
+        Some(&endpoints[place.ok()?].checks)
+    }
 }
 
 pub(super) fn of_service<'s>(
     state: &'s State,
     service: &'s ServiceState,
-    checks: &BTreeMap<(NodeId, u32), &[Check]>,
+    checks: &AllChecks,
 ) -> Checks<'s> {
     let mut by_region = Checks::new();
     for (region, endpoints) in service.config().regions.iter().zip(service.endpoints()) {
         let by_site = by_region.entry(&region.name).or_default();
         for (node, site) in state.voters() {
             for endpoint in endpoints {
-                let recent = checks
-                    .get(&(*node, endpoint.0))
-                    .copied()
-                    .unwrap_or_default();
+                let recent = checks.get(*node, endpoint.0).unwrap_or_default();
                 // Another node may send any number.
                 let recent = recent.iter().take(RECENT_CHECKS).map(|check| {
                     let took = i64::from(check.took_ms.max(1));

@@ -10,7 +10,7 @@ use super::wording::{Line, Problem};
 use quorate_core::{NodeId, ServiceName, Site, State};
 use quorate_proto::v1;
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub(super) struct ClusterPart {
     name: String,
     node: NodeId,
@@ -46,8 +46,8 @@ impl ClusterPart {
         }
     }
 
-    /// Removes what grows with the number of services, and returns their names.
-    pub fn take_long_lists(&mut self) -> Vec<ServiceName> {
+    /// Removes what grows with the number of services.
+    pub fn drop_long_lists(&mut self) {
         const NAMED_ERRORS: usize = 3;
         for member in &mut self.members {
             let errors = &mut member.write_errors;
@@ -56,7 +56,7 @@ impl ClusterPart {
                 errors.push(format!("{others} more: see `quoratectl member list`"));
             }
         }
-        std::mem::take(&mut self.services)
+        self.services.clear();
     }
 }
 

@@ -150,7 +150,7 @@ fn nameservers(service: &ServiceState) -> Option<Nameservers> {
     }
     let switch = service
         .switches()
-        .find(|switch| !switch.evidence.answers.is_empty())?;
+        .find(|switch| switch.evidence.has_answers())?;
     let at = switch.answered().unwrap_or(switch.authorised);
     Some(Nameservers {
         epoch: switch.epoch.0,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
-use futures::stream;
+use futures::{StreamExt, stream};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -14,9 +14,10 @@ use super::checks::{self, AllChecks};
 use super::cluster::ClusterPart;
 use super::details::ServicePart;
 use super::vantage::Vantage;
-use super::{INTERVAL, clock, event_stream, json, timeline};
-use crate::{grpc::Cluster, reads::compute};
+use super::{clock, event_stream, json, overview, timeline};
+use crate::{grpc::Cluster, reads::survey, view::NodeView};
 use quorate_core::printable;
+use quorate_leader::VerdictChange;
 
 /// One stream of server-sent events. It begins with everything, and continues with what changed. A slow viewer misses updates in
 /// between, and then gets everything again.
@@ -24,14 +25,14 @@ pub(super) async fn events(State(feed): State<Arc<Feed>>) -> Response {
     let updates = stream::unfold((feed.watch(), 0), |(mut latest, seen)| async move {
         latest.changed().await.ok()?;
         let update = latest.borrow_and_update().clone();
-        let text = if update.number == seen + 1 {
+        let events = if update.number == seen + 1 {
             update.changes
         } else {
             update.everything
         };
-        Some((text, (latest, update.number)))
+        Some((stream::iter(events), (latest, update.number)))
     });
-    event_stream(updates)
+    event_stream(updates.flatten())
 }
 
 /// What all viewers get. It is computed once for all of them, and not at all while nobody watches.
@@ -46,8 +47,8 @@ pub(super) struct Feed {
 struct Update {
     number: u64,
     /// The events that differ from those of the update before.
-    changes: Bytes,
-    everything: Bytes,
+    changes: Vec<Bytes>,
+    everything: Vec<Bytes>,
 }
 
 impl Feed {
@@ -80,68 +81,91 @@ async fn update(
     latest: Arc<watch::Sender<Update>>,
     viewer_arrived: Arc<Notify>,
 ) {
-    let (mut number, mut before, mut checks) = (0, BTreeMap::new(), BTreeMap::new());
+    let mut number = 0;
+    let mut events = Events::new();
+    let mut checks = Arc::<AllChecks>::default();
     loop {
         if latest.receiver_count() == 0 {
             // The next viewer must not see how things were when the last one left.
             latest.send_replace(Update::default());
+            events.clear();
+            checks = Arc::default();
             viewer_arrived.notified().await;
             continue;
         }
-        let events = compute(|| parts(&*cluster, &checks)).await;
+        let copy = || {
+            (
+                NodeView::of(&*cluster),
+                cluster.verdict_changes(),
+                checks.clone(),
+            )
+        };
+        let (now, changes, services) = survey(copy, |(view, verdicts, checks)| {
+            let (now, changes) = read_events(&view, &verdicts, &checks, events);
+            (now, changes, view.state.services().len())
+        })
+        .await;
+        events = now;
         number += 1;
-        let is_news = |(name, data): &(&String, &String)| before.get(*name) != Some(*data);
-        let (changes, everything) = (encode(events.iter().filter(is_news)), encode(events.iter()));
         latest.send_replace(Update {
             number,
             changes,
-            everything,
+            everything: events.values().cloned().collect(),
         });
-        before = events;
-        let next = sleep(INTERVAL);
+
+        let next = sleep(overview::lifetime(services));
         // Fetch the checks only every second time: they are most of the data, and probes seldom run more often.
         if number % 2 == 0 {
-            checks = cluster.recent_checks().await;
+            checks = Arc::new(checks::fetch(&*cluster).await);
         }
         next.await;
     }
 }
 
-/// The parts of `/events` by name. A part is the same text as long as nothing in it changes.
-fn parts(cluster: &dyn Cluster, checks: &AllChecks) -> BTreeMap<String, String> {
-    let changes = cluster.verdict_changes();
-    let vantage = Vantage::read(cluster);
-    let by_endpoint = checks::by_endpoint(checks);
-    let mut parts = BTreeMap::new();
-    cluster.with_state(&mut |state, read| {
-        parts.insert("now".to_owned(), json(&clock::now(state, read)));
-        parts.insert(
-            "cluster".to_owned(),
-            json(&ClusterPart::new(state, &vantage)),
-        );
-        parts.insert(
-            "timeline".to_owned(),
-            json(&timeline::events(state, &changes, None, timeline::LONGEST)),
-        );
-        for (name, service) in state.services() {
-            parts.insert(
-                format!("service/{name}"),
-                json(&ServicePart::new(state, service, &vantage)),
-            );
-            parts.insert(
-                format!("checks/{name}"),
-                json(&checks::of_service(state, service, &by_endpoint)),
-            );
-        }
-    });
-    parts
-}
+/// Server-sent events by the name of their part. A part is the same text as long as nothing in it changes.
+type Events = BTreeMap<String, Bytes>;
 
-/// Server-sent events, each with a name and its data. JSON has no line breaks, so one line is enough.
-fn encode<'e>(events: impl Iterator<Item = (&'e String, &'e String)>) -> Bytes {
-    let mut text = String::new();
-    for (name, data) in events {
-        text.push_str(&format!("data: [\"{name}\",{}]\n\n", printable(data)));
+/// All events, and those that differ from `before`. The others share their memory with it.
+fn read_events(
+    view: &NodeView,
+    verdicts: &[VerdictChange],
+    checks: &AllChecks,
+    mut before: Events,
+) -> (Events, Vec<Bytes>) {
+    let mut all = Events::new();
+    let mut changed = Events::new();
+    let mut add = |name: String, data: String| {
+        // JSON has no line breaks, so one line is enough.
+        let text = format!("data: [\"{name}\",{}]\n\n", printable(&data));
+        let same = before.remove(&name).filter(|old| *old == text);
+        let event = same.unwrap_or_else(|| {
+            let event = Bytes::copy_from_slice(text.as_bytes());
+            changed.insert(name.clone(), event.clone());
+            event
+        });
+        all.insert(name, event);
+    };
+
+    let state = &view.state;
+    let vantage = Vantage::new(view);
+    add("now".to_owned(), json(&clock::now(state, view.read)));
+    add(
+        "cluster".to_owned(),
+        json(&ClusterPart::new(state, &vantage)),
+    );
+    add(
+        "timeline".to_owned(),
+        json(&timeline::events(state, verdicts, None, timeline::LONGEST)),
+    );
+    for (name, service) in state.services() {
+        add(
+            format!("service/{name}"),
+            json(&ServicePart::new(state, service, &vantage)),
+        );
+        add(
+            format!("checks/{name}"),
+            json(&checks::of_service(state, service, checks)),
+        );
     }
-    text.into()
+    (all, changed.into_values().collect())
 }

@@ -10,16 +10,15 @@ use super::row::Row;
 use super::summary::Summary;
 use super::vantage::Vantage;
 use super::{json, timeline};
-use crate::grpc::Cluster;
-use quorate_core::{ServiceName, Severity};
+use crate::view::NodeView;
+use quorate_core::{ServiceName, Severity, State};
+use quorate_leader::VerdictChange;
 
 /// How many rows a viewer gets at most, and how many bytes of them.
 const ROWS: usize = 50;
 const ROWS_BYTES: usize = 36_000;
 /// How many events stand below the grid.
 const EVENTS: usize = 8;
-/// How many services are read at a time. No log entry is applied meanwhile.
-const BATCH: usize = 50;
 /// An overview is used for one second for each so many services, so its share of a processor does not grow with them.
 const SERVICES_A_SECOND: u64 = 300;
 const LONGEST_USE_SECONDS: u64 = 5;
@@ -43,17 +42,12 @@ pub(super) struct Grid<'r> {
 }
 
 impl Overview {
-    pub fn read(cluster: &dyn Cluster) -> Self {
-        let vantage = Vantage::read(cluster);
-        let changes = cluster.verdict_changes();
-
-        let mut part = ClusterPart::default();
-        let mut events = vec![];
-        cluster.with_state(&mut |state, _| {
-            part = ClusterPart::new(state, &vantage);
-            events = timeline::events(state, &changes, None, EVENTS);
-        });
-        let rows = read_rows(cluster, &part.take_long_lists(), &vantage);
+    pub fn new(view: &NodeView, changes: &[VerdictChange]) -> Self {
+        let vantage = Vantage::new(view);
+        let mut part = ClusterPart::new(&view.state, &vantage);
+        part.drop_long_lists();
+        let events = timeline::events(&view.state, changes, None, EVENTS);
+        let rows = read_rows(&view.state, &vantage);
         Self {
             cluster: json(&part),
             summary: json(&Summary::new(&rows, &vantage.findings)),
@@ -65,8 +59,7 @@ impl Overview {
 
     /// For how long viewers get this one.
     pub fn lifetime(&self) -> Duration {
-        let seconds = self.rows.len() as u64 / SERVICES_A_SECOND;
-        Duration::from_secs(seconds.clamp(1, LONGEST_USE_SECONDS))
+        lifetime(self.rows.len())
     }
 
     /// The service whose details a viewer gets. A single one needs no click, as in `quorated try`.
@@ -113,21 +106,24 @@ impl Overview {
     }
 }
 
+/// For how long a reading of so many services is used.
+pub(super) fn lifetime(services: usize) -> Duration {
+    let seconds = services as u64 / SERVICES_A_SECOND;
+    Duration::from_secs(seconds.clamp(1, LONGEST_USE_SECONDS))
+}
+
 /// The level and the sentence at the top of the page.
-pub(crate) fn headline(cluster: &dyn Cluster) -> (Severity, String) {
-    let Overview { vantage, rows, .. } = Overview::read(cluster);
+pub(crate) fn headline(state: &State, vantage: &Vantage) -> (Severity, String) {
+    let rows = read_rows(state, vantage);
     let summary = Summary::new(&rows, &vantage.findings);
     (summary.level, summary.sentence)
 }
 
-fn read_rows(cluster: &dyn Cluster, names: &[ServiceName], vantage: &Vantage) -> Vec<Row> {
-    let mut rows = Vec::with_capacity(names.len());
-    for batch in names.chunks(BATCH) {
-        cluster.with_state(&mut |state, _| {
-            let services = batch.iter().filter_map(|name| state.services().get(name));
-            rows.extend(services.map(|service| Row::new(state, service, vantage)));
-        });
-    }
+fn read_rows(state: &State, vantage: &Vantage) -> Vec<Row> {
+    let services = state.services().values();
+    let mut rows: Vec<_> = services
+        .map(|service| Row::new(state, service, vantage))
+        .collect();
     rows.sort_by_key(|row| row.condition);
     rows
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::findings;
-use crate::grpc::{Cluster, Standing};
+use crate::view::NodeView;
 use quorate_core::{EndpointId, Finding, FindingKind, ServiceState, State};
 use quorate_proto::v1::ListMembersResponse;
 
@@ -25,22 +25,11 @@ pub(crate) struct OwnProbes {
 }
 
 impl Vantage {
-    pub fn read(cluster: &dyn Cluster) -> Self {
-        let standing = cluster.standing();
-        let mut members = cluster.membership();
-        // A leader that no quorum of the cluster follows switches nothing.
-        if standing != Standing::Current {
-            members.leader = None;
-        }
-
-        let mut findings = vec![];
-        cluster.with_state(&mut |state, _| {
-            findings = findings::of_cluster(state, &members, &standing);
-        });
+    pub fn new(view: &NodeView) -> Self {
         Self {
-            own_checks: members.leader.is_none().then(|| cluster.own_checks()),
-            members,
-            findings,
+            members: view.members.clone(),
+            findings: findings::of_cluster(&view.state, &view.members, &view.standing),
+            own_checks: view.own_checks.clone(),
         }
     }
 

@@ -17,7 +17,9 @@ use super::details::ServicePart;
 use super::overview::Overview;
 use super::query::Query;
 use super::{INTERVAL, clock, event_stream, json, timeline};
-use crate::{grpc::Cluster, reads::compute};
+use crate::grpc::Cluster;
+use crate::reads::{compute, survey};
+use crate::view::NodeView;
 use quorate_core::printable;
 
 /// The pause between two requests for the checks of the other nodes.
@@ -51,7 +53,9 @@ impl Shared {
         {
             return overview.clone();
         }
-        let overview = Arc::new(compute(|| Overview::read(&*self.cluster)).await);
+        let copy = || (NodeView::of(&*self.cluster), self.cluster.verdict_changes());
+        let overview =
+            Arc::new(survey(copy, |(view, changes)| Overview::new(&view, &changes)).await);
         *last = Some((overview.clone(), Instant::now() + overview.lifetime()));
         overview
     }
@@ -63,7 +67,7 @@ impl Shared {
         };
         tokio::spawn(async move {
             while self.checks.receiver_count() > 0 {
-                let checks = self.cluster.recent_checks().await;
+                let checks = checks::fetch(&*self.cluster).await;
                 self.checks.send_replace(Arc::new(checks));
                 sleep(CHECKS_INTERVAL).await;
             }
@@ -142,7 +146,6 @@ impl Viewer {
         };
 
         let checks = checks.borrow().clone();
-        let checks = checks::by_endpoint(&checks);
         let changes = cluster.verdict_changes();
         cluster.with_state(&mut |state, _| {
             let Some(service) = state.services().get(name) else {

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 
-use crate::connect::{Session, Verdicts};
+use crate::connect::{Kind, Session, Verdicts};
 use crate::failure::{Exit, Failure};
 use crate::files;
 use crate::output::{Screen, printable, table};
+use quorate_core::ServiceName;
 use quorate_history::evidence::{self, Fault, Summary};
 use quorate_proto::errors::Violation;
 use quorate_proto::v1;
@@ -34,7 +35,7 @@ pub struct Export {
     /// The epoch of one switch [default: every finished switch that is still kept]
     #[arg(long, value_name = "N", requires = "service")]
     epoch: Option<u64>,
-    /// The new file [default: standard output]
+    /// The new file, or a directory for one file per service [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -73,9 +74,77 @@ pub async fn export(
         epoch,
         out,
     } = export;
-    let file = out.as_deref().map(files::create).transpose()?;
+    if let Some(directory) = out
+        .as_deref()
+        .filter(|out| out.is_dir() && service.is_none())
+    {
+        return export_each(directory, &session.keeping_connection(), screen).await;
+    }
+    let service = service.unwrap_or_default();
+    let Some(out) = out else {
+        let (text, _) = fetch(service, epoch, session).await?;
+        screen.out.write_all(&text)?;
+        screen.out.flush()?;
+        return Ok(Exit::Done);
+    };
+    let written = save(service, epoch, &out, session).await?;
+    screen.answer(&written, |written| {
+        describe(&written.file, &written.summary)
+    })
+}
+
+/// One file for each service. All of them together may be too long for `verify`.
+async fn export_each(
+    directory: &Path,
+    session: &Session,
+    screen: &mut Screen<'_>,
+) -> Result<Exit, Failure> {
+    let request = v1::ListVerdictsRequest {
+        consistency: session.consistency(),
+    };
+    let list = session
+        .call(Kind::Read, request, Verdicts::list_verdicts)
+        .await?;
+    for v1::ServiceVerdict { service, .. } in list.verdicts {
+        // The name becomes a part of a path.
+        if service.parse::<ServiceName>().is_err() {
+            let why = format!("the node sent {service:?}, which is no name of a service");
+            return Err(Failure::new(Exit::Invalid, why));
+        }
+        let out = directory.join(format!("{service}.json"));
+        let written = save(service, None, &out, session).await?;
+        screen.event(&written, |written| {
+            describe(&written.file, &written.summary)
+        })?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn save(
+    service: String,
+    epoch: Option<u64>,
+    out: &Path,
+    session: &Session,
+) -> Result<Written, Failure> {
+    let mut file = files::create(out)?;
+    let (text, summary) = fetch(service, epoch, session).await?;
+    file.write_all(&text)
+        .map_err(|error| files::cannot("write", out, error))?;
+    files::finish(file, out)?;
+    Ok(Written {
+        file: out.display().to_string(),
+        summary,
+    })
+}
+
+/// The verified evidence of one service, or of all if the name is empty.
+async fn fetch(
+    service: String,
+    epoch: Option<u64>,
+    session: &Session,
+) -> Result<(Vec<u8>, Summary), Failure> {
     let request = v1::ExportEvidenceRequest {
-        service: service.unwrap_or_default(),
+        service,
         epoch: epoch.unwrap_or_default(),
         consistency: session.consistency(),
     };
@@ -89,26 +158,13 @@ pub async fn export(
         text.extend_from_slice(&part.data);
         if text.len() as u64 > FILE_LIMIT {
             let why = format!("the evidence is longer than {} MiB", FILE_LIMIT >> 20);
-            return Err(Failure::new(Exit::Invalid, why).hint("export one service after the other"));
+            return Err(Failure::new(Exit::Invalid, why)
+                .hint("with `--out DIRECTORY`, each service gets its own file"));
         }
     }
     // The node may be broken or lie.
     let summary = evidence::verify(&text).map_err(|faults| wrong("what the node sent", &faults))?;
-    let Some((out, mut file)) = out.zip(file) else {
-        screen.out.write_all(&text)?;
-        screen.out.flush()?;
-        return Ok(Exit::Done);
-    };
-    file.write_all(&text)
-        .map_err(|error| files::cannot("write", &out, error))?;
-    files::finish(file, &out)?;
-    screen.answer(
-        &Written {
-            file: out.display().to_string(),
-            summary,
-        },
-        |written| describe(&written.file, &written.summary),
-    )
+    Ok((text, summary))
 }
 
 pub fn verify(verify: &Verify, screen: &mut Screen<'_>) -> Result<Exit, Failure> {

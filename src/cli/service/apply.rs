@@ -1,11 +1,14 @@
-//! `quoratectl service apply`: shows what all files would change, then changes one service after the other.
+//! `quoratectl service apply`: shows what all files would change, then changes the services in the order of the files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::Args;
+use futures::future::join_all;
 use serde::Serialize;
 
+use super::batches::Batches;
+use super::fences::Fences;
 use super::preview::{self, ask};
 use super::removal::Removal;
 use super::sources::{self, Earlier, Source};
@@ -14,13 +17,10 @@ use crate::consequences;
 use crate::failure::{Exit, Failure, usage};
 use crate::output::{Output, Screen, printable};
 use crate::verdict::active_verdict;
-use quorate_core::{Record, Service};
+use quorate_core::{ProviderName, Record, Service};
 use quorate_proto::v1::{self, ApplyResult, PreviewServiceResponse, ServiceChange};
 use quorate_service_file as service_file;
 use quorate_service_file::difference::{self, SettingChange};
-
-/// After so many files a person learns how far the command is.
-const PROGRESS_EVERY: usize = 25;
 
 /// What to apply, and how.
 #[derive(Debug, Args)]
@@ -107,6 +107,7 @@ pub(super) async fn run(
         screen.warn_of_outdated_keys(&source.file, &source.text);
     }
     let services = read_services(&sources, arguments.prune)?;
+    let session = &session.keeping_connection();
     let request = v1::ListServicesRequest {
         consistency: v1::Consistency::Linearizable.into(),
     };
@@ -203,38 +204,27 @@ impl Run<'_> {
         services: &[Option<Service>],
         screen: &mut Screen<'_>,
     ) -> Result<Plan<'s>, Failure> {
-        let has_file = |name: &str| {
-            services
-                .iter()
-                .flatten()
-                .any(|service| service.name.as_str() == name)
-        };
+        let with_file: BTreeSet<_> = services
+            .iter()
+            .flatten()
+            .map(|service| service.name.as_str())
+            .collect();
         let pruned = self
             .present
             .iter()
-            .filter(|(name, _)| self.arguments.prune && !has_file(name));
+            .filter(|(name, _)| self.arguments.prune && !with_file.contains(name.as_str()));
         let pruned: Vec<_> = pruned
             .map(|(name, text)| (name, service_file::parse_stored(text).ok()))
             .collect();
 
         let mut plan = Plan::default();
-        for (i, (source, service)) in sources.iter().zip(services).enumerate() {
-            if i > 0 && i % PROGRESS_EVERY == 0 {
-                screen.progress(&format!("{i} of {} files are compared", sources.len()))?;
-            }
-            let shares_record = |old: &Service| {
-                service
-                    .as_ref()
-                    .is_some_and(|new| new.conflicts(old).next().is_some())
-            };
-            let sharing = pruned
-                .iter()
-                .filter(|(_, old)| old.as_ref().is_some_and(shares_record));
-            let replaces: Vec<_> = sharing.map(|(name, _)| (*name).clone()).collect();
+        let mut files = vec![];
+        let old_fences = Fences::of(pruned.iter().map(|(_, old)| old.as_ref()));
+        for (source, service) in sources.iter().zip(services) {
+            let sharing = service.iter().flat_map(|new| old_fences.shared_with(new));
+            let replaces: Vec<_> = sharing.map(|place| pruned[place].0.clone()).collect();
             match service.as_ref().filter(|_| !replaces.is_empty()) {
-                None => plan
-                    .files
-                    .push((source, self.preview(source, &[], screen).await?)),
+                None => files.push((source, service.as_ref())),
                 Some(service) => plan.successors.push((
                     source,
                     Successor {
@@ -246,6 +236,7 @@ impl Run<'_> {
                 )),
             }
         }
+        plan.files = self.preview_all(files, screen).await?;
         for name in plan
             .successors
             .iter()
@@ -253,11 +244,16 @@ impl Run<'_> {
         {
             self.require_calm(name).await?;
         }
+        let new_fences = Fences::of(services.iter().map(Option::as_ref));
         for (name, old) in pruned {
+            let heirs: Vec<_> = old
+                .iter()
+                .flat_map(|old| new_fences.shared_with(old))
+                .collect();
             let is_taken = |record: &Record| {
-                services
+                heirs
                     .iter()
-                    .flatten()
+                    .flat_map(|place| &services[*place])
                     .flat_map(|it| &it.records)
                     .any(|new| new.is_same(record))
             };
@@ -310,13 +306,33 @@ impl Run<'_> {
         )))
     }
 
-    /// Asks what a file would change, and shows it to a person. The fences of the records in `taken` are this cluster's own.
-    async fn preview(
+    /// Previews files, and shows them in their order.
+    async fn preview_all<'s>(
         &self,
-        source: &Source,
-        taken: &[String],
+        files: Vec<(&'s Source, Option<&Service>)>,
         screen: &mut Screen<'_>,
-    ) -> Result<Applied, Failure> {
+    ) -> Result<Vec<(&'s Source, Applied)>, Failure> {
+        // Each preview calls the providers from every node. Only the cluster knows which of them can take many at a time.
+        let mut allowed = BTreeSet::new();
+        let mut previews = vec![];
+        let mut batches = Batches::new(files, "compared");
+        while let Some(batch) = batches.next(screen, |(_, service)| {
+            allowed.contains(&service.map(providers))
+        })? {
+            let answers = join_all(batch.iter().map(|(source, _)| self.preview(source))).await;
+            for ((source, service), answer) in batch.into_iter().zip(answers) {
+                let answer = answer?;
+                if answer.allows_batches && service.is_some() {
+                    allowed.insert(service.map(providers));
+                }
+                previews.push((source, self.show(source, answer, &[], screen)?));
+            }
+        }
+        Ok(previews)
+    }
+
+    /// Asks what a file would change.
+    async fn preview(&self, source: &Source) -> Result<PreviewServiceResponse, Failure> {
         let request = v1::PreviewServiceRequest {
             toml: source.text.clone(),
             ..Default::default()
@@ -325,7 +341,17 @@ impl Run<'_> {
             .session
             .call(Kind::Read, request, Admin::preview_service)
             .await;
-        let mut preview = preview.map_err(|failure| in_file(source, failure))?;
+        preview.map_err(|failure| in_file(source, failure))
+    }
+
+    /// Shows a preview to a person. The fences of the records in `taken` are this cluster's own.
+    fn show(
+        &self,
+        source: &Source,
+        mut preview: PreviewServiceResponse,
+        taken: &[String],
+        screen: &mut Screen<'_>,
+    ) -> Result<Applied, Failure> {
         let is_taken = |change: &ServiceChange| {
             change
                 .record
@@ -374,8 +400,11 @@ impl Run<'_> {
 
     /// Stops at the first refusal. Removals come late, so that a refusal leaves as much protected as it can.
     async fn carry_out(&self, plan: Plan<'_>, screen: &mut Screen<'_>) -> Result<(), Failure> {
-        for (source, file) in plan.files {
-            self.apply(source, file, screen).await?;
+        let mut batches = Batches::new(plan.files, "applied");
+        while let Some(batch) = batches.next(screen, |(source, file)| {
+            is_independent(source, &file.preview)
+        })? {
+            self.apply(batch, screen).await?;
         }
         let mut removals = plan.removals;
         for (source, successor) in plan.successors {
@@ -383,11 +412,11 @@ impl Run<'_> {
                 removals.extract_if(.., |removal| successor.replaces.contains(&removal.service));
             self.remove(replaced.collect(), screen).await?;
             let take_over = async {
-                let file = self.preview(source, &plan.taken, screen).await?;
+                let file = self.show(source, self.preview(source).await?, &plan.taken, screen)?;
                 if self.must_confirm(&file) {
                     ask(screen)?;
                 }
-                self.apply(source, file, screen).await
+                self.apply(vec![(source, file)], screen).await
             };
             take_over.await.map_err(|failure| {
                 let old = successor.replaces.join(" and ");
@@ -400,12 +429,44 @@ impl Run<'_> {
         self.remove(removals, screen).await
     }
 
+    /// Sends the files together. Each outcome is reported, also after a failure.
     async fn apply(
         &self,
-        source: &Source,
-        mut file: Applied,
+        batch: Vec<(&Source, Applied)>,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
+        let mut failures = vec![];
+        for outcome in join_all(
+            batch
+                .into_iter()
+                .map(|(source, file)| self.send(source, file)),
+        )
+        .await
+        {
+            match outcome {
+                Ok((file, news)) => screen.event(&file, |Applied { preview, .. }| {
+                    format!(
+                        "{}: {}\n{news}",
+                        printable(&preview.service),
+                        preview.result()
+                    )
+                })?,
+                Err(failure) => failures.push(failure),
+            }
+        }
+
+        // The exit code of a refusal must not hide that another file may have been applied.
+        failures.sort_by_key(|failure| failure.exit != Exit::OutcomeUnknown);
+        let mut failures = failures.into_iter();
+        let first = failures.next();
+        for further in failures {
+            screen.warn(further.message);
+        }
+        first.map_or(Ok(()), Err)
+    }
+
+    /// Also returns the consequences that the preview lacked, in words.
+    async fn send(&self, source: &Source, mut file: Applied) -> Result<(Applied, String), Failure> {
         let mut news = String::new();
         // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
         if !(source.is_found && file.preview.result() == ApplyResult::Unchanged) {
@@ -419,14 +480,7 @@ impl Run<'_> {
             news = consequences::update(&mut file.preview.consequences, answer.consequences);
         }
         file.applied = true;
-        let line = |file: &Applied| {
-            format!(
-                "{}: {}\n{news}",
-                printable(&file.preview.service),
-                file.preview.result()
-            )
-        };
-        Ok(screen.event(&file, line)?)
+        Ok((file, news))
     }
 
     async fn remove(&self, removals: Vec<Removal>, screen: &mut Screen<'_>) -> Result<(), Failure> {
@@ -436,6 +490,22 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+fn providers(service: &Service) -> BTreeSet<&ProviderName> {
+    service
+        .records
+        .iter()
+        .map(|record| &record.provider)
+        .collect()
+}
+
+/// Whether the file does no harm if the one before it is refused. Named files have an order that somebody chose.
+fn is_independent(source: &Source, preview: &PreviewServiceResponse) -> bool {
+    source.is_found
+        && preview.allows_batches
+        && preview.effect.is_empty()
+        && preview.consequences.is_none()
 }
 
 fn in_file(source: &Source, mut failure: Failure) -> Failure {

@@ -1,7 +1,9 @@
 //! `quoratectl service`: writes, checks, applies, shows and removes service files.
 
 mod apply;
+mod batches;
 mod check;
+mod fences;
 mod init;
 mod preview;
 mod removal;

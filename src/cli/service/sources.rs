@@ -1,13 +1,14 @@
 //! The service files that a command line names, one by one or as directories.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::fences::Fences;
 use crate::failure::{Failure, usage};
 use crate::files::{cannot, read_text};
 use quorate_base::settings::diagnostic::Problems;
-use quorate_core::Service;
+use quorate_core::{Service, ServiceName};
 use quorate_service_file as service_file;
 
 /// One file.
@@ -91,18 +92,29 @@ fn find(
 
 /// The services of the files that were read so far.
 #[derive(Default)]
-pub(super) struct Earlier(Vec<(String, Service)>);
+pub(super) struct Earlier {
+    files: Vec<(String, Service)>,
+    /// The place of the first file with each name.
+    names: BTreeMap<ServiceName, usize>,
+    fences: Fences,
+}
 
 impl Earlier {
     /// Refuses a service with a record of an earlier one. In a directory, nobody chose which of two files with one name wins.
     pub fn add(&mut self, source: &Source, service: &Service) -> Result<(), Problems> {
-        for (theirs, other) in &self.0 {
+        let mut suspects = self.fences.shared_with(service);
+        suspects.extend(self.names.get(&service.name));
+        for place in suspects {
+            let (theirs, other) = &self.files[place];
             if source.is_found && other.name == service.name {
                 return Err(service_file::name_taken(&source.text, theirs));
             }
             service_file::check_apart(&source.text, service, other, theirs)?;
         }
-        self.0.push((source.file.clone(), service.clone()));
+        let place = self.files.len();
+        self.names.entry(service.name.clone()).or_insert(place);
+        self.fences.add(place, service);
+        self.files.push((source.file.clone(), service.clone()));
         Ok(())
     }
 }

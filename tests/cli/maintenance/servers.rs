@@ -1,7 +1,9 @@
 //! Single servers: their drains, and the question before one joins a record.
 
-use metrics_exporter_prometheus::PrometheusBuilder;
-use quorate::api::{http::Answers, metrics::NodeAnswers};
+use quorate::api::{
+    http::Answers,
+    metrics::{Counters, NodeAnswers},
+};
 use quorate::core::{Epoch, RecordValue, RrSet};
 
 use super::{EU_1, EU_2, World, file};
@@ -14,8 +16,10 @@ fn drain(address: &str) -> String {
 
 #[track_caller]
 fn assert_metric(world: &World, wanted: &str) {
-    let counters = PrometheusBuilder::new().build_recorder().handle();
-    let text = NodeAnswers::new(world.fake.clone(), counters).metrics();
+    let counters = Counters::default();
+    let text = NodeAnswers::new(world.fake.clone(), counters)
+        .metrics()
+        .collect::<String>();
     assert!(
         text.lines().any(|line| line == wanted),
         "{wanted} is not in:\n{text}"

@@ -1,0 +1,170 @@
+//! Commands and answers that grow with the services.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures::StreamExt;
+use quorate::api::grpc::{history::Exports, verdict::Verdicts};
+use quorate::api::http::Answers;
+use quorate::api::metrics::{Counters, NodeAnswers};
+use quorate::proto::v1::{WatchVerdictsRequest, verdict_service_server::VerdictService};
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tonic::Request;
+
+use crate::cli::{Said, World};
+use crate::page::fleet;
+
+const FILES: usize = 40;
+
+/// Applies a directory of new services. Also returns how many connections that took.
+async fn apply(world: &World) -> (Said, usize) {
+    let directory = world.pki.file("services");
+    fs::create_dir_all(&directory).unwrap();
+    for i in 0..FILES {
+        fs::write(directory.join(format!("{i:02}.toml")), fleet::file(i)).unwrap();
+    }
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = listener.local_addr().unwrap().to_string();
+    let node = world.server.address;
+    let connections = Arc::new(AtomicUsize::new(0));
+    let counted = connections.clone();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            counted.fetch_add(1, Relaxed);
+            let mut server = TcpStream::connect(node).await.unwrap();
+            client
+                .set_nodelay(true)
+                .and(server.set_nodelay(true))
+                .unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    let command = ["service", "apply", "--yes", directory.to_str().unwrap()];
+    let said = world.run_at(&proxy, "admin-ada", &command).await;
+    (said, connections.load(Relaxed))
+}
+
+/// Checks that the cluster has just these files, and that the command has named them in their order.
+fn assert_created(world: &World, said: &Said, files: impl Iterator<Item = usize>) {
+    let wanted: Vec<_> = files.map(fleet::name).collect();
+    let named = said
+        .out
+        .lines()
+        .filter_map(|line| line.strip_suffix(": created"));
+    assert_eq!(named.collect::<Vec<_>>(), wanted, "{}", said.err);
+
+    let state = fleet::state_of(&world.fake);
+    let present = state.services().keys().map(ToString::to_string);
+    let new: BTreeSet<_> = present.filter(|name| name != "app").collect();
+    assert_eq!(new, BTreeSet::from_iter(wanted));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_shares_its_connection_and_shows_progress() {
+    let world = World::new().await;
+    let (said, connections) = apply(&world).await;
+    assert_created(&world, &said, 0..FILES);
+    // A busy machine may leave the connection idle for too long.
+    assert!(connections < FILES / 2, "{connections} connections");
+    said.ends(0).complains("25 of 40 files are applied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_ends_the_command_after_its_batch() {
+    for (is_metered, lost, sent) in [(false, 3, 4), (false, 26, 32), (true, 26, 27)] {
+        let world = World::new().await;
+        world.fake.is_metered.store(is_metered, Relaxed);
+        *world.fake.lost_file.lock().unwrap() = Some(fleet::name(lost));
+        let (said, _) = apply(&world).await;
+        assert_created(&world, &said, (0..sent).filter(|i| *i != lost));
+        said.complains(&format!("{lost:02}.toml: the leader changed"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn evidence_goes_into_a_directory_service_by_service() {
+    let world = World::new().await;
+    let file = world.pki.file("new.toml");
+    fs::write(&file, fleet::file(0)).unwrap();
+    world
+        .run(&["service", "apply", "--yes", file.to_str().unwrap()])
+        .await
+        .ends(0);
+
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().to_str().unwrap();
+    world
+        .run(&["history", "evidence", "--out", out])
+        .await
+        .ends(0);
+    for name in ["app", &fleet::name(0)] {
+        let file = format!("{out}/{name}.json");
+        world.run(&["history", "verify", &file]).await.ends(0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watchers_do_not_read_the_state_for_each_entry() {
+    const SERVICES: usize = 100;
+    const ENTRIES: usize = 200;
+    let fake = fleet::calm(SERVICES);
+    let server = Verdicts::new(fake.clone(), CancellationToken::new(), Exports::default());
+    let mut watchers = vec![];
+    for _ in 0..4 {
+        let watch = server.watch_verdicts(Request::new(WatchVerdictsRequest::default()));
+        let mut messages = watch.await.unwrap().into_inner();
+        assert_eq!(messages.by_ref().take(SERVICES).count().await, SERVICES);
+        watchers.push(messages);
+    }
+
+    fake.state_reads.store(0, Relaxed);
+    for _ in 0..ENTRIES {
+        fake.apply(quorate::core::Action::Unfreeze { service: None });
+        sleep(Duration::from_millis(1)).await;
+    }
+    let reads = fake.state_reads.load(Relaxed);
+    assert!(reads < ENTRIES / 4, "{reads} reads");
+
+    let service = fleet::name(7).parse().unwrap();
+    fake.apply(quorate::core::Action::RemoveService { service });
+    for mut messages in watchers {
+        assert!(messages.next().await.unwrap().unwrap().removed);
+    }
+}
+
+#[test]
+fn each_series_comes_once_and_below_its_metric() {
+    let counters = Counters::default();
+    metrics::with_local_recorder(&counters, || {
+        for service in ["api-1", "removed"] {
+            metrics::counter!("quorate_switches_total", "service" => service, "cause" => "failover").increment(2);
+        }
+    });
+    let text: String = NodeAnswers::new(fleet::outage(6), counters)
+        .metrics()
+        .collect();
+
+    let mut seen = BTreeSet::new();
+    let mut metric = "none yet";
+    for line in text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with("# HELP"))
+    {
+        let (series, _) = line.rsplit_once(' ').unwrap();
+        assert!(seen.insert(series), "twice: {line}");
+        match series.strip_prefix("# TYPE ") {
+            Some(name) => metric = name,
+            None => assert!(series.starts_with(metric), "{line} below {metric}"),
+        }
+    }
+    assert!(text.contains("_total{service=\"api-1\",cause=\"failover\"} 2\n"));
+    assert!(text.contains("_total{service=\"api-1\",cause=\"manual\"} 0\n"));
+    assert!(!text.contains("service=\"removed\""));
+}
