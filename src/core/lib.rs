@@ -54,6 +54,7 @@ pub use self::decision::evidence::{
     Evidence, LagBound, NameserverLine, RegionEvidence, RunEvidence, SelfCheckEvidence, Vote,
 };
 pub use self::decision::grants::{Grant, LeaseKind, NoLease};
+pub use self::decision::kept::KeptEvidence;
 pub use self::decision::lease::JobLease;
 pub use self::decision::outside::LeftToPerson;
 pub use self::decision::placement::Placement;
@@ -110,6 +111,8 @@ pub use self::model::service::{
     GateUnknown, GrpcCheck, HttpCheck, LEASE, LONGEST_TIME, Policy, Practice, Probe, Quorum,
     RecordConflict, Region, Scalar, Service, Table, Target, TcpCheck, Tls,
 };
+pub use self::model::shared::Shared;
+pub use self::model::shared_map::SharedMap;
 pub use self::model::stamp::Stamp;
 pub use self::model::step::{Gate, InOutage, Promotion, Step, StepPhase, Work};
 pub use self::model::text::{
@@ -134,7 +137,7 @@ pub use self::state::drain::{Deadline, Drain};
 pub use self::state::refusal::Refusal;
 pub use self::state::revocation::{Holder, REVOCATIONS_LIMIT, Revocation};
 pub use self::state::version::{MemberProgram, VersionProgress};
-pub use self::state::{HISTORY, ServiceState, State};
+pub use self::state::{EndedSwitches, HISTORY, ServiceState, Services, State};
 pub use self::status::drain::{DrainHold, DrainProgress};
 pub use self::status::explain::Explanation;
 pub use self::status::group::{GroupKind, Occasion};

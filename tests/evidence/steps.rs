@@ -90,7 +90,7 @@ fn random_histories_verify_whole_and_in_part() {
 
         let reached = stage.look(State::clone);
         let history = reached.services()["app"].history();
-        for switch in history {
+        for switch in history.iter() {
             missing.remove(&(switch.cause.word(), switch.is_without_effect()));
         }
         for epoch in [None, history.back().map(|it| it.epoch)] {

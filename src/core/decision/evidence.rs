@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::placement::Placement;
-use crate::decision::rules::RuleResult;
+use crate::decision::rules::{Rule, RuleResult};
 use crate::decision::seal::Hash;
 use crate::decision::sentence::Sentence;
 use crate::health::lapses::Recent;
@@ -15,6 +15,7 @@ use crate::health::opinion::Opinion;
 use crate::health::report::Outcome;
 use crate::health::verdict::Tally;
 use crate::model::names::{NodeId, RegionName, Site};
+use crate::model::shared::Shared;
 
 /// Everything that a switch rests on, and the answers of provider and nameservers.
 ///
@@ -24,11 +25,11 @@ pub struct Evidence {
     /// The index at which the service file was applied.
     pub revision: u64,
     /// The voting members and their sites.
-    pub electorate: BTreeMap<NodeId, Site>,
+    pub electorate: Shared<BTreeMap<NodeId, Site>>,
     /// The votes on each region.
-    pub regions: BTreeMap<RegionName, RegionEvidence>,
+    pub regions: Shared<BTreeMap<RegionName, RegionEvidence>>,
     /// The answer of every rule.
-    pub rules: Vec<RuleResult>,
+    pub rules: Shared<Vec<RuleResult>>,
     /// What the provider answered, by record.
     pub receipts: BTreeMap<String, String>,
     /// What each nameserver answered.
@@ -38,7 +39,7 @@ pub struct Evidence {
     pub file: Hash,
     /// The self-check of each voter that reported in this term.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub self_checks: BTreeMap<NodeId, SelfCheckEvidence>,
+    pub self_checks: Shared<BTreeMap<NodeId, SelfCheckEvidence>>,
     /// What the switch may lose: writes that may not have arrived in the new region. `None` without a table, a lag or a promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_writes: Option<LagBound>,
@@ -51,16 +52,49 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// Why the switch leads to a drained region or server.
+    pub(crate) fn last_resort(&self) -> Option<&Sentence> {
+        let mut rules = self.rules.iter();
+        let drained = rules.find(|it| it.rule == Rule::Drained && !it.overridden)?;
+        Some(&drained.detail)
+    }
+
     /// Frees the spare room of its many short lists.
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.rules.shrink_to_fit();
-        self.answers.shrink_to_fit();
-        for region in self.regions.values_mut() {
+        if let Some(rules) = Shared::unshared(&mut self.rules) {
+            rules.shrink_to_fit();
+        }
+        for (_, region) in Shared::unshared(&mut self.regions).into_iter().flatten() {
             region.votes.shrink_to_fit();
             for vote in &mut region.votes {
                 vote.runs.shrink_to_fit();
             }
         }
+    }
+}
+
+/// The large parts of the evidence that was seen last. In an outage, the next service will most likely have the same.
+#[derive(Clone, Default)]
+pub(crate) struct CommonEvidence {
+    electorate: Shared<BTreeMap<NodeId, Site>>,
+    regions: Shared<BTreeMap<RegionName, RegionEvidence>>,
+    rules: Shared<Vec<RuleResult>>,
+    self_checks: Shared<BTreeMap<NodeId, SelfCheckEvidence>>,
+}
+
+impl CommonEvidence {
+    pub fn share_with(&mut self, evidence: &mut Evidence) {
+        fn share<T: Clone + Eq>(last: &mut Shared<T>, new: &mut Shared<T>) {
+            if last == new {
+                new.clone_from(last);
+            } else {
+                last.clone_from(new);
+            }
+        }
+        share(&mut self.electorate, &mut evidence.electorate);
+        share(&mut self.regions, &mut evidence.regions);
+        share(&mut self.rules, &mut evidence.rules);
+        share(&mut self.self_checks, &mut evidence.self_checks);
     }
 }
 

@@ -1,9 +1,34 @@
 //! The switches of a service that have ended, and the chain of hashes over them.
 
+use std::time::Duration;
+
 use crate::decision::seal::{Hash, Sealed};
 use crate::decision::switch::Switch;
 use crate::model::stamp::Stamp;
-use crate::state::ServiceState;
+use crate::state::{ServiceState, State};
+
+/// For how long after a switch the processors are left to its delivery.
+const BUSY: Duration = Duration::from_secs(3);
+
+impl State {
+    /// Seals about `limit` of the switches that full histories drop next, so that an outage need not. Returns how many.
+    ///
+    /// All copies of the state share the result. Nothing but speed depends on it.
+    pub fn seal_ahead(&self, limit: usize) -> usize {
+        let mut open = self.services.values().filter_map(ServiceState::open);
+        if open.any(|switch| self.log_time.since(switch.authorised.at) < BUSY) {
+            return 0;
+        }
+        let mut sealed = 0;
+        for (name, service) in &self.services {
+            if sealed >= limit {
+                break;
+            }
+            sealed += service.past.seal_ahead(name);
+        }
+        sealed
+    }
+}
 
 impl ServiceState {
     /// Ends the switches that are under way, because a later epoch replaces them.
@@ -20,9 +45,12 @@ impl ServiceState {
 
     /// Keeps the service file with this hash, and those behind the known switches.
     pub(crate) fn keep_file(&mut self, file: &Hash) {
+        if self.files().keys().eq([file]) {
+            return;
+        }
         let used: Vec<Hash> = self
             .switches()
-            .map(|switch| switch.evidence.file.clone())
+            .map(|switch| switch.evidence.file().clone())
             .collect();
         self.past.keep_file(file, self.file.source(), &used);
     }
@@ -40,9 +68,6 @@ impl ServiceState {
 
     /// The hash of the last ended switch; `None` if there was none.
     pub fn head(&self) -> Option<Hash> {
-        self.chain()
-            .last()
-            .map(|last| last.hash)
-            .or_else(|| self.anchor().cloned())
+        self.past.head(&self.config().name)
     }
 }

@@ -13,7 +13,7 @@
 //! | `rules`, `checks`, `capacity`, `gates`, `action_gates`, `steady` | whether it is allowed |
 //! | `authorise` | how the log checks a proposal again, and what takes effect |
 //! | `lease`, `grants` | which region may run jobs, and which may write |
-//! | `switch`, `evidence`, `votes`, `sentence` | a decision as people see it, and what it rests on |
+//! | `switch`, `evidence`, `kept`, `votes`, `sentence` | a decision as people see it, and what it rests on |
 //! | `without_records` | decisions that the nodes only answer, so that nothing is delivered |
 //! | `history`, `seal` | the switches that have ended, and the chain of hashes over them |
 
@@ -27,6 +27,7 @@ pub(crate) mod evidence;
 mod gates;
 pub(crate) mod grants;
 mod history;
+pub(crate) mod kept;
 pub(crate) mod lease;
 pub(crate) mod outside;
 pub(crate) mod placement;

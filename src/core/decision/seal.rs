@@ -51,7 +51,7 @@ pub fn seal(service: &ServiceName, previous: Option<&Hash>, switch: &impl Serial
         );
     }
     let sums = sums(&bundle);
-    let hash = hash(&sums);
+    let hash = digest(&json(&sums));
     Sealed { bundle, sums, hash }
 }
 
@@ -66,12 +66,19 @@ pub fn seal_json(service: &ServiceName, previous: Option<&Hash>, switch: &str) -
 
 /// The SHA-256 of a text.
 pub fn digest(text: &[u8]) -> Hash {
-    hex::encode(Sha256::digest(text))
+    let mut digits = [0; 64];
+    // `hex::encode` goes character by character, and a switch has about a hundred sums.
+    hex::encode_to_slice(Sha256::digest(text), &mut digits).expect("two digits a byte");
+    String::from_utf8_lossy(&digits).into_owned()
 }
 
 /// The SHA-256 of a value as JSON, without blanks, keys sorted.
 pub fn hash(value: &impl Serialize) -> Hash {
-    digest(&canonical(value))
+    digest(
+        &serde_json::to_value(value)
+            .map(|sorted| json(&sorted))
+            .unwrap_or_default(),
+    )
 }
 
 /// The sum of an array that is a leaf. Its items need not be in memory at the same time.
@@ -79,7 +86,7 @@ pub fn array_sum(items: impl Iterator<Item = Value>) -> Hash {
     let mut text = Sha256::new_with_prefix("[");
     for (i, item) in items.enumerate() {
         text.update(if i == 0 { "" } else { "," });
-        text.update(canonical(&item));
+        text.update(json(&item));
     }
     text.update("]");
     hex::encode(text.finalize())
@@ -96,8 +103,12 @@ fn collect_sums(value: &Value, pointer: String, depth: usize, sums: &mut BTreeMa
     match value {
         Value::Object(fields) if depth < DEPTH && !fields.is_empty() => {
             for (key, field) in fields {
-                let escaped = key.replace('~', "~0").replace('/', "~1");
-                collect_sums(field, format!("{pointer}/{escaped}"), depth + 1, sums);
+                let pointer = if key.contains(['~', '/']) {
+                    format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
+                } else {
+                    [&pointer, "/", key].concat()
+                };
+                collect_sums(field, pointer, depth + 1, sums);
             }
         }
         Value::Array(items) if depth < DEPTH && !items.is_empty() => {
@@ -106,14 +117,12 @@ fn collect_sums(value: &Value, pointer: String, depth: usize, sums: &mut BTreeMa
             }
         }
         leaf => {
-            sums.insert(pointer, digest(&canonical(leaf)));
+            sums.insert(pointer, digest(&json(leaf)));
         }
     }
 }
 
-/// JSON without blanks, keys sorted. It cannot fail: everything that is sealed has texts and numbers as keys.
-fn canonical(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_value(value)
-        .and_then(|sorted| serde_json::to_vec(&sorted))
-        .unwrap_or_default()
+/// JSON without blanks, of a value whose keys are sorted. It cannot fail: everything that is sealed has texts and numbers as keys.
+fn json(sorted: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(sorted).unwrap_or_default()
 }

@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::cause::{Cause, Subject};
 use crate::decision::evidence::Evidence;
+use crate::decision::kept::KeptEvidence;
 use crate::decision::placement::{Placement, Share};
 use crate::decision::rules::Rule;
 use crate::decision::rules::RuleResult;
 use crate::decision::seal::{Hash, Sealed, seal, seal_json};
-use crate::decision::sentence::Sentence;
 use crate::model::names::{Epoch, RegionName, ServiceName};
 use crate::model::stamp::Stamp;
 use crate::model::version::{RulesVersion, Version};
@@ -75,10 +75,10 @@ pub struct Switch {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_records: bool,
     /// Why it was authorised, and what provider and nameservers answered.
-    pub evidence: Evidence,
+    pub evidence: KeptEvidence,
     /// If an earlier release decided it, by its own rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub inherited: Option<Inherited>,
+    pub inherited: Option<Box<Inherited>>,
     /// Its steps, and how far they have come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<Procedure>>,
@@ -147,7 +147,7 @@ impl Switch {
             superseded: None,
             simulated: false,
             without_records: false,
-            evidence,
+            evidence: evidence.into(),
             inherited: None,
             procedure: None,
             rules_version: version.into(),
@@ -156,7 +156,7 @@ impl Switch {
 
     /// Seals it after the switch with the hash `previous`. An inherited switch keeps the hash that it had.
     pub fn seal(&self, service: &ServiceName, previous: Option<&Hash>) -> Sealed {
-        match &self.inherited {
+        match self.inherited.as_deref() {
             None => seal(
                 service,
                 previous,
@@ -248,16 +248,7 @@ impl Switch {
 
     /// Whether it leads to a drained region or server, because no other could take over.
     pub fn is_last_resort(&self) -> bool {
-        self.last_resort().is_some()
-    }
-
-    fn last_resort(&self) -> Option<&Sentence> {
-        let mut rules = self.evidence.rules.iter();
-        Some(
-            &rules
-                .find(|result| result.rule == Rule::Drained && !result.overridden)?
-                .detail,
-        )
+        self.evidence.last_resort().is_some()
     }
 
     /// The switch in an operator's words: `failover app: eu-west-3 -> us-east-1 (3 of 3 sites report eu-west-3 down)`.
@@ -271,20 +262,21 @@ impl Switch {
             .leaving()
             .or(self.from.as_ref())
             .and_then(|from| {
-                let mut rules = self.evidence.rules.iter();
+                let evidence = self.evidence.get();
+                let mut rules = evidence.rules.iter();
                 if let Some(result) = rules
                     .find(|result| matches!(result.rule, Rule::ActiveDegraded | Rule::Addresses))
                 {
                     return Some(result.detail.to_string());
                 }
-                let tally = self.evidence.regions.get(from)?.tally;
+                let tally = evidence.regions.get(from)?.tally;
                 Some(format!(
                     "{} of {} sites report {from} down",
                     tally.down, tally.sites
                 ))
             });
         let (word, mut reason) = self.cause.wording(&self.to, outage.unwrap_or_default());
-        if let Some(why) = self.last_resort() {
+        if let Some(why) = self.evidence.last_resort() {
             reason += &format!("; {why}");
         }
         if self.simulated {

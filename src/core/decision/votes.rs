@@ -65,13 +65,13 @@ impl State {
         }
         Evidence {
             revision: service.revision(),
-            electorate: self.voters.clone(),
-            regions,
-            rules,
+            electorate: self.voters.clone().into(),
+            regions: regions.into(),
+            rules: rules.into(),
             receipts: BTreeMap::new(),
             answers: vec![],
             file: digest(service.source().as_bytes()),
-            self_checks,
+            self_checks: self_checks.into(),
             lost_writes: None,
             absent: service.absent_servers(),
             before: service

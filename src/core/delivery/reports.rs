@@ -78,6 +78,7 @@ impl ServiceState {
                 && !delivery.is_held()
             {
                 open.evidence
+                    .to_mut()
                     .receipts
                     .insert(record.to_string(), receipt.clone());
             }
@@ -95,7 +96,7 @@ impl ServiceState {
             return;
         };
         let records = self.delivery.records();
-        open.evidence.answers = records
+        open.evidence.to_mut().answers = records
             .iter()
             .flat_map(RecordDelivery::answers)
             .cloned()
@@ -121,7 +122,8 @@ impl ServiceState {
         if let Some(open) = self.decisions.open_mut() {
             open.written = Some(stamp);
         }
-        self.values.note_written(self.wanted_answers());
+        let written = self.wanted_answers();
+        self.values.note_written(written);
         self.note_arrival(stamp.at);
     }
 
@@ -164,7 +166,7 @@ impl ServiceState {
         if open.written.is_some() {
             return Ok(Response::Unchanged);
         }
-        open.evidence.receipts.clone_from(receipts);
+        open.evidence.to_mut().receipts.clone_from(receipts);
         for record in self.delivery.records_mut() {
             record.hold(epoch, &open.placement());
         }
@@ -185,7 +187,7 @@ impl ServiceState {
             Some(open) if open.epoch == epoch && open.written.is_some() => open,
             _ => return Err(Refusal::NotOpen(epoch)),
         };
-        open.evidence.answers = answers.to_vec();
+        open.evidence.to_mut().answers = answers.to_vec();
         self.delivery
             .records_mut()
             .iter_mut()

@@ -106,8 +106,7 @@ impl State {
             let was_out = |switch: &Switch| {
                 let before = switch
                     .evidence
-                    .before
-                    .as_deref()
+                    .before()
                     .cloned()
                     .or_else(|| switch.from.as_ref().map(Placement::whole));
                 before.is_some_and(|it| !server.is_in(&it))

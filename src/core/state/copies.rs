@@ -16,7 +16,7 @@ impl State {
                 let fitted = placement.fitted_to(service.config(), service.drained_servers());
                 service.decisions.place(fitted);
             }
-            self.times.clear();
+            self.shortcuts.clear();
         }
     }
 
@@ -47,8 +47,8 @@ impl State {
 
     /// Keeps what was decided in `before`, as long as the regions and records are still there.
     pub fn keep_decisions_of(&mut self, before: Self) {
-        for (name, before) in before.services {
-            let Some(service) = self.services.get_mut(&name) else {
+        for (name, before) in &before.services {
+            let Some(service) = self.services.get_mut(name) else {
                 continue;
             };
             let is_gone = |region| service.config().region(region).is_none();
@@ -64,6 +64,7 @@ impl State {
             if before.procedure().is_some() || service.pending().is_some() {
                 continue;
             }
+            let before = before.clone();
             if before.target() != service.target() {
                 service.readings.forget_gates();
             }
@@ -94,13 +95,12 @@ impl State {
         let Some(service) = self.services.get_mut(name) else {
             return;
         };
-        let switches = service
-            .past
-            .rewrite()
-            .iter_mut()
-            .chain(service.decisions.open_mut());
-        for (place, switch) in switches.enumerate() {
-            switch.inherited = describe(place, switch);
-        }
+        service.past.rewrite(|ended| {
+            let switches = ended.iter_mut().chain(service.decisions.open_mut());
+            for (place, switch) in switches.enumerate() {
+                switch.inherited = describe(place, switch).map(Box::new);
+            }
+        });
+        self.services.compact();
     }
 }

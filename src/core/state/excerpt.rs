@@ -1,23 +1,19 @@
 //! A copy of the state with a single service, on which previews and drills try things.
-//!
-//! A copy of everything would take as much memory as all services together, and no entry can be applied while it is made.
 
 use std::collections::BTreeMap;
 
 use crate::health::opinion::NodeObservations;
-use crate::incident::book::Incidents;
 use crate::model::names::ServiceName;
-use crate::state::audit::Audit;
-use crate::state::times::TimesCache;
+use crate::model::shared::Shared;
+use crate::state::shortcuts::Shortcuts;
 use crate::state::{ServiceState, State};
-use crate::status::notice::Notices;
 
 impl State {
     /// Only what an export of evidence needs: one service with its switches, or all.
     #[must_use]
     pub fn switches_of(&self, name: Option<&ServiceName>) -> Self {
         let services = match name {
-            Some(name) => select(&self.services, [name]),
+            Some(name) => self.services.only(name),
             None => self.services.clone(),
         };
         Self {
@@ -33,13 +29,9 @@ impl State {
     /// Services do not affect each other, except in [`Self::check_beside_others`].
     #[must_use]
     pub fn excerpt(&self, name: &ServiceName) -> Self {
-        let own_endpoints = self
-            .endpoints
-            .iter()
-            .filter(|(_, endpoint)| endpoint.service == *name);
-        let endpoints = select(&self.endpoints, own_endpoints.map(|(id, _)| id));
+        let endpoints = self.endpoints.select(&self.endpoints_of(name));
         let mut observations = BTreeMap::new();
-        for (node, all) in &self.observations {
+        for (node, all) in self.observations() {
             let (blind, self_check) = (all.blind.clone(), all.self_check.clone());
             let runs = select(&all.runs, endpoints.keys());
             observations.insert(
@@ -48,7 +40,11 @@ impl State {
                     blind,
                     runs,
                     self_check,
-                    overdue: all.overdue.clone(),
+                    overdue: endpoints
+                        .keys()
+                        .copied()
+                        .filter(|id| all.overdue.contains(id))
+                        .collect(),
                     ..*all
                 },
             );
@@ -59,15 +55,15 @@ impl State {
             freeze: self.freeze.clone(),
             drains: self.drains.clone(),
             server_drains: self.server_drains.clone(),
-            services: select(&self.services, [name]),
-            removed: select(&self.removed, [name]),
-            observations,
-            times: TimesCache::default(),
+            services: self.services.only(name),
+            removed: select(&self.removed, [name]).into(),
+            observations: observations.into(),
+            shortcuts: Shortcuts::default(),
             endpoints,
-            audit: Audit::default(),
-            revocations: Vec::new(),
-            notices: Notices::default(),
-            incidents: Incidents::default(),
+            audit: Shared::default(),
+            revocations: Shared::default(),
+            notices: Shared::default(),
+            incidents: Shared::default(),
             ..*self
         }
     }
@@ -78,7 +74,7 @@ impl ServiceState {
     #[must_use]
     pub fn without_history(&self) -> Self {
         let mut copy = self.clone();
-        *copy.past.rewrite() = [].into();
+        copy.past.forget_switches();
         copy
     }
 }

@@ -5,16 +5,18 @@
 //! | file | contents |
 //! |---|---|
 //! | `service`, `parts` | the state of one service, and what can happen to each part of it |
+//! | `all_services`, `forms` | all of them together, and the forms in which the state is stored and hashed |
 //! | `command`, `refusal`, `version` | what the log carries, what the state answers, and when newer rules begin |
 //! | `apply` | one committed command after the other |
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
-//! | `times` | what each entry must know of all service files |
+//! | `shortcuts` | what spares an entry the look at every service |
 //! | `audit`, `revocation` | what people did, and whose certificates are refused |
 //! | `drain`, `maintenance` | drains, and freezes that end by themselves |
 //! | `handover` | which nodes can write, and which should lead if the leader cannot |
 //! | `restore` | how a cluster restarts from a backup or from a surviving node |
 //! | `excerpt`, `copies` | copies for previews, drills, replays and conversions |
 
+mod all_services;
 mod apply;
 pub(crate) mod audit;
 pub(crate) mod command;
@@ -22,6 +24,7 @@ mod copies;
 pub(crate) mod drain;
 mod effect;
 mod excerpt;
+mod forms;
 pub(crate) mod handover;
 mod maintenance;
 pub(crate) mod parts;
@@ -33,7 +36,7 @@ mod restore;
 pub(crate) mod revocation;
 mod service;
 mod services;
-mod times;
+mod shortcuts;
 pub(crate) mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +45,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::all_services::Services;
+pub use self::parts::ended::EndedSwitches;
 pub use self::parts::history::HISTORY;
 pub use self::service::ServiceState;
 use self::service::is_default;
@@ -52,15 +57,17 @@ use crate::model::names::{
     EndpointId, Epoch, Incarnation, LogTime, NodeId, RegionName, ServiceName, Site,
 };
 use crate::model::service::Probe;
+use crate::model::shared::Shared;
+use crate::model::shared_map::SharedMap;
 use crate::model::version::ClusterVersion;
 use crate::state::audit::Audit;
 use crate::state::command::{Freeze, Position};
 use crate::state::drain::Drain;
 use crate::state::revocation::Revocation;
-use crate::state::times::TimesCache;
+use crate::state::shortcuts::Shortcuts;
 use crate::status::notice::Notices;
 
-/// Everything that the cluster agreed on.
+/// Everything that the cluster agreed on. A clone is cheap: it shares all large parts until one side changes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Which rules apply.
@@ -83,36 +90,36 @@ pub struct State {
     /// The servers that should have none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) server_drains: BTreeMap<IpAddr, Drain>,
-    pub(crate) services: BTreeMap<ServiceName, ServiceState>,
+    pub(crate) services: Services,
     /// What each voter reported.
-    pub(crate) observations: BTreeMap<NodeId, NodeObservations>,
+    pub(crate) observations: Shared<BTreeMap<NodeId, NodeObservations>>,
     /// The index at which the catalogue of endpoints changed last.
     pub(crate) catalogue_at: u64,
     /// Everything that the nodes probe.
-    pub(crate) endpoints: BTreeMap<EndpointId, EndpointState>,
+    pub(crate) endpoints: SharedMap<EndpointId, EndpointState>,
     pub(crate) next_endpoint: u32,
     /// What remains of removed services.
-    pub(crate) removed: BTreeMap<ServiceName, RemovedService>,
+    pub(crate) removed: Shared<BTreeMap<ServiceName, RemovedService>>,
     /// The wall time of the last command. It is 0 unless a service has a window for maintenance or practice.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) wall: u64,
     /// The administrative actions.
     #[serde(default, skip_serializing_if = "Audit::is_empty")]
-    pub(crate) audit: Audit,
+    pub(crate) audit: Shared<Audit>,
     /// Whose certificates are refused, the oldest revocation first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) revocations: Vec<Revocation>,
+    pub(crate) revocations: Shared<Vec<Revocation>>,
     /// What the cluster tells people, and which channels have taken it.
     #[serde(default, skip_serializing_if = "Notices::is_empty")]
-    pub(crate) notices: Notices,
+    pub(crate) notices: Shared<Notices>,
     /// The outages, and what they meant for users.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) incidents: Incidents,
+    pub(crate) incidents: Shared<Incidents>,
     /// Whether this only shows the state of a cluster that still has an earlier format. Its rules are not those of `apply`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_provisional: bool,
     #[serde(skip)]
-    pub(crate) times: TimesCache,
+    pub(crate) shortcuts: Shortcuts,
 }
 
 /// A probe, and from where it has passed.
@@ -179,7 +186,7 @@ impl State {
         &self.server_drains
     }
 
-    pub fn services(&self) -> &BTreeMap<ServiceName, ServiceState> {
+    pub fn services(&self) -> &Services {
         &self.services
     }
 

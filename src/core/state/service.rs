@@ -1,7 +1,8 @@
 //! The state of one service: its file, its verdicts, its decision, and the delivery of that.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::decision::cause::Cause;
@@ -16,10 +17,13 @@ use crate::health::replication::LoggedSample;
 use crate::health::verdict::{CurrentVerdict, Verdict};
 use crate::model::names::{EndpointId, Epoch, LogTime, RegionName};
 use crate::model::service::{Probe, Service};
+use crate::model::shared::Shared;
+use crate::model::shared_map::SharedMap;
 use crate::placement::falls::Falls;
 use crate::rollout::plan::Rollout;
 use crate::state::command::Freeze;
 use crate::state::parts::decisions::Decisions;
+use crate::state::parts::ended::EndedSwitches;
 use crate::state::parts::file::AppliedFile;
 use crate::state::parts::history::History;
 use crate::state::parts::holds::Holds;
@@ -44,11 +48,11 @@ pub struct ServiceState {
     /// Where traffic should be.
     pub(crate) decisions: Decisions,
     pub(crate) recent: RecentSwitches,
-    pub(crate) past: History,
+    pub(crate) past: Shared<History>,
 
     /// Where it is.
     pub(crate) delivery: Delivery,
-    pub(crate) values: EarlierValues,
+    pub(crate) values: Shared<EarlierValues>,
 
     pub(crate) leases: Leases,
     pub(crate) roster: Roster,
@@ -62,6 +66,11 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl ServiceState {
     pub fn config(&self) -> &Service {
         self.file.config()
+    }
+
+    /// The same pointer until another file is applied, or a snapshot is installed.
+    pub fn shared_config(&self) -> Arc<Service> {
+        self.file.shared_config()
     }
 
     pub fn source(&self) -> &str {
@@ -120,7 +129,7 @@ impl ServiceState {
         self.health.regions()
     }
 
-    pub fn history(&self) -> &VecDeque<Switch> {
+    pub fn history(&self) -> &EndedSwitches {
         self.past.switches()
     }
 
@@ -128,7 +137,7 @@ impl ServiceState {
         self.past.anchor()
     }
 
-    pub fn files(&self) -> &BTreeMap<Hash, String> {
+    pub fn files(&self) -> &SharedMap<Hash, Arc<str>> {
         self.past.files()
     }
 
@@ -155,9 +164,9 @@ impl ServiceState {
             readings: Readings::default(),
             decisions: Decisions::after(epoch),
             recent: RecentSwitches::default(),
-            past: History::after(anchor),
+            past: History::after(anchor).into(),
             delivery: Delivery::default(),
-            values: EarlierValues::default(),
+            values: Shared::default(),
             leases: Leases::default(),
             roster: Roster::default(),
         }

@@ -173,7 +173,7 @@ impl State {
         let service = self.service_mut(name)?;
         service.readings.forget_gates();
         if let Some(pending) = service.decisions.pending_mut() {
-            pending.switch.evidence.lost_writes = loss;
+            pending.switch.evidence.to_mut().lost_writes = loss;
             pending.writer = Writer::Promoted(pending.switch.to.clone());
         }
         Ok(())

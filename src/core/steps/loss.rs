@@ -27,7 +27,7 @@ impl State {
         if !service.is_standby(&intent.to) {
             // A switch that repeats an interrupted promotion loses what that one did.
             let interrupted = service.interrupted_switch_to(&intent.to)?;
-            return interrupted.evidence.lost_writes.clone();
+            return interrupted.evidence.lost_writes().cloned();
         }
         if !intent.cause.powers().has_gates {
             return None;

@@ -126,7 +126,7 @@ impl ServiceState {
         if self.open().is_none() || self.decisions.replaced().len() >= HISTORY {
             self.supersede(switch.authorised);
         }
-        self.keep_file(&switch.evidence.file);
+        self.keep_file(switch.evidence.file());
         self.decisions.begin_steps(switch, writer);
     }
 

@@ -189,5 +189,5 @@ fn old_entries_are_dropped_and_the_rest_survives_a_snapshot() {
     let read: State = ciborium::from_reader(&written[..]).unwrap();
     assert_eq!(read.audit, cluster.state.audit);
     assert_eq!(cluster.state, twin.state, "invariant 8");
-    assert_ne!(Audit::default(), read.audit);
+    assert_ne!(Audit::default(), *read.audit);
 }

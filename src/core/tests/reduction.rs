@@ -39,29 +39,32 @@ fn describe_switch(switch: &Switch) -> String {
 
 impl State {
     pub fn forget_reports(&mut self) {
-        self.incidents = Incidents::default();
+        self.incidents = Incidents::default().into();
+        self.services.stays_unpacked = true;
         self.observations.clear();
     }
 
     /// Drops the numbers of reports, evidence, ended switches and the lease.
     pub fn forget_past(&mut self) {
-        self.incidents = Incidents::default();
+        self.incidents = Incidents::default().into();
+        self.services.stays_unpacked = true;
         for observations in self.observations.values_mut() {
             observations.seq = 1;
         }
         for service in self.services.values_mut() {
             service.falls = Falls::default();
-            service.past.rewrite().clear();
+            service.past.forget_switches();
             service.leases.forget_holders();
             if let Some(open) = service.decisions.open_mut() {
-                open.evidence = Evidence::default();
+                open.evidence = Evidence::default().into();
             }
         }
     }
 
     /// Drops the numbers of reports, the switches before the one in effect, and all evidence but the lost writes.
     pub fn forget_history(&mut self) {
-        self.incidents = Incidents::default();
+        self.incidents = Incidents::default().into();
+        self.services.stays_unpacked = true;
         for observations in self.observations.values_mut() {
             observations.seq = 1;
         }
@@ -69,13 +72,13 @@ impl State {
             service.falls = Falls::default();
             service
                 .past
-                .rewrite()
-                .retain(|it| it.epoch >= service.decisions.epoch());
+                .rewrite(|ended| ended.retain(|it| it.epoch >= service.decisions.epoch()));
             let forget = |switch: &mut Switch| {
                 switch.evidence = Evidence {
-                    lost_writes: switch.evidence.lost_writes.take(),
+                    lost_writes: switch.evidence.lost_writes().cloned(),
                     ..Evidence::default()
-                };
+                }
+                .into();
             };
             if let Some(pending) = service.decisions.pending_mut() {
                 forget(&mut pending.switch);
@@ -120,33 +123,33 @@ impl State {
 
     /// Drops evidence, old switches and the lease.
     pub fn forget_details(&mut self) {
-        self.incidents = Incidents::default();
+        self.incidents = Incidents::default().into();
+        self.services.stays_unpacked = true;
         for service in self.services.values_mut() {
             service.falls = Falls::default();
             service.recent = RecentSwitches::default();
             service.leases.forget_holders();
             if let Some(open) = service.decisions.open_mut() {
-                open.evidence = Evidence::default();
+                open.evidence = Evidence::default().into();
             }
 
             let last = service.history().back().map(|last| last.epoch);
-            service
-                .past
-                .rewrite()
-                .retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
-            for switch in service.past.rewrite() {
-                switch.evidence = Evidence::default();
-                switch.from = None;
-                switch.authorised.term = 0;
-                let stamps = [
-                    &mut switch.written,
-                    &mut switch.observed,
-                    &mut switch.superseded,
-                ];
-                for stamp in stamps.into_iter().flatten() {
-                    stamp.term = 0;
+            service.past.rewrite(|ended| {
+                ended.retain(|switch| switch.cause.is_automatic() || Some(switch.epoch) == last);
+                for switch in ended {
+                    switch.evidence = Evidence::default().into();
+                    switch.from = None;
+                    switch.authorised.term = 0;
+                    let stamps = [
+                        &mut switch.written,
+                        &mut switch.observed,
+                        &mut switch.superseded,
+                    ];
+                    for stamp in stamps.into_iter().flatten() {
+                        stamp.term = 0;
+                    }
                 }
-            }
+            });
         }
     }
 }

@@ -76,7 +76,7 @@ fn west_dies(cluster: &mut Cluster) {
 
 fn evidence(cluster: &Cluster) -> Evidence {
     let open = cluster.service("app").open().cloned();
-    open.expect("a switch is open").evidence
+    Evidence::clone(&open.expect("a switch is open").evidence.get())
 }
 
 /// Proposes what is due. Whether that opened a switch.

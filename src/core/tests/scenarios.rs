@@ -47,7 +47,7 @@ fn a_quorum_of_sites_moves_the_service_once() {
         (open.from.unwrap().as_str(), open.to.as_str(), open.epoch),
         ("eu", "us", Epoch(2))
     );
-    assert_eq!(open.evidence.regions["eu"].tally.down, 2);
+    assert_eq!(open.evidence.get().regions["eu"].tally.down, 2);
     cluster.settle("app");
     cluster.sees(3, EU, Fail, 3);
     assert_eq!(cluster.step(), [], "one outage, one switch (invariant 11)");
@@ -370,7 +370,7 @@ fn a_manual_switch_overrides_a_rule_only_by_its_name() {
     let response = cluster.apply(cluster.manual("app", "eu", &["candidate-up"]));
     assert_eq!(response, Response::Authorised(Epoch(3)));
     let app = cluster.service("app");
-    let rules = &app.open().unwrap().evidence.rules;
+    let rules = &app.open().unwrap().evidence.get().rules;
     assert!(
         rules
             .iter()
@@ -630,8 +630,8 @@ fn a_failover_that_was_not_sent_can_be_aborted() {
         ),
         ("us", "eu", "ann")
     );
-    let up = open
-        .evidence
+    let evidence = open.evidence.get();
+    let up = evidence
         .rules
         .iter()
         .find(|result| result.rule == Rule::CandidateUp)

@@ -129,24 +129,32 @@ fn every_field_of_a_switch_is_in_its_hash() {
         |switch, stamp, _| switch.written = Some(stamp),
         |switch, stamp, _| switch.observed = Some(stamp),
         |switch, stamp, _| switch.superseded = Some(stamp),
-        |switch, _, _| switch.evidence.revision += 1,
-        |switch, _, _| drop(switch.evidence.electorate.pop_last()),
-        |switch, _, eu| switch.evidence.regions.get_mut(&eu).unwrap().votes[0].node = 9,
-        |switch, _, _| switch.evidence.rules[0].detail = "another".into(),
-        |switch, _, _| drop(switch.evidence.receipts.insert("app".into(), "no".into())),
+        |switch, _, _| switch.evidence.to_mut().revision += 1,
+        |switch, _, _| drop(switch.evidence.to_mut().electorate.pop_last()),
+        |switch, _, eu| switch.evidence.to_mut().regions.get_mut(&eu).unwrap().votes[0].node = 9,
+        |switch, _, _| switch.evidence.to_mut().rules[0].detail = "another".into(),
+        |switch, _, _| {
+            drop(
+                switch
+                    .evidence
+                    .to_mut()
+                    .receipts
+                    .insert("app".into(), "no".into()),
+            )
+        },
         |switch, _, _| {
             let (record, server, answer) = ("app".into(), "ns1".into(), "no".into());
-            switch.evidence.answers.push(NameserverLine {
+            switch.evidence.to_mut().answers.push(NameserverLine {
                 record,
                 server,
                 answer,
                 agrees: false,
             });
         },
-        |switch, _, _| switch.evidence.file.push('0'),
-        |switch, _, _| switch.evidence.self_checks.clear(),
+        |switch, _, _| switch.evidence.to_mut().file.push('0'),
+        |switch, _, _| switch.evidence.to_mut().self_checks.clear(),
         |switch, _, _| {
-            switch.evidence.lost_writes = Some(LagBound {
+            switch.evidence.to_mut().lost_writes = Some(LagBound {
                 bound: None,
                 text: "unknown".into(),
             })
@@ -201,10 +209,10 @@ fn the_evidence_has_the_file_and_every_self_check() {
         .suppose_file(|_, source| *source = "name='app'".into());
     let start = cluster.manual("app", "us", &["candidate-up"]);
     cluster.apply(start);
-    let evidence = &cluster.service("app").open().unwrap().evidence;
+    let evidence = &cluster.service("app").open().unwrap().evidence.get();
     let file = (
         evidence.file.as_str(),
-        cluster.service("app").files()[&evidence.file].as_str(),
+        &*cluster.service("app").files()[&evidence.file],
     );
     assert_eq!(file, (digest(b"name='app'").as_str(), "name='app'"));
     assert_eq!(evidence.self_checks[&1].controls, self_check(None).controls);

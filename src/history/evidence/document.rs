@@ -48,8 +48,8 @@ pub fn export(
     for (name, service) in &selected {
         let mut head = service.anchor().cloned().filter(|_| epoch.is_none());
         let bundles = bundles(service, epoch).map(|(switch, bundle, hash)| {
-            let file = service.files().get_key_value(&switch.evidence.file);
-            files.extend(file.map(|(hash, text)| (hash, text.as_str())));
+            let file = service.files().get_key_value(switch.evidence.file());
+            files.extend(file.map(|(hash, text)| (hash, &**text)));
             head = Some(hash);
             bundle
         });

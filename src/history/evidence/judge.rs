@@ -8,14 +8,15 @@ use std::net::IpAddr;
 
 use super::{Fault, steps};
 use quorate_core::{
-    Author, Cause, Opinion, Placement, Region, RegionEvidence, RegionName, Rule, RuleResult,
-    Sentence, Service, Site, Stamp, Subject, Switch, Tally, Thresholds, Version, Vote,
+    Author, Cause, Evidence, Opinion, Placement, Region, RegionEvidence, RegionName, Rule,
+    RuleResult, Sentence, Service, Site, Stamp, Subject, Switch, Tally, Thresholds, Version, Vote,
 };
 use quorate_stored::upgrade;
 
 struct Judge<'a> {
     service: &'a Service,
     switch: &'a Switch,
+    evidence: &'a Evidence,
     faults: Vec<Fault>,
 }
 
@@ -24,6 +25,7 @@ pub(super) fn judge(service: &Service, earlier: &[Switch], switch: &Switch) -> V
     let mut judge = Judge {
         service,
         switch,
+        evidence: &switch.evidence.get(),
         faults: vec![],
     };
     judge.stamps();
@@ -96,7 +98,7 @@ impl Judge<'_> {
             self.expect(is_later(stamp, last), at, "earlier than the step before it");
             last = stamp;
         }
-        let has_receipt = written.is_none() || !self.switch.evidence.receipts.is_empty();
+        let has_receipt = written.is_none() || !self.evidence.receipts.is_empty();
         self.expect(
             has_receipt,
             "/evidence/receipts",
@@ -115,8 +117,7 @@ impl Judge<'_> {
         let has_stamp = [switch.written, switch.observed, switch.superseded]
             .iter()
             .any(Option::is_some);
-        let has_answer =
-            !switch.evidence.receipts.is_empty() || !switch.evidence.answers.is_empty();
+        let has_answer = !self.evidence.receipts.is_empty() || !self.evidence.answers.is_empty();
         self.expect(
             !has_stamp && !has_answer && !switch.simulated,
             "/written",
@@ -126,7 +127,8 @@ impl Judge<'_> {
 
     /// Counts each region's votes again.
     fn regions(&mut self) {
-        let Switch { to, evidence, .. } = self.switch;
+        let Switch { to, .. } = self.switch;
+        let evidence = self.evidence;
         self.expect(
             self.service.region(to).is_some(),
             "/to",
@@ -143,7 +145,7 @@ impl Judge<'_> {
             "/evidence/regions",
             "not the regions of the service file",
         );
-        for (name, counted) in &evidence.regions {
+        for (name, counted) in evidence.regions.iter() {
             let at = format!("/evidence/regions/{name}");
             let Some(region) = self.service.region(name) else {
                 continue;
@@ -153,7 +155,7 @@ impl Judge<'_> {
                 .iter()
                 .map(|vote| (vote.node, vote.site.clone()));
             self.expect(
-                voters.eq(evidence.electorate.clone()),
+                voters.eq((*evidence.electorate).clone()),
                 at.clone(),
                 "the votes are not those of the electorate",
             );
@@ -197,11 +199,8 @@ impl Judge<'_> {
 
     /// Why a node cannot have had this opinion (invariants 3 and 4).
     fn vote_fault(&self, region: &Region, vote: &Vote) -> Option<&'static str> {
-        let Switch {
-            authorised,
-            evidence,
-            ..
-        } = self.switch;
+        let Switch { authorised, .. } = self.switch;
+        let evidence = self.evidence;
         if vote
             .runs
             .iter()
@@ -272,9 +271,8 @@ impl Judge<'_> {
 
     /// As far as votes and gates depend on it.
     fn placement_before(&self) -> Placement {
-        let Switch {
-            from, to, evidence, ..
-        } = self.switch;
+        let Switch { from, to, .. } = self.switch;
+        let evidence = self.evidence;
         evidence
             .before
             .as_deref()
@@ -284,10 +282,9 @@ impl Judge<'_> {
 
     /// Whether a quorum of the sites has such a vote on a region.
     fn has_quorum(&self, name: &RegionName, is_such: impl Fn(&Region, &Vote) -> bool) -> bool {
-        let (Some(region), Some(votes)) = (
-            self.service.region(name),
-            self.switch.evidence.regions.get(name),
-        ) else {
+        let (Some(region), Some(votes)) =
+            (self.service.region(name), self.evidence.regions.get(name))
+        else {
             return false;
         };
         let such = votes.votes.iter().filter(|vote| is_such(region, vote));
@@ -397,12 +394,9 @@ impl Judge<'_> {
     /// Every rule was checked and permits the switch, and the rules that depend on votes agree with them.
     fn rules(&mut self) {
         let Switch {
-            from,
-            to,
-            cause,
-            evidence,
-            ..
+            from, to, cause, ..
         } = self.switch;
+        let evidence = self.evidence;
         let powers = cause.powers();
         // The first steps of a rollout leave the old region active. A withdrawal of a later step checks no rule.
         let to = self.switch.share.as_ref().map_or(to, |share| &share.region);
@@ -469,7 +463,7 @@ impl Judge<'_> {
         rule: fn(&RegionName, Tally, Tally) -> RuleResult,
     ) -> bool {
         let Some((region, votes)) =
-            region.and_then(|region| self.switch.evidence.regions.get_key_value(region))
+            region.and_then(|region| self.evidence.regions.get_key_value(region))
         else {
             return false;
         };

@@ -88,10 +88,7 @@ impl<'a> StepJudge<'a> {
             share,
             ..
         } = self.switch;
-        let was_active = evidence
-            .before
-            .as_ref()
-            .is_some_and(|it| it.beside.contains(to));
+        let was_active = evidence.before().is_some_and(|it| it.beside.contains(to));
         let gains_traffic = self.left_writer().is_some() && !was_active
             || share.is_some()
             || matches!(cause, Cause::Join { .. });
@@ -99,7 +96,7 @@ impl<'a> StepJudge<'a> {
             return;
         }
         for gate in &self.service.gates {
-            let was_checked = evidence.rules.iter().any(|result| {
+            let was_checked = evidence.get().rules.iter().any(|result| {
                 result.rule == Rule::GateAction && action_of(&result.detail) == Some(&gate.action)
             });
             self.expect(
@@ -194,6 +191,7 @@ impl<'a> StepJudge<'a> {
         let continues_earlier = own.len() < procedure.steps.len();
         let was_up = switch
             .evidence
+            .get()
             .regions
             .get(&procedure.from)
             .is_some_and(|it| it.tally.up >= it.tally.needed);
@@ -266,8 +264,7 @@ impl<'a> StepJudge<'a> {
         let agrees = self
             .switch
             .evidence
-            .lost_writes
-            .as_ref()
+            .lost_writes()
             .is_some_and(|lost| match &lost.text {
                 Sentence::LossAfterFence(step) => {
                     done(procedure, step).is_some_and(|run| run.lag == lost.bound)

@@ -314,7 +314,7 @@ fn check_switch(
             return None;
         }
     };
-    match files.get(&switch.evidence.file).and_then(Option::as_ref) {
+    match files.get(switch.evidence.file()).and_then(Option::as_ref) {
         Some(service) => faults.extend(judge(service, earlier, &switch)),
         None => faults.push(Fault::new(
             "/evidence/file",

@@ -425,8 +425,8 @@ impl World {
     fn commit(&mut self, command: &Command) -> Result<bool, &'static str> {
         let response = self.state.apply(self.position, command);
         // The index of an entry that changes the roster is its revision.
-        let mut services = self.state.services().values();
-        if services.any(|app| app.roster().revision().index == self.position.index) {
+        let mut services = self.state.services().iter();
+        if services.any(|(_, app)| app.roster().revision().index == self.position.index) {
             self.position.index += 1;
         }
         self.follow_writes();

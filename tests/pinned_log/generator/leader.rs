@@ -43,10 +43,10 @@ pub fn work(cluster: &mut Cluster) {
         cluster.propose(Action::Authorise(intent));
     }
 
-    for (name, service) in cluster.state().services().clone() {
-        delivery::deliver(cluster, &service);
+    for (name, service) in &cluster.state().services().clone() {
+        delivery::deliver(cluster, service);
         while dice.percent(75)
-            && let Some(action) = next_step(cluster, &name)
+            && let Some(action) = next_step(cluster, name)
         {
             cluster.propose(action);
         }

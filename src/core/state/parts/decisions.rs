@@ -14,7 +14,7 @@ pub(crate) struct Decisions {
     /// Where traffic should be; `None` until the records are adopted.
     pub(super) placement: Option<Placement>,
     /// The newest switch in effect, until it is observed or superseded.
-    pub(super) open: Option<Switch>,
+    pub(super) open: Option<Box<Switch>>,
     /// A still newer one, until its steps let it take effect.
     pub(super) pending: Option<Box<Pending>>,
     /// Those between the two, which never took effect. The oldest is first.
@@ -38,7 +38,7 @@ impl Decisions {
     }
 
     pub fn open(&self) -> Option<&Switch> {
-        self.open.as_ref()
+        self.open.as_deref()
     }
 
     pub fn pending(&self) -> Option<&Pending> {
@@ -64,16 +64,16 @@ impl Decisions {
     }
 
     pub fn begin_delivery(&mut self, switch: Switch) {
-        self.open = Some(switch);
+        self.open = Some(Box::new(switch));
     }
 
     /// For its stamps and its evidence, which grow during the delivery.
     pub fn open_mut(&mut self) -> Option<&mut Switch> {
-        self.open.as_mut()
+        self.open.as_deref_mut()
     }
 
     pub fn end_delivery(&mut self) -> Option<Switch> {
-        self.open.take()
+        self.open.take().map(|open| *open)
     }
 
     pub fn begin_steps(&mut self, switch: Switch, writer: Writer) {
@@ -88,7 +88,10 @@ impl Decisions {
     /// The steps of the newest switch.
     pub fn procedure_mut(&mut self) -> Option<&mut Procedure> {
         let pending = self.pending.as_mut().map(|pending| &mut pending.switch);
-        pending.or(self.open.as_mut())?.procedure.as_deref_mut()
+        pending
+            .or(self.open.as_deref_mut())?
+            .procedure
+            .as_deref_mut()
     }
 
     /// Takes the pending switch out, so that it can take effect.
@@ -110,8 +113,7 @@ impl Decisions {
     pub fn supersede(&mut self, stamp: Stamp) -> Vec<Switch> {
         self.replace_pending(stamp);
         let mut ended: Vec<_> = self
-            .open
-            .take()
+            .end_delivery()
             .into_iter()
             .chain(std::mem::take(&mut self.replaced))
             .collect();

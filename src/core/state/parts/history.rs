@@ -1,22 +1,26 @@
 //! The switches that have ended, and the service files behind them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use crate::decision::seal::Hash;
 use crate::decision::switch::Switch;
 use crate::model::names::ServiceName;
+use crate::model::shared_map::SharedMap;
+use crate::state::parts::ended::{EndedSwitches, Packer};
 
 /// How many ended switches of a service are kept with their evidence.
 pub const HISTORY: usize = 32;
 
+/// For how many more switches a history is prepared.
+const SEALED_AHEAD: usize = 4;
+
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct History {
-    /// The oldest is first.
-    pub(super) switches: VecDeque<Switch>,
+    pub(super) switches: EndedSwitches,
     /// The hash of the last switch that was dropped.
     pub(super) anchor: Option<Hash>,
     /// By SHA-256.
-    pub(super) files: BTreeMap<Hash, String>,
+    pub(super) files: SharedMap<Hash, Arc<str>>,
 }
 
 impl History {
@@ -27,7 +31,7 @@ impl History {
         }
     }
 
-    pub fn switches(&self) -> &VecDeque<Switch> {
+    pub fn switches(&self) -> &EndedSwitches {
         &self.switches
     }
 
@@ -35,33 +39,54 @@ impl History {
         self.anchor.as_ref()
     }
 
-    pub fn files(&self) -> &BTreeMap<Hash, String> {
+    pub fn files(&self) -> &SharedMap<Hash, Arc<str>> {
         &self.files
     }
 
-    pub fn push(&mut self, service: &ServiceName, mut switch: Switch) {
-        if self.switches.len() == HISTORY
-            && let Some(oldest) = self.switches.pop_front()
-        {
-            self.anchor = Some(oldest.seal(service, self.anchor.as_ref()).hash);
+    pub fn head(&self, service: &ServiceName) -> Option<Hash> {
+        self.switches.seal(usize::MAX, service, self.anchor())
+    }
+
+    pub fn push(&mut self, service: &ServiceName, switch: Switch) {
+        if self.switches.len() == HISTORY {
+            self.anchor = self.switches.seal(1, service, self.anchor());
+            self.switches.drop_oldest();
         }
-        // A switch is large, and most services have few.
-        switch.evidence.shrink_to_fit();
-        self.switches.reserve_exact(1);
-        self.switches.push_back(switch);
+        self.switches.push(switch);
+    }
+
+    pub fn pack(&mut self, packer: &mut Packer) {
+        self.switches.pack(packer);
+    }
+
+    /// Seals the switches that will be dropped next. Returns how many needed it.
+    pub fn seal_ahead(&self, service: &ServiceName) -> usize {
+        let next = (self.switches.len() + SEALED_AHEAD).saturating_sub(HISTORY);
+        let unsealed = self.switches.unsealed(next);
+        if unsealed > 0 {
+            self.switches.seal(next, service, self.anchor());
+        }
+        unsealed
     }
 
     /// Keeps this file, and those that are `used`.
-    pub fn keep_file(&mut self, hash: &Hash, source: &str, used: &[Hash]) {
-        self.files
-            .entry(hash.clone())
-            .or_insert_with(|| source.to_owned());
+    pub fn keep_file(&mut self, hash: &Hash, source: &Arc<str>, used: &[Hash]) {
+        if !self.files.contains_key(hash) {
+            self.files.insert(hash.clone(), Arc::clone(source));
+        }
         self.files
             .retain(|file, _| file == hash || used.contains(file));
     }
 
+    /// Only for copies: it breaks the chain of hashes.
+    pub fn forget_switches(&mut self) {
+        self.switches = EndedSwitches::default();
+    }
+
     /// Only for copies and conversions: any change breaks the chain of hashes.
-    pub fn rewrite(&mut self) -> &mut VecDeque<Switch> {
-        &mut self.switches
+    pub fn rewrite(&mut self, change: impl FnOnce(&mut Vec<Switch>)) {
+        let mut switches = self.switches.iter().cloned().collect();
+        change(&mut switches);
+        self.switches = switches.into_iter().collect();
     }
 }

@@ -7,7 +7,7 @@ use crate::rollout::plan::{Excursion, Rollout, RolloutStatus};
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Plans {
-    pub(super) rollout: Option<Rollout>,
+    pub(super) rollout: Option<Box<Rollout>>,
     /// The last practice, until another decision follows it.
     pub(super) excursion: Option<Excursion>,
     /// The end of the window in which practice took place last, or was not wanted because the file was new.
@@ -16,7 +16,7 @@ pub(crate) struct Plans {
 
 impl Plans {
     pub fn rollout(&self) -> Option<&Rollout> {
-        self.rollout.as_ref()
+        self.rollout.as_deref()
     }
 
     pub fn excursion(&self) -> Option<&Excursion> {
@@ -28,7 +28,7 @@ impl Plans {
     }
 
     pub fn replace_rollout(&mut self, rollout: Option<Rollout>) {
-        self.rollout = rollout;
+        self.rollout = rollout.map(Box::new);
     }
 
     /// Marks a running rollout as ended by the switch of `epoch`.

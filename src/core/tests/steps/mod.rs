@@ -212,7 +212,7 @@ impl Cluster {
     }
 
     fn lost_seconds(&self) -> Option<u64> {
-        let evidence = &self.database().switches().next().unwrap().evidence;
+        let evidence = &self.database().switches().next().unwrap().evidence.get();
         evidence
             .lost_writes
             .as_ref()
