@@ -488,8 +488,10 @@ fn the_core_has_only_pure_dependencies() {
     assert_eq!(
         names,
         [
+            "ciborium",
             "hex",
             "idna",
+            "lz4_flex",
             "serde",
             "serde_json",
             "sha2",

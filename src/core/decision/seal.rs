@@ -64,11 +64,15 @@ pub fn seal_json(service: &ServiceName, previous: Option<&Hash>, switch: &str) -
     )
 }
 
+pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
+    Sha256::digest(bytes).into()
+}
+
 /// The SHA-256 of a text.
 pub fn digest(text: &[u8]) -> Hash {
     let mut digits = [0; 64];
     // `hex::encode` goes character by character, and a switch has about a hundred sums.
-    hex::encode_to_slice(Sha256::digest(text), &mut digits).expect("two digits a byte");
+    hex::encode_to_slice(sha256(text), &mut digits).expect("two digits a byte");
     String::from_utf8_lossy(&digits).into_owned()
 }
 

@@ -5,7 +5,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `service`, `parts` | the state of one service, and what can happen to each part of it |
-//! | `all_services`, `forms` | all of them together, and the forms in which the state is stored and hashed |
+//! | `service_map`, `forms` | all of them together, and the forms in which the state is stored and hashed |
 //! | `command`, `refusal`, `version` | what the log carries, what the state answers, and when newer rules begin |
 //! | `apply` | one committed command after the other |
 //! | `services`, `effect` | service files: applied, changed, removed, and what that changes in DNS |
@@ -16,7 +16,6 @@
 //! | `restore` | how a cluster restarts from a backup or from a surviving node |
 //! | `excerpt`, `copies` | copies for previews, drills, replays and conversions |
 
-mod all_services;
 mod apply;
 pub(crate) mod audit;
 pub(crate) mod command;
@@ -35,6 +34,7 @@ pub(crate) mod refusal;
 mod restore;
 pub(crate) mod revocation;
 mod service;
+mod service_map;
 mod services;
 mod shortcuts;
 pub(crate) mod version;
@@ -45,11 +45,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::all_services::Services;
 pub use self::parts::ended::EndedSwitches;
 pub use self::parts::history::HISTORY;
 pub use self::service::ServiceState;
 use self::service::is_default;
+pub use self::service_map::Services;
 use crate::decision::seal::Hash;
 use crate::health::opinion::NodeObservations;
 use crate::incident::book::Incidents;

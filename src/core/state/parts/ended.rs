@@ -9,12 +9,11 @@ use std::ops::Index;
 use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest, Sha256};
 
 use crate::decision::cause::Cause;
 use crate::decision::evidence::Evidence;
 use crate::decision::kept::{Outline, PackedEvidence};
-use crate::decision::seal::Hash;
+use crate::decision::seal::{Hash, digest, sha256};
 use crate::decision::switch::Switch;
 use crate::model::names::ServiceName;
 use crate::model::packed::{Base, Packed, Series, StoredPacked, WrittenBases};
@@ -48,7 +47,7 @@ impl Ended {
                 .evidence
                 .packed()
                 .and_then(|it| it.bytes.unpack());
-            Sha256::digest(unpacked.unwrap_or_else(|| encode(&self.switch).1)).into()
+            sha256(&unpacked.unwrap_or_else(|| encode(&self.switch).1))
         })
     }
 }
@@ -167,11 +166,8 @@ impl EndedSwitches {
 
     /// The SHA-256 over the SHA-256 of each switch's bytes.
     pub(super) fn digest(&self) -> Hash {
-        let mut all = Sha256::new();
-        for ended in &self.0 {
-            all.update(ended.digest());
-        }
-        hex::encode(all.finalize())
+        let all: Vec<_> = self.0.iter().map(|ended| *ended.digest()).collect();
+        digest(all.as_flattened())
     }
 
     /// The stored form of those that are packed.
