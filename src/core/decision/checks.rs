@@ -19,6 +19,16 @@ impl State {
         let Some(service) = self.services.get(&intent.service) else {
             return vec![];
         };
+        self.check_rules_except(service, intent, &[])
+    }
+
+    /// The same, without those rules of the cause whose answers the caller knows or does not need.
+    pub(crate) fn check_rules_except(
+        &self,
+        service: &ServiceState,
+        intent: &Intent,
+        skipped: &[Rule],
+    ) -> Vec<RuleResult> {
         // A step of a rollout is about the new region, also while the old one keeps most of the traffic.
         let step = service
             .running_rollout()
@@ -33,6 +43,7 @@ impl State {
         let mut results: Vec<_> = powers
             .rules
             .iter()
+            .filter(|rule| !skipped.contains(rule))
             .filter_map(|rule| self.check_rule(*rule, service, to, cause))
             .collect();
         for result in &mut results {

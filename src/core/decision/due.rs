@@ -31,7 +31,8 @@ impl State {
             .collect()
     }
 
-    fn due_for(&self, service: &ServiceState) -> Option<Intent> {
+    /// The switch that is due for one service. Time, reports and the holds of the cluster can change that, although the service stays as it is.
+    pub fn due_for(&self, service: &ServiceState) -> Option<Intent> {
         if let Some(first) = service.first_intent_without_records() {
             return Some(first);
         }

@@ -50,37 +50,44 @@ pub enum NoLease {
 impl State {
     /// The decisions that still need an entry from which the wait for the old lease counts.
     pub fn unbegun_lease_waits(&self) -> Vec<(ServiceName, Epoch)> {
-        let is_due = |service: &&ServiceState| {
-            !service.leases.have_begun_to_wait()
-                && (service.is_fenced()
-                    || self.log_time >= service.recent.last().after(FIRST_REPORT_PATIENCE))
-        };
-        self.services
-            .values()
-            .filter(is_due)
-            .map(|service| (service.config().name.clone(), service.epoch_of_leases()))
+        let services = self.services.iter();
+        services
+            .filter_map(|(name, service)| {
+                self.unbegun_lease_wait(service)
+                    .map(|epoch| (name.clone(), epoch))
+            })
             .collect()
+    }
+
+    /// The epoch of a decision that still needs an entry from which the wait for the old lease counts.
+    pub fn unbegun_lease_wait(&self, service: &ServiceState) -> Option<Epoch> {
+        let is_due = !service.leases.have_begun_to_wait()
+            && (service.is_fenced()
+                || self.log_time >= service.recent.last().after(FIRST_REPORT_PATIENCE));
+        is_due.then(|| service.epoch_of_leases())
     }
 
     /// The revisions of files that still need an entry from which the end of the longer leases counts.
     pub fn shortened_leases(&self) -> Vec<(ServiceName, u64)> {
-        // The cluster before a restore may go on giving them.
-        let is_due = |service: &&ServiceState| {
-            !service.is_unconfirmed()
-                && service
-                    .leases
-                    .longer()
-                    .is_some_and(|it| it.last_given.is_none())
-        };
-        self.services
-            .values()
-            .filter(is_due)
-            .map(|service| (service.config().name.clone(), service.revision()))
+        let services = self.services.iter();
+        services
+            .filter_map(|(name, service)| {
+                service
+                    .shortened_lease()
+                    .map(|revision| (name.clone(), revision))
+            })
             .collect()
     }
 }
 
 impl ServiceState {
+    /// The revision of a file that still needs an entry from which the end of the longer leases counts.
+    pub fn shortened_lease(&self) -> Option<u64> {
+        // The cluster before a restore may go on giving them.
+        let is_due = !self.is_unconfirmed() && self.leases.longer()?.last_given.is_none();
+        is_due.then(|| self.revision())
+    }
+
     /// What a region gets if it asks at `now`.
     pub fn grant_lease(
         &self,

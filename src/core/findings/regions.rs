@@ -20,14 +20,10 @@ impl Survey<'_> {
             self.degraded(region),
             self.servers_out(name),
         ];
-        let drain = self
-            .state
-            .drain_behind(self.service, name)
-            .map(|(_, words)| words);
         let is_set_aside = self.state.is_set_aside(self.service, name);
 
         let weigh = |mut finding: Finding| {
-            if is_set_aside && let Some(drain) = &drain {
+            if is_set_aside && let Some((_, drain)) = self.state.drain_behind(self.service, name) {
                 finding.text += &format!(" while {drain}");
                 finding = finding.planned_if(true).with_condition(Condition::Fine);
             }

@@ -215,13 +215,12 @@ impl State {
         opinion: impl Fn(&LoggedRun) -> Opinion,
         judge: impl Fn(Parts) -> Opinion,
     ) -> Tally {
-        let opinions = self.by_site(|node| {
+        self.tally_nodes(service.config().policy.quorum, |node| {
             judge(Parts::of(
                 region,
                 self.probe_opinions(node, service, &region.name, &opinion),
             ))
-        });
-        Tally::count(&opinions, service.config().policy.quorum)
+        })
     }
 
     /// Counts the opinions on a region as if the records left out `dropped`.
@@ -232,13 +231,12 @@ impl State {
         dropped: &BTreeSet<IpAddr>,
         opinion: impl Fn(&LoggedRun) -> Opinion + Copy,
     ) -> Tally {
-        let opinions = self.by_site(|node| {
+        self.tally_nodes(service.config().policy.quorum, |node| {
             region.opinion(
                 self.probe_opinions(node, service, &region.name, opinion),
                 dropped,
             )
-        });
-        Tally::count(&opinions, service.config().policy.quorum)
+        })
     }
 
     /// Counts every address of a service again.

@@ -17,19 +17,17 @@ const SILENT: Duration = Duration::from_secs(10);
 impl State {
     /// Counts the sites' opinions on a region.
     pub fn tally(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        Tally::count(
-            &self.site_opinions(service, region),
-            service.config().policy.quorum,
-        )
+        self.tally_nodes(service.config().policy.quorum, |node| {
+            self.node_opinion(node, service, region)
+        })
     }
 
     /// Counts how each site saw the region last. An opinion changes only after several equal results; this shows earlier that a
     /// region is coming back, or that a candidate begins to fail.
     pub(crate) fn latest_results(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        Tally::count(
-            &self.opinions_by_site(service, region, LoggedRun::latest),
-            Quorum::Majority,
-        )
+        self.tally_nodes(Quorum::Majority, |node| {
+            self.opinion_of(node, service, region, LoggedRun::latest)
+        })
     }
 
     /// The opinion of each site of the electorate on a region.
@@ -38,32 +36,35 @@ impl State {
         service: &ServiceState,
         region: &RegionName,
     ) -> BTreeMap<&Site, Opinion> {
-        self.opinions_by_site(service, region, |run| run.opinion)
-    }
-
-    pub(crate) fn opinions_by_site(
-        &self,
-        service: &ServiceState,
-        region: &RegionName,
-        opinion: impl Fn(&LoggedRun) -> Opinion + Copy,
-    ) -> BTreeMap<&Site, Opinion> {
-        self.by_site(|node| self.opinion_of(node, service, region, opinion))
-    }
-
-    /// Each site's opinion, from those of its nodes.
-    pub(crate) fn by_site(&self, of_node: impl Fn(NodeId) -> Opinion) -> BTreeMap<&Site, Opinion> {
-        let mut by_site: BTreeMap<&Site, Vec<Opinion>> = BTreeMap::new();
-        for (node, site) in &self.voters {
-            // A silent site stays in the electorate.
-            if Sabotage::QuorumOfReachable.active() && self.current_observations(*node).is_none() {
-                continue;
-            }
-            by_site.entry(site).or_default().push(of_node(*node));
-        }
-        by_site
-            .into_iter()
-            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
+        self.by_site(|node| self.node_opinion(node, service, region))
             .collect()
+    }
+
+    /// Counts the sites by the opinions of their nodes.
+    pub(crate) fn tally_nodes(&self, quorum: Quorum, of_node: impl Fn(NodeId) -> Opinion) -> Tally {
+        Tally::of_sites(self.by_site(of_node).map(|(_, opinion)| opinion), quorum)
+    }
+
+    /// Each site's opinion, from those of its nodes. Every rule counts, and voters are few, so this searches and builds no map.
+    fn by_site(
+        &self,
+        of_node: impl Fn(NodeId) -> Opinion,
+    ) -> impl Iterator<Item = (&Site, Opinion)> {
+        // A silent site stays in the electorate.
+        let drops_silent = Sabotage::QuorumOfReachable.active();
+        let voters = self
+            .voters
+            .iter()
+            .filter(move |(node, _)| !drops_silent || self.current_observations(**node).is_some());
+        voters.clone().filter_map(move |(node, site)| {
+            let mut nodes = voters
+                .clone()
+                .filter(|(_, its)| *its == site)
+                .map(|(node, _)| *node)
+                .peekable();
+            let is_first = nodes.peek() == Some(node);
+            is_first.then(|| (site, Opinion::from_nodes(nodes.map(&of_node))))
+        })
     }
 
     /// One node's opinion on a region. It is unknown unless the node has reported the region's probes in this term, and the
@@ -97,7 +98,7 @@ impl State {
         })
     }
 
-    fn opinion_of(
+    pub(super) fn opinion_of(
         &self,
         node: NodeId,
         service: &ServiceState,
@@ -235,13 +236,12 @@ impl State {
     /// For each voter: the shortest TTL under which its observations are still fresh, if there is one.
     ///
     /// While this stays the same, an opinion changes only with its runs. That spares the count of every region at every entry.
-    pub(crate) fn freshness(&mut self) -> Vec<Option<Duration>> {
-        let files = self.services.values().map(ServiceState::config);
-        let ttls = self.times.get(files).opinion_ttls.clone();
+    pub(crate) fn freshness(&self) -> Vec<Option<Duration>> {
+        let files = self.file_index();
         let of_node = |node: &NodeId| {
             let received_at = self.current_observations(*node)?.received_at;
-            ttls.iter()
-                .copied()
+            files
+                .opinion_ttls()
                 .find(|ttl| self.log_time <= received_at.after(*ttl))
         };
         self.voters.keys().map(of_node).collect()

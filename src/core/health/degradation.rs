@@ -168,8 +168,9 @@ impl State {
         is_bad: impl Fn(&LoggedRun) -> bool + Copy,
     ) -> Tally {
         let opinion = move |run: &LoggedRun| Opinion::up_if(!is_bad(run));
-        let opinions = self.opinions_by_site(service, region, opinion);
-        Tally::count(&opinions, service.config().policy.quorum)
+        self.tally_nodes(service.config().policy.quorum, |node| {
+            self.opinion_of(node, service, region, opinion)
+        })
     }
 
     /// The sites that see a region exceed the policy's tolerance. `None` without a tolerance.

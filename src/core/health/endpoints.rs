@@ -1,8 +1,8 @@
 //! Which probes there are, their numbers, and what a site makes of each.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
-use crate::health::opinion::{LoggedRun, Opinion, Thresholds};
+use crate::health::opinion::{Opinion, Thresholds};
 use crate::health::report::{Catalogue, Endpoint, Outcome};
 use crate::model::names::{EndpointId, ServiceName, Site};
 use crate::model::service::{Probe, Service};
@@ -36,36 +36,30 @@ impl State {
 
     /// The endpoints that have just begun to fail or to hang, in services with `confirm`. All nodes should probe them at once.
     pub fn unconfirmed_failures(&self) -> BTreeSet<EndpointId> {
-        let quick = self
-            .services
-            .values()
-            .filter(|service| service.config().policy.confirm.is_some());
-        let endpoints = quick.flat_map(|service| {
-            service
-                .endpoints()
+        let mut unconfirmed = BTreeSet::new();
+        if !self.file_index().has_confirm() {
+            return unconfirmed;
+        }
+        for node in self.observations.values() {
+            let failing = node
+                .runs
                 .iter()
-                .flatten()
-                .map(move |id| (service, id))
-        });
-        let is_unconfirmed = |(service, id): &(&ServiceState, &EndpointId)| {
-            let recent = self
-                .endpoints
-                .get(*id)
-                .map_or(Duration::ZERO, |endpoint| service.ttl(&endpoint.probe));
-            let is_young = |run: &LoggedRun| {
-                run.outcome == Outcome::Fail
-                    && run.count < service.config().policy.fall
-                    && self.log_time.since(run.at) < recent
-            };
-            self.observations.values().any(|node| {
-                node.runs.get(*id).is_some_and(is_young)
-                    || node.overdue.contains(*id) && self.log_time.since(node.received_at) < recent
-            })
-        };
-        endpoints
-            .filter(is_unconfirmed)
-            .map(|(_, id)| *id)
-            .collect()
+                .filter(|(_, run)| run.outcome == Outcome::Fail);
+            let failing = failing.map(|(id, run)| (*id, run.at, Some(run.count)));
+            let hanging = node.overdue.iter().map(|id| (*id, node.received_at, None));
+            for (id, reported, failures) in failing.chain(hanging) {
+                if let Some(endpoint) = self.endpoints.get(&id)
+                    && let Some(service) = self.services.get(&endpoint.service)
+                    && service.config().policy.confirm.is_some()
+                    && failures.is_none_or(|count| count < service.config().policy.fall)
+                    && self.log_time.since(reported) < service.ttl(&endpoint.probe)
+                    && service.probes(&endpoint.region).any(|(_, own)| *own == id)
+                {
+                    unconfirmed.insert(id);
+                }
+            }
+        }
+        unconfirmed
     }
 
     /// Checks that the parts fit together, as they do in every state that `apply` built. A state from a file or from the network
@@ -117,6 +111,7 @@ impl State {
         service: &Service,
     ) -> Vec<Vec<EndpointId>> {
         let sites = self.sites();
+        self.shortcuts.are_proofs_closed = false;
         let mut numbers = Vec::with_capacity(service.regions.len());
         for region in &service.regions {
             let mut old: Vec<(&Probe, EndpointId)> = before
@@ -188,28 +183,26 @@ impl State {
         }
     }
 
-    /// Forgets the endpoints of a service that no probe needs any more, and their runs.
-    pub(crate) fn forget_endpoints(&mut self, name: &ServiceName) {
-        let current = self
-            .services
-            .get(name)
-            .into_iter()
-            .flat_map(|service| service.endpoints().iter().flatten().copied());
-        let current: BTreeSet<EndpointId> = current.collect();
+    /// Those of a service's probes, and the ones that they follow.
+    pub(crate) fn endpoints_of(&self, name: &ServiceName) -> BTreeSet<EndpointId> {
+        let Some(service) = self.services.get(name) else {
+            return BTreeSet::new();
+        };
+        let current = service.endpoints().iter().flatten().copied();
         let followed = current
-            .iter()
-            .filter_map(|id| self.endpoints.get(id)?.replaces)
-            .collect::<BTreeSet<_>>();
-        let observations = &mut self.observations;
-        self.endpoints.retain(|id, endpoint| {
-            let stays = endpoint.service != *name || current.contains(id) || followed.contains(id);
-            if !stays {
-                for node in observations.values_mut() {
-                    node.runs.remove(id);
-                }
+            .clone()
+            .filter_map(|id| self.endpoints.get(&id)?.replaces);
+        current.chain(followed).collect()
+    }
+
+    /// Forgets the `earlier` endpoints of a service that no probe needs any more, and their runs.
+    pub(crate) fn forget_endpoints(&mut self, name: &ServiceName, earlier: &BTreeSet<EndpointId>) {
+        for id in earlier.difference(&self.endpoints_of(name)) {
+            self.endpoints.remove(id);
+            for node in self.observations.values_mut() {
+                node.runs.remove(id);
             }
-            stays
-        });
+        }
     }
 
     pub(crate) fn sites(&self) -> BTreeSet<Site> {

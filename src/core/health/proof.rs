@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use crate::health::opinion::Opinion;
 use crate::health::report::{Outcome, Run};
-use crate::model::names::{EndpointId, NodeId, Site};
+use crate::model::names::{EndpointId, NodeId, ServiceName, Site};
 use crate::state::{EndpointState, State};
 
 impl EndpointState {
@@ -44,6 +44,10 @@ impl State {
             .iter()
             .filter(|run| run.outcome == Outcome::Pass || run.before.is_some())
         {
+            let known = self.endpoints.get(&run.endpoint);
+            if known.is_none_or(|endpoint| !endpoint.unproven.contains(&site)) {
+                continue;
+            }
             let Some(endpoint) = self.endpoints.get_mut(&run.endpoint) else {
                 continue;
             };
@@ -64,18 +68,20 @@ impl State {
             else {
                 continue;
             };
-            endpoint.replaces = None;
+            let followed = endpoint.replaces.take().into_iter().collect();
             let service = endpoint.service.clone();
-            self.forget_endpoints(&service);
+            self.forget_endpoints(&service, &followed);
             self.catalogue_at = index;
         }
     }
 
-    /// Notes which probes a majority has seen pass, and which sites they shut out. Returns whether that has changed.
-    pub(crate) fn review_proofs(&mut self) -> bool {
+    /// Notes which probes a majority has seen pass, and which sites they shut out. Returns the services for which that has changed.
+    pub(crate) fn review_proofs(&mut self) -> BTreeSet<ServiceName> {
         let is_open = |endpoint: &EndpointState| endpoint.unproven.len() > endpoint.shut_out.len();
-        if !self.endpoints.values().any(is_open) {
-            return false;
+        if self.shortcuts.are_proofs_closed || !self.endpoints.values().any(is_open) {
+            debug_assert!(!self.endpoints.values().any(is_open));
+            self.shortcuts.are_proofs_closed = true;
+            return BTreeSet::new();
         }
 
         let sites = self.sites();
@@ -94,14 +100,15 @@ impl State {
             }
         }
 
-        let has_changed = !changes.is_empty();
+        let mut services = BTreeSet::new();
         for (id, shut_out) in changes {
             if let Some(endpoint) = self.endpoints.get_mut(&id) {
                 endpoint.has_quorum = true;
                 endpoint.shut_out.extend(shut_out);
+                services.insert(endpoint.service.clone());
             }
         }
-        has_changed
+        services
     }
 
     /// Whether the endpoint is down for this site, and a majority of the sites has seen it pass since then.
@@ -138,6 +145,7 @@ impl State {
     /// Takes over a new electorate. A new site has seen no probe pass yet.
     pub(crate) fn change_sites(&mut self, before: &BTreeSet<Site>) {
         let sites = self.sites();
+        self.shortcuts.are_proofs_closed = false;
         for endpoint in self.endpoints.values_mut() {
             endpoint.has_quorum = endpoint.is_proven(before);
             endpoint.unproven.extend(sites.difference(before).cloned());

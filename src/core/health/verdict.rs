@@ -124,8 +124,12 @@ impl Tally {
     /// Counts one opinion per site.
     #[must_use]
     pub fn count(opinions: &BTreeMap<&Site, Opinion>, quorum: Quorum) -> Self {
+        Self::of_sites(opinions.values().copied(), quorum)
+    }
+
+    pub(crate) fn of_sites(opinions: impl Iterator<Item = Opinion>, quorum: Quorum) -> Self {
         let (mut up, mut down, mut sites) = (0, 0, 0);
-        for opinion in opinions.values() {
+        for opinion in opinions {
             sites += 1;
             match opinion {
                 Opinion::Up => up += 1,
@@ -138,6 +142,16 @@ impl Tally {
             down,
             sites,
             needed: quorum.size(sites),
+        }
+    }
+
+    /// The same count, as if the sites without an opinion did not exist.
+    pub(crate) fn without_unknown(self, quorum: Quorum) -> Self {
+        let sites = self.up + self.down;
+        Self {
+            sites,
+            needed: quorum.size(sites),
+            ..self
         }
     }
 

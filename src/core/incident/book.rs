@@ -14,6 +14,8 @@ use crate::incident::ledger::Ledger;
 use crate::incident::periods::Periods;
 use crate::incident::witnesses::Witnesses;
 use crate::model::names::{EndpointId, LogTime, NodeId, RegionName, ServiceName};
+use crate::model::shared::Shared;
+use crate::model::shared_map::SharedMap;
 
 /// How many incidents are kept. One that goes on is never dropped.
 const INCIDENTS_LIMIT: usize = 200;
@@ -27,7 +29,7 @@ pub(crate) const SAME_OUTAGE: Duration = Duration::from_mins(5);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
     pub region: RegionName,
-    pub services: BTreeMap<ServiceName, Impact>,
+    pub services: SharedMap<ServiceName, Impact>,
     /// How many services had recovered, and were dropped for lack of room.
     pub forgotten: usize,
     /// When the last service joined it. A service that has been dead for weeks must not draw later outages into its incident.
@@ -71,7 +73,9 @@ impl Incident {
         };
         Some(Cow::Owned(Self {
             region: self.region.clone(),
-            services: [(name.clone(), self.services.get(name)?.clone())].into(),
+            services: [(name.clone(), self.services.get(name)?.clone())]
+                .into_iter()
+                .collect(),
             forgotten: 0,
             last_joined: self.last_joined,
         }))
@@ -112,14 +116,14 @@ pub(crate) struct FailingRun {
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Incidents {
     pub(crate) by_id: BTreeMap<u64, Incident>,
-    pub(crate) tracks: BTreeMap<ServiceName, Track>,
-    pub(crate) failing: BTreeMap<EndpointId, Vec<FailingRun>>,
+    pub(crate) tracks: SharedMap<ServiceName, Track>,
+    pub(crate) failing: BTreeMap<EndpointId, Shared<Vec<FailingRun>>>,
     pub(crate) clock: Clock,
     /// When all services were last looked at.
     pub(crate) swept: LogTime,
     /// This and the rest exist from version 1 on.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) caches: BTreeMap<ServiceName, Caches>,
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) caches: SharedMap<ServiceName, Caches>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) witnesses: Witnesses,
     /// `None` until a node has dated its failures.
@@ -162,7 +166,7 @@ impl Incidents {
         };
         let incident = self.by_id.entry(id).or_insert_with(|| Incident {
             region: region.clone(),
-            services: BTreeMap::new(),
+            services: SharedMap::default(),
             forgotten: 0,
             last_joined: now,
         });
@@ -173,9 +177,10 @@ impl Incidents {
             incident.services.insert(service.clone(), impact);
         }
 
-        let track = self.tracks.entry(service.clone()).or_default();
-        track.incidents.retain(|(its, _)| its != region);
-        track.incidents.push((region.clone(), id));
+        if let Some(track) = self.tracks.get_mut(service) {
+            track.incidents.retain(|(its, _)| its != region);
+            track.incidents.push((region.clone(), id));
+        }
     }
 
     fn same_outage(&self, service: &ServiceName, region: &RegionName, now: Moment) -> Option<u64> {

@@ -37,7 +37,8 @@ impl Scene<'_> {
             return;
         };
         // A late report can move, join or split waves, so their places in the list say nothing.
-        let mut earlier = std::mem::take(&mut waves.tolls);
+        let kept = waves.spans.iter().take(WAVES_LIMIT).count();
+        let mut earlier = std::mem::replace(&mut waves.tolls, Vec::with_capacity(kept));
         for span in waves.spans.iter().take(WAVES_LIMIT) {
             let known = earlier
                 .iter()
@@ -66,6 +67,7 @@ impl Scene<'_> {
                 (Some(place), Some(died)) => casualties[place].failed = died,
                 (Some(place), None) => drop(casualties.remove(place)),
                 (None, Some(failed)) if server.is_none() || casualties.len() < SERVERS_LIMIT => {
+                    casualties.reserve_exact(1);
                     casualties.push(Casualty {
                         server,
                         failed,
@@ -121,7 +123,7 @@ impl Scene<'_> {
         Some(
             own.min_by_key(|spell| spell.began.abs_diff(died))?
                 .reason
-                .clone(),
+                .to_string(),
         )
     }
 

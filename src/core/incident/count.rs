@@ -80,7 +80,7 @@ impl State {
         });
     }
 
-    /// From when on the figures can still change, and the outages of each region since then.
+    /// From when on the figures can still change, and the outages of each region since then. `None` if there is nothing to count.
     fn count_regions(
         &self,
         book: &mut Incidents,
@@ -102,6 +102,17 @@ impl State {
             .settled
             .insert(track.settled.map_or(now, |settled| settled.max(horizon)));
         caches.forget_before(from);
+
+        let is_calm = track.ledgers.is_empty()
+            && track.incidents.is_empty()
+            && config
+                .regions
+                .iter()
+                .all(|region| service.is_live(&region.name));
+        if is_calm {
+            track.affected.replace_since(from, &Spans::default());
+            return None;
+        }
 
         let witnesses = self
             .voters
@@ -171,7 +182,7 @@ impl State {
             .filter(|spell| spell.counts && spell.began >= began);
         let of_spell = spells
             .find(|spell| !spell.reason.is_empty())
-            .map(|spell| spell.reason.clone());
+            .map(|spell| spell.reason.to_string());
         let servers = outages.servers_in(&(began..ENDLESS));
         let cause = of_spell
             .or_else(|| self.cause_of_server_failure(service, region, &servers))

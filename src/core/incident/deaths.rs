@@ -3,7 +3,6 @@
 //! A verdict needs a quorum of all sites, and a leader. This needs neither, so one node can tell what happened while the others were off.
 //! While the sites disagree or none probes, things count as they were.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Range;
 
@@ -12,7 +11,7 @@ use crate::health::timing::SpellEnd;
 use crate::health::verdict::{Tally, Verdict};
 use crate::incident::spans::{ENDLESS, Spans};
 use crate::incident::witnesses::{Spell, Tested, Witness, Witnesses};
-use crate::model::names::{NodeId, Site, millis};
+use crate::model::names::{Site, millis};
 use crate::model::service::{Policy, Quorum, Region};
 
 /// The longest times that one node needs, in ms.
@@ -59,16 +58,47 @@ pub(super) struct Testimony<'a> {
     pub alive: &'a Spans,
 }
 
+/// One node's part of a testimony.
+struct Account<'a> {
+    site: &'a Site,
+    watching: Vec<Range<u64>>,
+    /// Each with the time in which its endpoint surely failed.
+    spells: Vec<(&'a Spell, Range<u64>)>,
+}
+
+/// The probes that fail together at one node.
+#[derive(Default)]
+struct Failures {
+    count: usize,
+    of_region: bool,
+    of_database: bool,
+}
+
+impl Failures {
+    fn add(&mut self, tested: Tested) {
+        self.count += 1;
+        self.of_region |= tested == Tested::Region;
+        self.of_database |= tested == Tested::Database;
+    }
+}
+
 impl Testimony<'_> {
     /// When it was dead from `from` on.
     pub fn deaths(&self, from: u64, was_dead: bool) -> Spans {
+        let accounts = self.accounts();
+        let sites: Vec<_> = accounts
+            .chunk_by(|one, next| one.site == next.site)
+            .collect();
+
         let mut deaths = Spans::default();
         let mut died = was_dead.then_some(from);
         for at in self.changes(from) {
-            let mut opinions = self.opinions(at);
-            let of_all = Tally::count(&opinions, self.quorum).verdict();
-            opinions.retain(|_, opinion| *opinion != Opinion::Unknown);
-            let verdict = Tally::count(&opinions, self.quorum).verdict();
+            let opinions = sites
+                .iter()
+                .map(|nodes| Opinion::from_nodes(nodes.iter().map(|node| self.opinion(node, at))));
+            let tally = Tally::of_sites(opinions, self.quorum);
+            let of_all = tally.verdict();
+            let verdict = tally.without_unknown(self.quorum).verdict();
 
             if verdict == Verdict::Up || self.alive.contains(at) {
                 deaths.insert(died.take().unwrap_or(at)..at);
@@ -90,65 +120,71 @@ impl Testimony<'_> {
         deaths
     }
 
-    /// The times at which an opinion may change.
-    fn changes(&self, from: u64) -> BTreeSet<u64> {
+    /// The times at which an opinion may change, the earliest first.
+    fn changes(&self, from: u64) -> Vec<u64> {
         let failing = self.spells.iter().map(|spell| self.failing(spell));
         let watching = self
             .witnesses
             .values()
             .flat_map(|witness| self.watching(witness));
         let spans = failing.chain(watching).chain(self.alive.iter());
-        spans
+        let mut times: Vec<_> = spans
             .flat_map(|span| [span.start.max(from), span.end.max(from)])
-            .collect()
+            .collect();
+        times.sort_unstable();
+        times.dedup();
+        times
     }
 
-    fn opinions(&self, at: u64) -> BTreeMap<&Site, Opinion> {
-        let mut of_nodes: BTreeMap<&Site, Vec<Opinion>> = BTreeMap::new();
+    /// Sorted by site.
+    fn accounts(&self) -> Vec<Account<'_>> {
+        let mut accounts = Vec::with_capacity(self.witnesses.len());
         for (node, witness) in self.witnesses {
-            of_nodes
-                .entry(&witness.site)
-                .or_default()
-                .push(self.opinion(*node, witness, at));
+            let own = self.spells.iter().filter(|spell| spell.node == *node);
+            accounts.push(Account {
+                site: &witness.site,
+                watching: self.watching(witness).collect(),
+                spells: own.map(|spell| (*spell, self.failing(spell))).collect(),
+            });
         }
-        of_nodes
-            .into_iter()
-            .map(|(site, opinions)| (site, Opinion::from_nodes(opinions)))
-            .collect()
+        accounts.sort_unstable_by_key(|account| account.site);
+        accounts
     }
 
-    fn opinion(&self, node: NodeId, witness: &Witness, at: u64) -> Opinion {
-        let own = || {
-            self.spells
-                .iter()
-                .copied()
-                .filter(|spell| spell.node == node)
-        };
-        if self.is_fatal(own().filter(|spell| spell.counts && self.failing(spell).contains(&at))) {
-            return Opinion::Down;
-        }
-        let may_go_on =
-            |spell: &&Spell| spell.began <= at && spell.end.is_none_or(|(_, end)| at < end);
-        if self.is_fatal(own().filter(may_go_on)) {
-            return Opinion::Unknown;
+    fn opinion(&self, account: &Account<'_>, at: u64) -> Opinion {
+        let mut certain = Failures::default();
+        let mut possible = Failures::default();
+        let mut has_just_passed = false;
+        for (spell, failing) in &account.spells {
+            if spell.counts && failing.contains(&at) {
+                certain.add(spell.tested);
+            }
+            match spell.end {
+                Some((how, end)) if end <= at => {
+                    has_just_passed |= how == SpellEnd::Passed && at - end < self.times.rise;
+                }
+                _ if spell.began <= at => possible.add(spell.tested),
+                _ => {}
+            }
         }
 
-        let has_just_passed = |spell: &Spell| matches!(spell.end, Some((SpellEnd::Passed, end)) if end <= at && at - end < self.times.rise);
-        if own().any(has_just_passed) || self.watching(witness).any(|span| span.contains(&at)) {
+        if self.are_fatal(&certain) {
+            Opinion::Down
+        } else if self.are_fatal(&possible) {
+            Opinion::Unknown
+        } else if has_just_passed || account.watching.iter().any(|span| span.contains(&at)) {
             Opinion::Up
         } else {
             Opinion::Unknown
         }
     }
 
-    /// Whether these spells of one node take the target down.
-    fn is_fatal<'s>(&self, spells: impl Iterator<Item = &'s Spell>) -> bool {
-        let tested: Vec<_> = spells.map(|spell| spell.tested).collect();
+    /// Whether they take the target down.
+    fn are_fatal(&self, failures: &Failures) -> bool {
         match self.server {
-            Some(_) => !tested.is_empty(),
+            Some(_) => failures.count > 0,
             None => {
-                tested.contains(&Tested::Database)
-                    || tested.contains(&Tested::Region) && tested.len() > self.spare_probes
+                failures.of_database || failures.of_region && failures.count > self.spare_probes
             }
         }
     }

@@ -149,12 +149,19 @@ impl State {
             let Some(endpoint) = self.endpoints.get(&run.endpoint) else {
                 continue;
             };
-            named.insert(&endpoint.service);
+            let service = self.services.get(&endpoint.service);
+            // Once nodes date their failures, the figures follow from spells and verdicts. Most runs bring neither.
+            if book.horizon.is_none()
+                || service.is_some_and(|service| service.has_verdict_of(self.log_time))
+            {
+                named.insert(&endpoint.service);
+            }
+
             let is_failing = run.outcome == Outcome::Fail;
             if let Some(runs) = book.failing.get_mut(&run.endpoint) {
                 runs.retain(|known| known.node != node || is_failing && known.number == run.number);
             }
-            if is_failing && let Some(service) = self.services.get(&endpoint.service) {
+            if is_failing && let Some(service) = service {
                 let runs = book.failing.entry(run.endpoint).or_default();
                 if runs.iter().all(|known| known.node != node) {
                     // The earlier failures of the run had no leader to go to.
@@ -265,19 +272,40 @@ impl State {
     }
 }
 
+impl ServiceState {
+    /// Whether the verdict on a region or a server changed at this time.
+    fn has_verdict_of(&self, at: LogTime) -> bool {
+        let servers = self
+            .health
+            .servers()
+            .values()
+            .flat_map(|region| region.each.values());
+        self.verdicts()
+            .values()
+            .chain(servers)
+            .any(|current| current.since == at)
+    }
+}
+
 /// Ends the outages of a service that was removed.
 fn forget_service(book: &mut Incidents, name: &ServiceName, at: LogTime) {
     let now = book.clock.moment(at);
     if let Some(caches) = book.caches.get_mut(name) {
         caches.run_out(now.elapsed);
     }
-    for (_, id) in book.tracks.remove(name).unwrap_or_default().incidents {
+    for (_, id) in book
+        .tracks
+        .get(name)
+        .into_iter()
+        .flat_map(|track| &track.incidents)
+    {
         if let Some(impact) = book
             .by_id
-            .get_mut(&id)
+            .get_mut(id)
             .and_then(|it| it.services.get_mut(name))
         {
             impact.end_by_removal(now);
         }
     }
+    book.tracks.remove(name);
 }

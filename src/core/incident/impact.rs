@@ -230,7 +230,7 @@ impl Impact {
             decided,
             written: None,
             nameservers: vec![],
-            lost_writes: switch.evidence.lost_writes.clone().map(Box::new),
+            lost_writes: switch.evidence.lost_writes().cloned().map(Box::new),
             procedure: switch.procedure.clone(),
         });
     }
@@ -266,6 +266,7 @@ impl Move {
         for server in servers {
             let is_known = self.nameservers.iter().any(|it| it.server == *server);
             if !is_known && self.nameservers.len() < NAMESERVERS_LIMIT {
+                self.nameservers.reserve_exact(1);
                 self.nameservers.push(NameserverChange {
                     server: server.clone(),
                     at: None,

@@ -1,6 +1,7 @@
 //! The last minutes of one region of one service. Reports can come late, so these minutes are counted again and again.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -45,8 +46,15 @@ impl Ledger {
         let is_alike =
             |known: &&Spell| known.node == spell.node && known.endpoint == spell.endpoint;
         if self.spells.iter().filter(is_alike).count() < SPELLS_LIMIT {
+            self.spells.reserve_exact(1);
             self.spells.push(spell);
         }
+    }
+
+    /// Most spells of a region have the same reason, so it is kept once.
+    pub fn shared_reason(&self, reason: &str) -> Arc<str> {
+        let known = self.spells.iter().find(|spell| *spell.reason == *reason);
+        known.map_or_else(|| reason.into(), |spell| spell.reason.clone())
     }
 
     pub fn is_empty(&self) -> bool {

@@ -50,12 +50,14 @@ impl Ledger {
     pub(super) fn count(&mut self, count: &Count<'_>, region: &Region) -> Outages {
         self.spells
             .retain(|spell| spell.end.is_none_or(|(_, end)| end >= count.from));
+        self.spells.shrink_to_fit();
         for spell in &self.spells {
             let server = match spell.tested {
                 Tested::Server(address) => Some(address),
                 Tested::Region | Tested::Database => None,
             };
             if self.lives.iter().all(|life| life.server != server) {
+                self.lives.reserve_exact(1);
                 self.lives.push(Life {
                     server,
                     ..Life::default()

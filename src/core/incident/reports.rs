@@ -96,7 +96,7 @@ impl State {
             end: spell
                 .end
                 .map(|(how, ago)| (how, witness.heard.saturating_sub(ago))),
-            reason: spell.reason.clone(),
+            reason: ledger.shared_reason(&spell.reason),
         });
         Some(&endpoint.service)
     }

@@ -42,6 +42,11 @@ impl Spans {
         if span.is_empty() {
             return;
         }
+        // Most spans come in order.
+        if self.0.last().is_none_or(|(_, until)| *until < span.start) {
+            self.0.push((span.start, span.end));
+            return;
+        }
         self.0.retain(|(from, until)| {
             let is_apart = *until < span.start || span.end < *from;
             if !is_apart {

@@ -97,9 +97,13 @@ impl State {
 
     pub(super) fn follow_caches(&self, book: &mut Incidents, service: &ServiceState) {
         let now = book.clock.moment(self.log_time).elapsed;
-        book.caches
-            .entry(service.config().name.clone())
-            .or_insert_with(|| Caches::new(service, &book.clock, now))
-            .follow(service, self.log_time, now);
+        let name = &service.config().name;
+        if let Some(caches) = book.caches.get_mut(name) {
+            caches.follow(service, self.log_time, now);
+        } else {
+            let mut caches = Caches::new(service, &book.clock, now);
+            caches.follow(service, self.log_time, now);
+            book.caches.insert(name.clone(), caches);
+        }
     }
 }

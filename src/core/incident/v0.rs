@@ -83,7 +83,10 @@ fn first_failure(
     let runs = service
         .probes(region)
         .filter_map(|(_, id)| book.failing.get(id));
-    let beginnings: Vec<_> = runs.flatten().map(|run| run.began).collect();
+    let beginnings: Vec<_> = runs
+        .flat_map(|runs| runs.iter())
+        .map(|run| run.began)
+        .collect();
     let last = beginnings.iter().max().copied().unwrap_or(verdict);
     let spread = service.detection_time(region);
     let together = beginnings

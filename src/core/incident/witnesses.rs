@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -46,8 +47,8 @@ pub(crate) struct Spell {
     /// When the state learnt of it.
     pub reported: u64,
     pub end: Option<(SpellEnd, u64)>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub reason: Arc<str>,
 }
 
 impl Spell {

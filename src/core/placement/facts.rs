@@ -61,11 +61,10 @@ impl State {
     }
 
     fn tally_without_excuses(&self, service: &ServiceState, region: &Region) -> Tally {
-        let opinions = self.by_site(|node| {
+        self.tally_nodes(service.config().policy.quorum, |node| {
             let probes = self.probe_opinions(node, service, &region.name, |run| run.opinion);
             region.opinion_apart_from(probes, &NO_ADDRESSES, &service.absent_servers())
-        });
-        Tally::count(&opinions, service.config().policy.quorum)
+        })
     }
 
     /// A server. If its region has no traffic yet, it arrives with the region and has no wait of its own.

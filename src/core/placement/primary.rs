@@ -85,6 +85,10 @@ impl State {
                 cause.departure() != Some(Departure::Short) || !self.is_short(service, region)
             })
             .collect();
+        if up.len() < 2 {
+            return up.pop();
+        }
+
         // Active regions and those of a rollout come first: they have traffic, or had it a moment ago.
         let rollout = service.running_rollout();
         up.sort_by_key(|name| {

@@ -379,7 +379,8 @@ impl State {
         Some(format!("the rollout to {} waits: {why}", rollout.plan.to))
     }
 
-    fn is_rollout_over(&self, service: &ServiceState) -> bool {
+    /// Whether its rollout has finished but is not marked as complete yet.
+    pub fn is_rollout_over(&self, service: &ServiceState) -> bool {
         self.next_step(service) == Err(RolloutWait::Finished)
     }
 

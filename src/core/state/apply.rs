@@ -20,6 +20,8 @@ use crate::status::notice::{NoticeChange, Route};
 impl State {
     /// Applies one committed command.
     pub fn apply(&mut self, position: Position, command: &Command) -> Response {
+        self.shortcuts
+            .index_files(self.services.values().map(ServiceState::config));
         let concerned = self.services_to_count(&command.action);
         // Verdicts also change when observations expire, and they ignore drained servers.
         let before = (self.freshness(), self.server_drains.len());
@@ -46,6 +48,7 @@ impl State {
             _ => self.refresh_verdicts(),
         }
         self.follow_incidents(stamp, &command.action);
+        self.services.compact();
         response
     }
 
@@ -146,7 +149,7 @@ impl State {
             Action::Freeze {
                 service: Some(service),
                 freeze,
-            } => self.update(service, |state| state.holds.freeze(freeze.clone())),
+            } => self.freeze_service(service, freeze.clone()),
             Action::Freeze {
                 service: None,
                 freeze,
@@ -160,14 +163,10 @@ impl State {
                 .service_mut(service)
                 .map(|state| done_if(state.holds.unfreeze())),
             Action::Unfreeze { service: None } => {
-                for service in self
-                    .services
-                    .values_mut()
-                    .filter(|service| service.is_unconfirmed())
-                {
+                self.update_each(ServiceState::is_unconfirmed, |service| {
                     service.holds.confirm();
                     service.adopt_again();
-                }
+                });
                 Ok(done_if(self.freeze.take().is_some()))
             }
             Action::FreezeFor {
@@ -282,8 +281,7 @@ impl State {
 
     /// Keeps wall time for the windows of maintenance and practice. It may go back, as clocks do; a dry run has none.
     pub(crate) fn keep_wall(&mut self, wall: u64) {
-        let files = self.services.values().map(ServiceState::config);
-        if !self.times.get(files).needs_wall {
+        if !self.file_index().needs_wall() {
             self.wall = 0;
         } else if wall > 0 {
             self.wall = wall;
@@ -343,6 +341,24 @@ impl State {
         Ok(Response::Done)
     }
 
+    /// The services that are not concerned stay shared with the copies of the state, and readers need not look at them.
+    pub(super) fn update_each(
+        &mut self,
+        is_concerned: impl Fn(&ServiceState) -> bool,
+        change: impl Fn(&mut ServiceState),
+    ) {
+        let concerned = self
+            .services
+            .iter()
+            .filter(|(_, service)| is_concerned(service));
+        let names: Vec<_> = concerned.map(|(name, _)| name.clone()).collect();
+        for name in &names {
+            if let Some(service) = self.services.get_mut(name) {
+                change(service);
+            }
+        }
+    }
+
     fn apply_reports(&mut self, stamp: Stamp, reports: &[Report]) -> Response {
         let mut needs_full = vec![];
         for report in reports {
@@ -358,7 +374,14 @@ impl State {
             // A run shows that the probe has passed, whether or not the report continues what is known.
             self.prove(report.node, &report.runs, stamp.index);
         }
-        if self.review_proofs() {
+
+        let reviewed = self.review_proofs();
+        if self.version.number >= Version::V1 {
+            for name in &reviewed {
+                self.refresh_verdicts_of(name..=name);
+            }
+        } else if !reviewed.is_empty() {
+            // Earlier releases count all services here, and a verdict that is out of date must change at the same entry.
             self.refresh_verdicts();
         }
         Response::Reports { needs_full }

@@ -72,17 +72,17 @@ impl State {
 
     /// The voters that could follow this one, and itself. Two nodes count as linked until one of them has said otherwise.
     pub(crate) fn followers(&self, leader: NodeId) -> BTreeSet<NodeId> {
-        let misses = |node, peer| {
-            let check = self
-                .observations
-                .get(&node)
-                .and_then(|it| it.self_check.as_ref());
-            check.is_some_and(|check| check.peers.get(&peer) == Some(&false))
-        };
         let voters = self.voters.keys().copied();
         voters
-            .filter(|node| !misses(leader, *node) && !misses(*node, leader))
+            .filter(|node| !self.misses(leader, *node) && !self.misses(*node, leader))
             .collect()
+    }
+
+    /// Whether a node has said that it does not reach a peer.
+    pub(crate) fn misses(&self, node: NodeId, peer: NodeId) -> bool {
+        let observations = self.observations.get(&node);
+        let check = observations.and_then(|observations| observations.self_check.as_ref());
+        check.is_some_and(|check| check.peers.get(&peer) == Some(&false))
     }
 
     /// The followers of `leader` that would have all its followers, and more.
@@ -101,12 +101,14 @@ impl State {
             doubted.is_some_and(|region| service.verdict(region) != Verdict::Up)
                 || service.is_leaving_outage() && !self.can_write(leader, service)
         };
-        if !self.services.values().any(needs_others)
+        let candidates = self.better_linked(leader);
+        if candidates.is_empty()
+            || !self.services.values().any(needs_others)
             || !self.may_hand_over(URGENT_HANDOVER_INTERVAL)
         {
             return None;
         }
-        self.best_in_outage(leader, self.better_linked(leader).into_iter())
+        self.best_in_outage(leader, candidates.into_iter())
     }
 
     /// An active region that a site reports down. One that is not up comes first.
@@ -130,25 +132,26 @@ impl State {
                 && service.error().is_none()
                 && self.can_write(leader, service)
         };
-        let needed: Vec<_> = self.services.values().filter(is_being_written).collect();
+        let needed = || self.services.values().filter(is_being_written);
         let rank = |node| {
             let reported = self.live_observations(node)?.received_at;
             Some((self.followers(node).len(), reported, node))
         };
         candidates
-            .filter(|node| needed.iter().all(|service| self.can_write(*node, service)))
+            .filter(|node| needed().all(|service| self.can_write(*node, service)))
             .filter_map(rank)
             .max()
             .map(|(_, _, node)| node)
     }
 
-    fn can_write(&self, node: NodeId, service: &ServiceState) -> bool {
+    pub(crate) fn can_write(&self, node: NodeId, service: &ServiceState) -> bool {
         self.write_access(node, service) == WriteAccess::Granted
     }
 
     fn may_hand_over(&self, interval: Duration) -> bool {
         let entries = self.audit.entries.iter();
-        let mut handovers = entries.filter(|entry| entry.by == Actor::cluster());
+        let cluster = Actor::cluster();
+        let mut handovers = entries.filter(|entry| entry.by == cluster);
         let is_recent = |entry: &AuditEntry| self.log_time < entry.at.at.after(interval);
         !handovers.any(is_recent) && !Sabotage::NoHandover.active()
     }

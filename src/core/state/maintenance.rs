@@ -78,14 +78,28 @@ impl State {
     }
 
     /// Lets each service know which of its regions and servers are drained.
-    pub(crate) fn mark_drains(&mut self) {
-        for service in self.services.values_mut() {
-            service.holds.follow_drains(
-                service.file.config(),
-                self.drains.keys(),
-                self.server_drains.keys(),
-            );
-        }
+    fn mark_drains(&mut self) {
+        let regions: Vec<_> = self.drains.keys().cloned().collect();
+        let servers: Vec<_> = self.server_drains.keys().copied().collect();
+        let marked = |service: &ServiceState| {
+            let mut holds = service.holds.clone();
+            holds.follow_drains(service.config(), regions.iter(), servers.iter());
+            holds
+        };
+        self.update_each(
+            |service| service.holds != marked(service),
+            |service| service.holds = marked(service),
+        );
+    }
+
+    pub(super) fn freeze_service(
+        &mut self,
+        name: &ServiceName,
+        freeze: Freeze,
+    ) -> Result<Response, Refusal> {
+        self.shortcuts.has_no_deadlines &= freeze.until.is_none();
+        self.service_mut(name)?.holds.freeze(freeze);
+        Ok(Response::Done)
     }
 
     pub(crate) fn freeze_for(
@@ -102,7 +116,7 @@ impl State {
             until,
         };
         match service {
-            Some(name) => self.service_mut(name)?.holds.freeze(freeze),
+            Some(name) => return self.freeze_service(name, freeze),
             // Only a person confirms a restore.
             None if self.services.values().any(ServiceState::is_unconfirmed) => {
                 return Err(Refusal::RestoreUnconfirmed);
@@ -118,8 +132,16 @@ impl State {
         let is_over = |until: Option<Deadline>| until.is_some_and(|until| until.at <= now);
 
         self.freeze.take_if(|freeze| is_over(freeze.until));
-        for service in self.services.values_mut() {
-            service.holds.pass_deadline(now);
+
+        let deadline = |service: &ServiceState| service.frozen()?.until;
+        if self.shortcuts.has_no_deadlines {
+            debug_assert_eq!(self.services.values().find_map(deadline), None);
+        } else {
+            self.update_each(
+                |service| is_over(deadline(service)),
+                |service| service.holds.pass_deadline(now),
+            );
+            self.shortcuts.has_no_deadlines = self.services.values().find_map(deadline).is_none();
         }
 
         let before = self.drains.len() + self.server_drains.len();

@@ -1,5 +1,6 @@
 //! Service files: what applying, changing and removing one does to the state.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::decision::cause::Cause;
@@ -13,9 +14,15 @@ use crate::model::step::Work;
 use crate::sabotage::Sabotage;
 use crate::state::command::{Refusal, Response};
 use crate::state::parts::file::AppliedFile;
+use crate::state::shortcuts::FileIndex;
 use crate::state::{RemovedService, ServiceState, State};
 
 impl State {
+    pub(crate) fn file_index(&self) -> Cow<'_, FileIndex> {
+        self.shortcuts
+            .files(self.services.values().map(ServiceState::config))
+    }
+
     pub(crate) fn apply_service(
         &mut self,
         stamp: Stamp,
@@ -42,13 +49,20 @@ impl State {
         // Applying a file during a practice window must not start a practice.
         state.close_practice_window(stamp.wall);
         state
+            .holds
+            .follow_drains(service, self.drains.keys(), self.server_drains.keys());
+
+        let earlier_endpoints = self.endpoints_of(&service.name);
+        state
             .file
             .accept(self.number_endpoints(before.as_ref(), service));
         self.services.insert(service.name.clone(), state);
-        self.times.clear();
-        self.forget_endpoints(&service.name);
-        self.refresh_opinions(&service.name);
-        self.mark_drains();
+        self.shortcuts
+            .replace_file(before.as_ref().map(ServiceState::config), Some(service));
+        self.forget_endpoints(&service.name, &earlier_endpoints);
+        if before.is_some() {
+            self.refresh_opinions(&service.name);
+        }
         if has_new_answers {
             self.decide_revision(stamp, &service.name, by)?;
         }
@@ -90,6 +104,31 @@ impl State {
 
     /// Refuses a service that has a record of another service, or more probes than the others leave room for.
     pub fn check_beside_others(&self, service: &Service) -> Result<(), Refusal> {
+        self.check_records(service)?;
+        let replaced = self
+            .services
+            .get(&service.name)
+            .map_or(0, |before| probe_count(before.config()));
+        let total = self.endpoints.len() + probe_count(service) - replaced;
+        if total > ENDPOINTS_LIMIT {
+            Err(Refusal::TooManyEndpoints(total))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_records(&self, service: &Service) -> Result<(), Refusal> {
+        // Only records of the same name can conflict.
+        let before = self.services.get(&service.name);
+        let files = self.file_index();
+        let shares_a_name = service.records.iter().any(|record| {
+            let own = before.iter().flat_map(|before| &before.config().records);
+            files.records_named(&record.name) > own.filter(|own| own.name == record.name).count()
+        });
+        if !shares_a_name {
+            return Ok(());
+        }
+
         for other in self
             .services
             .values()
@@ -105,16 +144,7 @@ impl State {
                 });
             }
         }
-        let replaced = self
-            .services
-            .get(&service.name)
-            .map_or(0, |before| probe_count(before.config()));
-        let total = self.endpoints.len() + probe_count(service) - replaced;
-        if total > ENDPOINTS_LIMIT {
-            Err(Refusal::TooManyEndpoints(total))
-        } else {
-            Ok(())
-        }
+        Ok(())
     }
 
     fn new_service(&self, stamp: Stamp, service: &Service, source: &str) -> ServiceState {
@@ -146,10 +176,12 @@ impl State {
             head: state.head(),
             lease: Some(state.longest_lease(stamp.at)).filter(|length| *length != LEASE),
         };
+        let file = state.shared_config();
+        let endpoints = self.endpoints_of(name);
         self.services.remove(name);
-        self.times.clear();
+        self.shortcuts.replace_file(Some(&file), None);
         self.removed.insert(name.clone(), removed);
-        self.forget_endpoints(name);
+        self.forget_endpoints(name, &endpoints);
         self.catalogue_at = stamp.index;
         Ok(Response::Done)
     }

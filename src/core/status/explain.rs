@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::decision::cause::{Cause, Departure, Destination};
 use crate::decision::placement::Placement;
-use crate::decision::rules::{Rule, RuleForecast, RuleResult};
+use crate::decision::rules::{Rule, RuleForecast};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::{Intent, Switch};
 use crate::health::report::DnsOpinion;
@@ -71,12 +71,8 @@ impl State {
             return without_switch(service.refuse_target(active).to_string());
         }
         let intent = self.intent_to_explain(service, to)?;
-        let results = self.check_rules(&intent);
-        let due = results.iter().all(RuleResult::permits);
-        let rules: Vec<_> = results
-            .into_iter()
-            .map(|result| self.forecast_rule(service, &intent, result))
-            .collect();
+        let rules = self.forecast_rules(service, &intent);
+        let due = rules.iter().all(|rule| rule.result.permits());
         let mut explanation = Explanation {
             due,
             due_at: all_pass_at(&rules, self.log_time, |rule| rule.result.clears_at)

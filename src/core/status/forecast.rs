@@ -19,6 +19,18 @@ use crate::model::service::{Failback, Probe};
 use crate::state::{ServiceState, State};
 
 impl State {
+    /// The answers of all rules to a switch, each with its forecast.
+    pub(super) fn forecast_rules(
+        &self,
+        service: &ServiceState,
+        intent: &Intent,
+    ) -> Vec<RuleForecast> {
+        let results = self.check_rules(intent).into_iter();
+        results
+            .map(|result| self.forecast_rule(service, intent, result))
+            .collect()
+    }
+
     /// Adds to a rule's answer when it could let the switch through.
     pub(crate) fn forecast_rule(
         &self,

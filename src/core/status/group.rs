@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::names::{LogTime, RegionName, ServiceName};
+use crate::model::shared::Shared;
 use crate::model::text::clip;
 use crate::status::topic::Topic;
 
@@ -91,7 +92,7 @@ impl Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub(crate) kind: GroupKind,
-    pub(crate) services: BTreeMap<ServiceName, Vec<Member>>,
+    pub(crate) services: BTreeMap<ServiceName, Shared<Vec<Member>>>,
     /// The words of the topics that its summaries have had.
     pub(crate) announced: BTreeSet<String>,
     last_joined: LogTime,
@@ -120,7 +121,7 @@ impl Group {
     }
 
     pub(crate) fn members(&self) -> impl Iterator<Item = &Member> + Clone {
-        self.services.values().flatten()
+        self.services.values().flat_map(|members| members.iter())
     }
 
     fn is_outage(&self) -> bool {
@@ -142,6 +143,7 @@ impl Group {
         let earlier = members.iter().find(|it| it.topic == *topic);
         let was_over = earlier.and_then(|it| it.was_over);
         members.retain(|it| !it.is_over || it.topic.word() != topic.word());
+        members.reserve_exact(1);
         members.push(Member {
             topic: topic.clone(),
             text: clip(text, QUOTE_LIMIT),
@@ -199,7 +201,11 @@ impl Group {
         };
         let included = self.members().filter(is_included);
         let words: BTreeSet<_> = included.map(|it| it.topic.word().to_owned()).collect();
-        for member in self.services.values_mut().flatten() {
+        for member in self
+            .services
+            .values_mut()
+            .flat_map(|members| members.iter_mut())
+        {
             if words.contains(member.topic.word()) {
                 member.was_over = Some(member.is_over);
             }

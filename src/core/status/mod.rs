@@ -3,12 +3,12 @@
 //! | file | contents |
 //! |---|---|
 //! | `service` | the status itself, from verdicts, decision and delivery |
-//! | `readiness`, `survivors` | whether traffic would move if the active region died now, also together with a node |
+//! | `readiness`, `survivors`, `unanimity` | whether traffic would move if the active region died now, also together with a node |
 //! | `drain` | how far a service has left a drained region |
 //! | `stakes` | the gates and the possible loss of a switch with steps, as of now |
 //! | `warnings` | what the sites have noticed about probes that pass |
 //! | `explain`, `forecast` | why a switch comes, or does not come |
-//! | `topic`, `news`, `ends`, `notice`, `restored` | when notices begin and end, and which were sent |
+//! | `topic`, `news`, `ends`, `notice`, `open`, `restored` | when notices begin and end, and which were sent |
 //! | `grouping`, `group`, `summary` | which notices people get as one, when, and in which words |
 
 pub(crate) mod drain;
@@ -19,6 +19,7 @@ pub(crate) mod group;
 mod grouping;
 mod news;
 pub(crate) mod notice;
+mod open;
 pub(crate) mod outlook;
 pub(crate) mod readiness;
 mod restored;
@@ -27,4 +28,5 @@ pub(crate) mod stakes;
 mod summary;
 pub(crate) mod survivors;
 pub(crate) mod topic;
+mod unanimity;
 mod warnings;

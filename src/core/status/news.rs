@@ -1,6 +1,6 @@
 //! Turns findings and switches into the beginnings of notices.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::decision::cause::Cause;
@@ -27,10 +27,9 @@ impl State {
 
     /// The same, with what the leader has found itself.
     pub fn news_with(&self, own: Vec<Finding>) -> BTreeMap<Topic, String> {
-        let open = self.notices.open().collect();
         let mut news = BTreeMap::new();
         let mut add = |topic: &Topic, is_planned, text: String| {
-            let topics = self.topics_for(topic, is_planned, &open);
+            let topics = self.topics_for(topic, is_planned);
             news.extend(topics.map(|topic| (topic, text.clone())));
         };
 
@@ -65,22 +64,17 @@ impl State {
     }
 
     /// An open notice keeps its topic. What was planned and is not any more needs a second one, which wakes people.
-    fn topics_for(
-        &self,
-        topic: &Topic,
-        is_planned: bool,
-        open: &BTreeSet<&Topic>,
-    ) -> impl Iterator<Item = Topic> + use<> {
+    fn topics_for(&self, topic: &Topic, is_planned: bool) -> impl Iterator<Item = Topic> + use<> {
         let has_new_topics = self.version.number >= Version::V1;
         let is_marked =
-            is_planned && has_new_topics && !topic.is_planned() && !open.contains(topic);
+            is_planned && has_new_topics && !topic.is_planned() && !self.notices.is_open(topic);
         let can_be_logged = has_new_topics || !matches!(topic, Topic::Finding { .. });
 
         let plain = (can_be_logged && !is_marked).then(|| topic.clone());
         let marked = Some(Topic::Planned(Box::new(topic.clone())));
         plain
             .into_iter()
-            .chain(marked.filter(|it| is_marked || open.contains(it)))
+            .chain(marked.filter(|it| is_marked || self.notices.is_open(it)))
     }
 
     /// A person who is woken has no other finding at hand, so this notice says all that `explain` does.
@@ -140,8 +134,8 @@ impl State {
         };
         service
             .switches()
-            .filter(|switch| switch.moves_traffic())
             .filter(is_new)
+            .filter(|switch| switch.moves_traffic())
     }
 }
 

@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 use crate::decision::placement::Placement;
 use crate::decision::switch::Switch;
 use crate::model::names::{Epoch, LogTime, NodeId, RegionName, ServiceName};
+use crate::model::shared::Shared;
 use crate::model::stamp::Stamp;
 use crate::status::group::{Group, GroupKind, Occasion};
+use crate::status::open::OpenNotices;
 use crate::status::topic::Topic;
 
 /// How many notices are kept whatever their age.
@@ -142,10 +144,9 @@ impl Notice {
 /// The notices, and how far they were delivered to each channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notices {
-    /// What has begun and not ended, by the index of its notice.
-    open: BTreeMap<u64, Topic>,
+    open: OpenNotices,
     /// The last notices, the oldest first.
-    recent: VecDeque<Notice>,
+    recent: VecDeque<Shared<Notice>>,
     /// The last switch of each service that has a notice.
     switches: BTreeMap<ServiceName, Epoch>,
     /// The last notice that each channel has taken.
@@ -183,7 +184,11 @@ impl Notices {
 
     /// What has begun and not ended.
     pub fn open(&self) -> impl Iterator<Item = &Topic> {
-        self.open.values()
+        self.open.by_index().values()
+    }
+
+    pub fn is_open(&self, topic: &Topic) -> bool {
+        self.open.beginning_of(topic).is_some()
     }
 
     /// Whether an open notice must begin once more if its condition holds.
@@ -197,6 +202,7 @@ impl Notices {
     pub fn is_key_open(&self, key: &str) -> bool {
         let mut alone = self
             .open
+            .by_index()
             .iter()
             .filter(|(index, topic)| !self.grouped.contains(index) && topic.plain() == *topic);
         alone.any(|(_, topic)| topic.key() == key)
@@ -216,11 +222,11 @@ impl Notices {
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<&Notice> {
-        self.recent.get(
-            self.recent
-                .binary_search_by_key(&index, |it| it.index)
-                .ok()?,
-        )
+        let place = self
+            .recent
+            .binary_search_by_key(&index, |notice| notice.index)
+            .ok()?;
+        Some(&self.recent[place])
     }
 
     pub(crate) fn restored(&self) -> Option<&Restored> {
@@ -253,10 +259,6 @@ impl Notices {
         (began > self.keyed_above?).then(|| topic.key())
     }
 
-    fn beginning_of(&self, topic: &Topic) -> Option<u64> {
-        Some(*self.open.iter().find(|(_, open)| *open == topic)?.0)
-    }
-
     fn take_inherited(&mut self, topic: &Topic) -> bool {
         self.restored
             .as_mut()
@@ -279,10 +281,13 @@ impl Notices {
         let first = self.recent.partition_point(|it| Some(it.index) <= mark);
         self.recent
             .range(first..)
+            .map(|notice| &**notice)
             .filter(move |notice| match &notice.audience {
                 _ if mark.is_some() => true,
                 Audience::People(summary) => self.groups.contains_key(&summary.group),
-                Audience::All | Audience::Programs => self.open.contains_key(&notice.index),
+                Audience::All | Audience::Programs => {
+                    self.open.by_index().contains_key(&notice.index)
+                }
             })
     }
 
@@ -317,7 +322,7 @@ impl Notices {
         route: Option<Route>,
     ) -> bool {
         if self.take_inherited(topic)
-            && let Some(began) = self.beginning_of(topic)
+            && let Some(began) = self.open.beginning_of(topic)
         {
             self.repeat(began, self.draft(stamp, topic, text, route), stamp.at);
             return true;
@@ -328,13 +333,13 @@ impl Notices {
             }
             self.switches.insert(service.clone(), *epoch);
         }
-        if self.beginning_of(topic).is_some() {
+        if self.is_open(topic) {
             return false;
         }
 
         let mut notice = self.draft(stamp, topic, text, route);
         notice.key = self.key_of(topic, notice.index);
-        self.open.insert(notice.index, topic.clone());
+        self.open.insert(notice.index, topic);
         if let (Some(kind), Some(service)) = (group, topic.service()) {
             notice.audience = Audience::Programs;
             self.grouped.insert(notice.index);
@@ -363,6 +368,7 @@ impl Notices {
         let is_free = |key: &String| self.groups.values().all(|it| it.key.as_ref() != Some(key));
         let key = self
             .keyed_above
+            .filter(|_| known.is_none())
             .and_then(|_| (0..u32::MAX).map(|number| kind.key(number)).find(is_free));
         self.groups
             .entry(id)
@@ -377,10 +383,9 @@ impl Notices {
         text: &str,
         route: Option<Route>,
     ) -> bool {
-        let Some(began) = self.beginning_of(topic) else {
+        let Some(began) = self.open.remove(topic) else {
             return false;
         };
-        self.open.remove(&began);
         self.take_inherited(topic);
 
         let mut notice = self.draft(stamp, topic, text, route);
@@ -462,7 +467,7 @@ impl Notices {
 
     fn push(&mut self, notice: Notice) {
         let slowest = self.delivered.values().min().copied().unwrap_or(u64::MAX);
-        let has_expired = |old: &Notice| {
+        let has_expired = |old: &Shared<Notice>| {
             let kept = if old.index > slowest {
                 UNDELIVERED_KEPT_MS
             } else {
@@ -479,7 +484,7 @@ impl Notices {
             let place = oldest.position(|it| it.audience == Audience::Programs);
             self.recent.remove(place.unwrap_or_default());
         }
-        self.recent.push_back(notice);
+        self.recent.push_back(notice.into());
     }
 
     /// Records that all notices up to this one were delivered to a channel.

@@ -87,6 +87,16 @@ pub enum Hindrance {
 
 impl State {
     pub fn readiness(&self, service: &ServiceState) -> Readiness {
+        let is_unanimous = self.is_unanimous(service);
+        let readiness = self.assess(service, is_unanimous);
+        if is_unanimous {
+            debug_assert_eq!(readiness, self.assess(service, false));
+        }
+        readiness
+    }
+
+    /// [Unanimity](Self::is_unanimous) spares every count of the nodes.
+    fn assess(&self, service: &ServiceState, is_unanimous: bool) -> Readiness {
         let mut readiness = Readiness {
             service: service.config().name.clone(),
             defects: self.defects_of_records(service),
@@ -100,7 +110,7 @@ impl State {
             return readiness;
         }
 
-        for region in service.active_regions() {
+        for region in service.active_regions().filter(|_| !is_unanimous) {
             let tally = self.tally(service, region);
             if tally.verdict() == Verdict::Undecided && tally.up > 0 && tally.down > 0 {
                 readiness.defects.push(Defect::Disputed {
@@ -111,10 +121,16 @@ impl State {
             }
         }
 
+        let passed: &[Rule] = if is_unanimous {
+            &[Rule::ActiveDown, Rule::CandidateUp]
+        } else {
+            &[Rule::ActiveDown]
+        };
         let mut standbys = vec![];
         let mut hindered = vec![];
         for region in service.others() {
-            let rules = self.check_rules(&service.next_intent(region, Cause::Failover));
+            let failover = service.next_intent(region, Cause::Failover);
+            let rules = self.check_rules_except(service, &failover, passed);
             let is_in_window =
                 |result: &RuleResult| result.rule == Rule::Window && !result.permits();
             if rules.iter().any(is_in_window) && !readiness.defects.contains(&Defect::WindowOpen) {
@@ -163,6 +179,10 @@ impl State {
                 .into_iter()
                 .map(Defect::Steps),
         );
+
+        if is_unanimous && !standbys.is_empty() {
+            return readiness;
+        }
 
         // Any of the active regions may be the one that dies.
         for dying in service.active_regions() {

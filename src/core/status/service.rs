@@ -12,6 +12,7 @@ use crate::model::names::RegionName;
 use crate::model::record::Record;
 use crate::model::text::{clip, human_duration};
 use crate::state::{ServiceState, State};
+use crate::status::forecast::blocked_by;
 use crate::status::readiness::Readiness;
 use crate::steps::next::StepHold;
 use crate::writer::alarms::NoWrites;
@@ -218,8 +219,8 @@ impl State {
         if service.pending().is_some() {
             return FailoverStatus::Due;
         }
-        let explanation = self.explain(&service.config().name, None);
-        match explanation.and_then(|explanation| explanation.blocked_by) {
+        let intent = self.intent_to_explain(service, None);
+        match intent.and_then(|intent| blocked_by(&self.forecast_rules(service, &intent))) {
             Some(rule) => FailoverStatus::Blocked(rule),
             None => FailoverStatus::Due,
         }

@@ -200,3 +200,28 @@ fn servers_that_die_in_turn_have_their_own_times() {
     let ends: Vec<_> = waves.iter().map(|it| it.is_worked_around).collect();
     assert_eq!(ends, [true, false]);
 }
+
+#[test]
+fn an_incident_stops_growing_however_often_its_region_fails() {
+    let mut world = World::pair(1);
+    world.take_version();
+    let mut most_bytes_in_fifty_outages = || {
+        let mut most = 0;
+        for _ in 0..50 {
+            world.kill("east", 0..1);
+            world.run(8);
+            world.revive("east", 0..1);
+            world.run(8);
+            let mut bytes = vec![];
+            ciborium::into_writer(&world.state.incidents, &mut bytes).unwrap();
+            most = bytes.len().max(most);
+        }
+        most
+    };
+    let earlier = most_bytes_in_fifty_outages();
+    let later = most_bytes_in_fifty_outages();
+    assert!(
+        later < earlier + earlier / 10,
+        "{earlier} bytes, then {later}"
+    );
+}
