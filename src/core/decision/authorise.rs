@@ -277,7 +277,8 @@ impl ServiceState {
         }
 
         // An operator who chooses a region that is down, degraded or drained has a reason. The policy must not undo it at once.
-        let mut rules = switch.evidence.rules.iter();
+        let evidence = switch.evidence.get();
+        let mut rules = evidence.rules.iter();
         let reason = if self.verdict(&switch.to) == Verdict::Down
             && !self.takes_over_in_part(&switch.to, &switch.cause)
         {
@@ -308,7 +309,7 @@ impl ServiceState {
         let was_unsent = self.withdraws_unsent(&switch);
         self.hand_on_steps(&mut switch);
         self.supersede(stamp);
-        self.keep_file(&switch.evidence.file);
+        self.keep_file(switch.evidence.file());
         self.decisions.advance_to(switch.epoch);
 
         // In observe mode another system moves the records. The policy's own decision is only noted.

@@ -129,7 +129,7 @@ impl Impact {
                 open.written.get_or_insert(clock.moment(written.at));
             }
             let seen = switch.answered().map_or(now, |stamp| stamp.at);
-            open.note_answers(&switch.evidence.answers, clock.moment(seen));
+            open.note_answers(&switch.evidence.get().answers, clock.moment(seen));
         }
     }
 

@@ -101,6 +101,6 @@ impl Switch {
         if self.is_without_effect() && !self.is_pending() && !self.has_begun_promotion() {
             return None;
         }
-        self.evidence.lost_writes.as_ref()
+        self.evidence.lost_writes()
     }
 }
