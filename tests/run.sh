@@ -38,6 +38,8 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   TORTURE_SECONDS, TORTURE_SEED     how long the torture lasts, and which faults it brings
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
+  BENCH_SERVICES, BENCH_OUTAGES     the size of the benchmarks mass, growth and wear
+  QUORATE_PROGRAMS                  a directory with the programs to measure (default: deploy/compile builds them)
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
 
@@ -57,6 +59,7 @@ case ${1:-} in
     explore | replay | shrink) exec "$(dirname "${BASH_SOURCE[0]}")/simulation/run" "$@" ;;
 esac
 
+[[ -z ${QUORATE_PROGRAMS:-} ]] || QUORATE_PROGRAMS=$(realpath "$QUORATE_PROGRAMS")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The servers of Debian live where an unprivileged PATH may not look.
 export PATH="$PATH:/usr/sbin:/sbin" CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
@@ -477,10 +480,22 @@ run_everything() {
     lanes=()
 }
 
+# The programs are those of the packages. The harness only drives them, so it shares the build of the tests.
+build_bench() {
+    if [[ -z ${QUORATE_PROGRAMS:-} ]]; then
+        prepare 'command -v musl-gcc |musl-tools'
+        build deploy/compile "$(uname -m)-unknown-linux-musl" || return
+        QUORATE_PROGRAMS=$(tail -n 1 "$logs/build.log")
+    fi
+    export QUORATE_PROGRAMS
+    build "${cargo_test[@]}" --color never --bench bench --no-run || return
+    harness=$(sed -n 's/^ *Executable .*main\.rs (\(.*\))$/\1/p' "$logs/build.log")
+}
+
 run_bench() {
     local start=$SECONDS status=0
     echo "== bench $1"
-    logged "$logs/$1.log" cargo bench --quiet --bench bench -- "$1" || status=$?
+    logged "$logs/$1.log" "$harness" "$1" || status=$?
     row "$1" $((status == 0)) $((status != 0)) 0 $((SECONDS - start))
 }
 
@@ -488,7 +503,8 @@ if [[ $mode == bench ]]; then
     ((${#chosen[@]})) || chosen=("${known[@]}")
     prepare "${build_needs[@]}" "${bench_needs[@]}"
     verbose=yes QUORATE_PART_TIMEOUT=${QUORATE_PART_TIMEOUT:-3h}
-    if build cargo bench --bench bench --no-run; then
+    ulimit -n hard
+    if build_bench; then
         for name in "${chosen[@]}"; do run_bench "$name"; done
         echo
         # Each part prints the same heading, and the table needs it once.

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::answers::{Watched, all_answer, look_up, time_changes};
-use crate::common::cluster::{Cluster, EAST, SOON, WEST, until};
+use crate::common::cluster::{EAST, SOON, WEST, until};
 use crate::each_round;
 use crate::endpoints::{ALSO_HEALTHY, Endpoints, Failure, HEALTHY};
 use crate::nodes::{self, NORTH, Service};
@@ -64,7 +64,7 @@ fn measure_round(table: &mut Table, phase: Duration) {
     });
     let endpoints = Endpoints::spawn();
     let bind = nodes::bind(&services);
-    let cluster = Cluster::start(vec![nodes::place(&bind, Duration::ZERO); 3]);
+    let cluster = nodes::start(nodes::place(&bind, Duration::ZERO));
     nodes::apply(&cluster, &services, &endpoints);
     until("all three regions are active", SOON, || {
         (look_up(bind.address(), "all").len() == 3).then_some(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::ops::Range;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,11 @@ use crate::common::cluster::ZONE;
 
 /// The pause between two rounds of questions.
 pub const QUESTION_PAUSE: Duration = Duration::from_millis(5);
+const SERIAL_PAUSE: Duration = Duration::from_millis(20);
+/// How long the zone must stay the same before the client asks for each record.
+const ZONE_QUIET: Duration = Duration::from_millis(500);
+/// How long many services may take to switch.
+pub const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A program, and whether all its answers have changed.
 pub type Watched<'a> = (&'a str, Box<dyn FnMut() -> bool + 'a>);
@@ -95,4 +101,31 @@ fn ask(server: SocketAddr, name: &str, rtype: RecordType) -> Message {
         socket.recv(&mut buffer).ok()
     });
     Message::from_vec(&buffer[..length.expect("an answer")]).expect("a DNS message")
+}
+
+/// From `began` to just before the zone's first update, and to just after its last.
+///
+/// It watches the serial, because asking for all records again and again would be most of the server's work.
+pub fn time_updates(
+    server: SocketAddr,
+    began: Instant,
+    mut is_complete: impl FnMut() -> bool,
+) -> Range<Duration> {
+    let original = serial(server);
+    let mut known = original;
+    let mut updates = Duration::ZERO..Duration::ZERO;
+    loop {
+        let asked = began.elapsed();
+        assert!(asked < PATIENCE, "some records never changed");
+        let current = serial(server);
+        if current == original {
+            updates.start = asked;
+        } else if current != known {
+            known = current;
+            updates.end = began.elapsed();
+        } else if asked > updates.end + ZONE_QUIET && is_complete() && serial(server) == known {
+            return updates;
+        }
+        sleep(SERIAL_PAUSE);
+    }
 }

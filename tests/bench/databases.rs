@@ -13,6 +13,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
         commits::measure(table, rounds);
     }
     if only != "commits" {
-        pauses::measure(table, rounds);
+        // A round is long, and timers decide its figures.
+        pauses::measure(table, rounds.div_ceil(2));
     }
 }

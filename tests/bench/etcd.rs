@@ -1,4 +1,4 @@
-//! etcd with its default timing. Like Quorate it speaks TLS to its peers, and mutual TLS to its clients.
+//! A cluster of etcd. Like Quorate it speaks TLS to its peers, and mutual TLS to its clients.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -11,16 +11,19 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 
 use crate::block_on;
-use crate::common::cluster::until;
+use crate::common::cluster::{Person, until};
 use crate::common::dns_server::{available, free_port};
 use crate::common::link::Link;
 use crate::nodes;
 use crate::process::Process;
 
 pub const ETCD: &str = "etcd";
+pub const PUT: &str = "/etcdserverpb.KV/Put";
+pub const RANGE: &str = "/etcdserverpb.KV/Range";
 
 pub struct Etcd {
     pub members: Vec<Member>,
+    pub client: Person,
     tls: PeerTls,
     dir: TempDir,
 }
@@ -28,13 +31,13 @@ pub struct Etcd {
 pub struct Member {
     pub process: Option<Process>,
     command: Command,
-    clients: SocketAddr,
+    pub clients: SocketAddr,
     _link: Option<Link>,
 }
 
 impl Etcd {
     /// Starts so many members. Each message of a peer is under way for `latency`.
-    pub fn start(count: usize, latency: Duration) -> Option<Self> {
+    pub fn start(count: usize, latency: Duration, timing: &[&str]) -> Option<Self> {
         if !available("etcd", "etcd-server") {
             return None;
         }
@@ -57,6 +60,7 @@ impl Etcd {
             );
             let (name, client_url) = (format!("m{i}"), format!("https://{clients}"));
             let mut command = Command::new("etcd");
+            command.args(timing);
             command.args(["--name", &name, "--peer-auto-tls", "--client-cert-auth"]);
             command.args([
                 "--listen-client-urls",
@@ -84,7 +88,17 @@ impl Etcd {
                 _link: link,
             });
         }
-        let mut etcd = Self { members, tls, dir };
+        let client = Person {
+            ca,
+            certificate: own.certificate,
+            key: own.key,
+        };
+        let mut etcd = Self {
+            members,
+            client,
+            tls,
+            dir,
+        };
         for i in 0..count {
             etcd.members[i]
                 .command
@@ -138,7 +152,7 @@ pub async fn put(channel: Channel, key: &str, value: Vec<u8>) -> Option<i64> {
         value,
     };
     Some(
-        call::<KeyResponse>(channel, "/etcdserverpb.KV/Put", request)
+        call::<KeyResponse>(channel, PUT, request)
             .await?
             .header?
             .revision,
@@ -151,7 +165,7 @@ pub async fn read(channel: Channel) -> bool {
         key: "app".into(),
         value: vec![],
     };
-    call::<KeyResponse>(channel, "/etcdserverpb.KV/Range", request)
+    call::<KeyResponse>(channel, RANGE, request)
         .await
         .is_some_and(|answer| answer.count == 1)
 }
@@ -190,11 +204,11 @@ where
 
 /// `PutRequest`, or `RangeRequest` without a value.
 #[derive(Message)]
-struct KeyRequest {
+pub struct KeyRequest {
     #[prost(string, tag = "1")]
-    key: String,
+    pub key: String,
     #[prost(bytes = "vec", tag = "2")]
-    value: Vec<u8>,
+    pub value: Vec<u8>,
 }
 
 /// `RangeResponse`, or `PutResponse` without a count.

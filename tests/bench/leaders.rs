@@ -1,32 +1,37 @@
 //! How long a cluster of three accepts no change when its leader ends, and how long a read takes. The same client measures
 //! Quorate and etcd, over open connections with mutual TLS.
 
+use std::fs;
+use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use nix::sys::signal::Signal;
-use quorate::proto::v1::admin_service_client::AdminServiceClient;
+use prost::Message;
 use quorate::proto::v1::verdict_service_client::VerdictServiceClient;
 use quorate::proto::v1::{Consistency, FreezeRequest, GetVerdictRequest, GetVerdictResponse};
-use tokio::task::JoinSet;
+use quorate::tls::ANY_NODE;
 use tonic::transport::Channel;
 
-use crate::common::cluster::Cluster;
+use crate::common::cluster::Person;
 use crate::endpoints::{self, Endpoints};
-use crate::etcd::{self, ETCD, Etcd};
+use crate::etcd::{self, ETCD, Etcd, KeyRequest};
 use crate::nodes::{self, QUORATE, Service};
 use crate::table::Table;
-use crate::{block_on, each_round, process};
+use crate::{block_on, each_round, load};
 
 /// In its first second, the followers of a cluster are not connected to each other yet.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// How often the client asks a member for a change. It does not wait for earlier answers: etcd loses some changes silently.
-const CHANGE_INTERVAL: Duration = Duration::from_millis(5);
-/// After so many accepted changes, the cluster counts as working again.
-const CHANGES: usize = 100;
-const READS: u32 = 500;
+const OPINION_PAUSE: Duration = Duration::from_millis(10);
+/// Quorate's followers wait for 450 ms. etcd needs five heartbeats in that time, and adds a random wait of up to as much again.
+const ETCD_TIMINGS: [(&str, &[&str]); 2] = [
+    (ETCD, &[]),
+    (
+        "etcd with an election timeout of 450 ms",
+        &["--election-timeout=450", "--heartbeat-interval=90"],
+    ),
+];
 
 struct Loss {
     row: &'static str,
@@ -53,15 +58,16 @@ const LOSSES: [Loss; 3] = [
     },
 ];
 
-/// Asks a member for something, and says whether it succeeded.
-type Call = fn(Channel) -> BoxFuture<'static, bool>;
+/// A method's path, and the request.
+type Call = (&'static str, Vec<u8>);
 
 /// A running cluster, as the client sees it.
 struct Client {
     program: &'static str,
     leader_pid: u32,
-    leader: Channel,
-    followers: Vec<Channel>,
+    /// The leader is the first.
+    members: Vec<SocketAddr>,
+    person: Person,
     change: Call,
     read: Call,
 }
@@ -72,7 +78,11 @@ pub fn measure(table: &mut Table, rounds: u32) {
         let pause = WARM_UP + Duration::from_millis(1_100) * round / rounds;
         for loss in &LOSSES {
             measure_quorate(table, loss, pause);
-            measure_etcd(table, loss, pause);
+            // Chance decides when etcd elects, so it gets more rounds.
+            let repeats = if loss.signal == Signal::SIGKILL { 2 } else { 1 };
+            for (program, timing) in ETCD_TIMINGS.repeat(repeats) {
+                measure_etcd(table, loss, pause, program, timing);
+            }
         }
     }
 }
@@ -80,23 +90,30 @@ pub fn measure(table: &mut Table, rounds: u32) {
 fn measure_quorate(table: &mut Table, loss: &Loss, pause: Duration) {
     let services = [Service::new("app", endpoints::HEALTHY)];
     let (endpoints, server) = (Endpoints::spawn(), nodes::bind(&services));
-    let mut cluster = Cluster::start(vec![nodes::place(&server, loss.latency); 3]);
+    let mut cluster = nodes::start(nodes::place(&server, loss.latency));
     nodes::apply(&cluster, &services, &endpoints);
-    let (leader, tls) = (cluster.leader(), cluster.admin_tls());
-    let followers = cluster.nodes.iter().filter(|node| node.id != leader);
+    let leader = cluster.leader();
+    let mut members: Vec<_> = cluster.nodes.iter().map(|node| node.grpc).collect();
+    members.sort_by_key(|address| *address != cluster.node(leader).grpc);
+    // A change that any leader accepts.
+    let freeze = FreezeRequest {
+        reason: "benchmark".to_owned(),
+        ..FreezeRequest::default()
+    };
+    let read = GetVerdictRequest {
+        service: "app".to_owned(),
+        consistency: Consistency::Linearizable.into(),
+    };
     let client = Client {
         program: QUORATE,
-        followers: followers
-            .map(|node| nodes::channel(node.grpc, &tls))
-            .collect(),
-        leader: nodes::channel(cluster.node(leader).grpc, &tls),
         leader_pid: cluster.node(leader).pid().expect("it runs"),
-        change: |channel| freeze(channel).boxed(),
-        read: |channel| {
-            verdict(channel, "app", Consistency::Linearizable)
-                .map(|answer| answer.is_some())
-                .boxed()
-        },
+        members,
+        person: cluster.admin.clone(),
+        change: ("/quorate.v1.AdminService/Freeze", freeze.encode_to_vec()),
+        read: (
+            "/quorate.v1.VerdictService/GetVerdict",
+            read.encode_to_vec(),
+        ),
     };
     client.warm_up(table, loss, pause);
     // With another certificate, because the open calls of one caller are limited.
@@ -119,97 +136,86 @@ fn measure_quorate(table: &mut Table, loss: &Loss, pause: Duration) {
     }
 }
 
-fn measure_etcd(table: &mut Table, loss: &Loss, pause: Duration) {
-    let Some(cluster) = Etcd::start(3, loss.latency) else {
+fn measure_etcd(
+    table: &mut Table,
+    loss: &Loss,
+    pause: Duration,
+    program: &'static str,
+    timing: &[&str],
+) {
+    let Some(cluster) = Etcd::start(3, loss.latency, timing) else {
         return;
     };
     let leader = cluster.leader();
+    let mut members: Vec<_> = cluster.members.iter().map(|it| it.clients).collect();
+    members.swap(0, leader);
+    let request = |value: &str| KeyRequest {
+        key: "app".to_owned(),
+        value: value.into(),
+    };
     let client = Client {
-        program: ETCD,
-        followers: (0..3)
-            .filter(|member| *member != leader)
-            .map(|member| cluster.channel(member))
-            .collect(),
-        leader: cluster.channel(leader),
+        program,
         leader_pid: cluster.members[leader]
             .process
             .as_ref()
             .expect("it runs")
             .pid(),
-        change: |channel| {
-            etcd::put(channel, "app", b"up".to_vec())
-                .map(|revision| revision.is_some())
-                .boxed()
-        },
-        read: |channel| etcd::read(channel).boxed(),
+        members,
+        person: cluster.client.clone(),
+        change: (etcd::PUT, request("up").encode_to_vec()),
+        read: (etcd::RANGE, request("").encode_to_vec()),
     };
     client.warm_up(table, loss, pause);
     client.lose_leader(table, loss);
 }
 
 impl Client {
-    /// Opens all connections. Reads are measured once a round.
+    /// Reads are measured once a round.
     fn warm_up(&self, table: &mut Table, loss: &Loss, pause: Duration) {
-        let read =
-            |member: &Channel| assert!(block_on((self.read)(member.clone())), "a read failed");
-        self.followers.iter().chain([&self.leader]).for_each(read);
         if loss.signal == Signal::SIGTERM {
-            let began = Instant::now();
-            (0..READS).for_each(|_| read(&self.leader));
-            let took = began.elapsed() / READS;
             table.add(
                 "linearizable read at the leader, ms",
                 self.program,
-                took.as_secs_f64() * 1_000.0,
+                self.run(&["read"]) * 1_000.0,
             );
         }
         sleep(pause);
     }
 
     fn lose_leader(&self, table: &mut Table, loss: &Loss) {
-        let mut last = Instant::now();
-        process::send(self.leader_pid, loss.signal);
-        let mut longest = Duration::ZERO;
-        for accepted in block_on(self.accepted_changes()) {
-            longest = longest.max(accepted - last);
-            last = accepted;
-        }
-        table.add(loss.row, self.program, longest.as_secs_f64());
+        let gap = self.run(&[loss.signal.as_str(), &self.leader_pid.to_string()]);
+        table.add(loss.row, self.program, gap);
     }
 
-    /// Asks all members for changes, and returns the time at which each was accepted.
-    async fn accepted_changes(&self) -> Vec<Instant> {
-        let (began, mut calls, mut accepted) = (Instant::now(), JoinSet::new(), vec![]);
-        let mut ticks = tokio::time::interval(CHANGE_INTERVAL);
-        while accepted.len() < CHANGES {
-            assert!(
-                began.elapsed() < Duration::from_secs(60),
-                "no successor accepts changes"
-            );
-            tokio::select! {
-                _ = ticks.tick() => for member in self.followers.iter().chain([&self.leader]) {
-                    calls.spawn((self.change)(member.clone()));
-                },
-                Some(call) = calls.join_next() => if call.expect("no panic") {
-                    accepted.push(Instant::now());
-                },
-            }
+    /// The seconds that the optimised client measures.
+    fn run(&self, task: &[&str]) -> f64 {
+        let dir = tempfile::tempdir().expect("a directory");
+        let Person {
+            ca,
+            certificate,
+            key,
+        } = &self.person;
+        for (name, file) in [("ca", ca), ("certificate", certificate), ("key", key)] {
+            fs::copy(file, dir.path().join(name)).expect("a copy");
         }
-        accepted
+        for (name, (method, request)) in [("read", &self.read), ("change", &self.change)] {
+            let url = format!("https://{ANY_NODE}{method}\n");
+            fs::write(dir.path().join(name), [url.as_bytes(), request].concat()).expect("a file");
+        }
+        let members: Vec<_> = self.members.iter().map(ToString::to_string).collect();
+        let output = load::command()
+            .arg("leaders")
+            .arg(dir.path())
+            .arg(members.join(","))
+            .args(task)
+            .output()
+            .expect("the client to run");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout)
+            .trim()
+            .parse()
+            .expect("seconds")
     }
-}
-
-/// A change that any leader accepts.
-async fn freeze(channel: Channel) -> bool {
-    let request = FreezeRequest {
-        service: String::new(),
-        reason: "benchmark".to_owned(),
-        for_ms: None,
-    };
-    AdminServiceClient::new(channel)
-        .freeze(request)
-        .await
-        .is_ok()
 }
 
 pub async fn verdict(
@@ -250,6 +256,6 @@ async fn wait_for_opinions(node: Channel) -> Duration {
                 return elected.elapsed();
             }
         }
-        tokio::time::sleep(CHANGE_INTERVAL).await;
+        tokio::time::sleep(OPINION_PAUSE).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Quorate beside programs that do a part of the same, in one run on one machine.
 //!
-//! `cargo bench --bench bench [-- PART…]` measures the parts, and prints a table. `tests/run.sh bench` also installs the peers.
-//! A peer that is not installed is left out. Each round starts new processes with their default timing.
+//! `tests/run.sh bench [PART…]` builds the programs as the packages do, installs the peers, and prints a table. This harness is not
+//! optimised: what must be fast is in `.load`. All programs have their default timing, unless a row says otherwise.
 
 mod active;
 mod answers;
@@ -10,17 +10,25 @@ mod common;
 mod databases;
 mod endpoints;
 mod etcd;
+mod fleet;
+mod grey;
+mod growth;
+mod haproxy;
 mod leaders;
+mod load;
 mod mass;
 mod nodes;
 mod outages;
+mod page;
 mod peers;
 mod probes;
 mod process;
 mod replay;
 mod table;
+mod wear;
 mod year;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
 use table::Table;
@@ -29,11 +37,14 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 8] = [
+const PARTS: [(&str, Part); 11] = [
     ("outages", outages::measure),
+    ("grey", grey::measure),
     ("active", active::measure),
     ("databases", databases::measure),
     ("mass", mass::measure),
+    ("growth", growth::measure),
+    ("wear", wear::measure),
     ("leaders", leaders::measure),
     ("probes", probes::measure),
     ("year", year::measure),
@@ -45,17 +56,7 @@ fn main() -> ExitCode {
         .skip(1)
         .filter(|argument| argument != "--bench")
         .collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    // Helpers that need a process of their own start this program again.
-    match arguments[..] {
-        ["endpoints"] => endpoints::serve().expect("serving endpoints"),
-        ["loop", ref plan @ ..] => peers::probe_loop(plan),
-        _ => return measure(&arguments),
-    }
-    ExitCode::SUCCESS
-}
-
-fn measure(chosen: &[&str]) -> ExitCode {
+    let chosen: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let names = PARTS.map(|(name, _)| name);
     if let Some(unknown) = chosen.iter().find(|name| !names.contains(name)) {
         eprintln!(
@@ -64,13 +65,15 @@ fn measure(chosen: &[&str]) -> ExitCode {
         );
         return ExitCode::from(2);
     }
-    let Some(rounds) = std::env::var("BENCH_ROUNDS")
-        .map_or(Some(5), |text| text.parse().ok())
-        .filter(|n| *n > 0)
-    else {
-        eprintln!("BENCH_ROUNDS must be a number above 0");
+    let Some(programs) = std::env::var_os("QUORATE_PROGRAMS") else {
+        eprintln!(
+            "run `tests/run.sh bench`, or set QUORATE_PROGRAMS to the directory of the programs to measure"
+        );
         return ExitCode::from(2);
     };
+    common::programs::choose(programs.as_ref());
+    load::build();
+    let rounds = setting("BENCH_ROUNDS").unwrap_or(5);
     rustls::crypto::ring::default_provider()
         .install_default()
         .expect("the first provider");
@@ -78,19 +81,31 @@ fn measure(chosen: &[&str]) -> ExitCode {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let _inside = runtime.enter();
     let mut table = Table::default();
+    let mut exit = ExitCode::SUCCESS;
     for (_, part) in PARTS
         .iter()
         .filter(|(name, _)| chosen.is_empty() || chosen.contains(name))
     {
-        part(&mut table, rounds);
+        // What a part measured before it failed is still printed.
+        if catch_unwind(AssertUnwindSafe(|| part(&mut table, rounds))).is_err() {
+            exit = ExitCode::FAILURE;
+        }
     }
     table.print();
-    ExitCode::SUCCESS
+    exit
+}
+
+/// A number from the environment.
+fn setting(name: &str) -> Option<u32> {
+    let number = std::env::var(name).ok()?.parse().unwrap_or(0);
+    assert!(number > 0, "{name} must be a number above 0");
+    Some(number)
 }
 
 /// Counts the rounds, and says when each begins.
 fn each_round(part: &str, rounds: u32) -> impl Iterator<Item = u32> {
-    (0..rounds).inspect(move |round| eprintln!("{part}: round {} of {rounds}", round + 1))
+    (0..rounds)
+        .inspect(move |round| table::note(&format!("{part}: round {} of {rounds}", round + 1)))
 }
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {

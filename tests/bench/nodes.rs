@@ -13,14 +13,17 @@ use crate::common::dns_server::DnsServer;
 use crate::endpoints::{self, Endpoints};
 
 pub const QUORATE: &str = "Quorate";
+/// The passes after which a probe is up, by default.
+pub const RISE: u32 = 3;
 /// The value of the region `north`.
 pub const NORTH: &str = "192.0.2.30";
 
-/// A service with the regions `west`, `east` and perhaps `north`. Only `west` ever fails.
+/// A service with the regions `west`, `east` and perhaps `north`.
 pub struct Service {
     pub name: String,
     /// The address of all endpoints of `west`.
     pub west: Ipv4Addr,
+    pub east: Ipv4Addr,
     /// Two or three.
     pub regions: usize,
     /// Probes of each region.
@@ -38,6 +41,7 @@ impl Service {
         Self {
             name: name.to_owned(),
             west,
+            east: endpoints::HEALTHY,
             regions: 2,
             probes: 1,
             interval: 2,
@@ -50,6 +54,7 @@ impl Service {
         let Self {
             name,
             west,
+            east,
             regions,
             probes,
             interval,
@@ -62,7 +67,7 @@ impl Service {
         );
         let all_regions = [
             ("west", cluster::WEST, *west),
-            ("east", cluster::EAST, endpoints::HEALTHY),
+            ("east", cluster::EAST, *east),
             ("north", NORTH, endpoints::ALSO_HEALTHY),
         ];
         for (region, value, host) in &all_regions[..*regions] {
@@ -74,7 +79,7 @@ impl Service {
                 // A path of its own makes each probe another one.
                 let _ = write!(
                     text,
-                    "[[region.probe]]\nhttp = 'http://{host}:{port}/{region}/health?{i}'\ninterval = '{interval}s'\n\
+                    "[[region.probe]]\nhttp = 'http://{host}:{port}/{region}/health?{name}-{i}'\ninterval = '{interval}s'\n\
                      timeout = '1s'\njson = {{ '/status' = 'UP' }}\n"
                 );
             }
@@ -101,26 +106,34 @@ pub fn place(server: &DnsServer, latency: Duration) -> Place {
     }
 }
 
-/// Applies the services, and waits until all are adopted and up.
-pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) {
-    let write = |service: &Service| {
+/// Three nodes that have a leader.
+pub fn start(place: Place) -> Cluster {
+    let mut cluster = Cluster::prepare(vec![place; 3]);
+    cluster.keeps_wreck = true;
+    cluster.form();
+    cluster.leader();
+    cluster
+}
+
+/// Applies a directory with the services, and waits until all are adopted and up. Returns how long the command took.
+pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) -> Duration {
+    let dir = nodes.dir().join("services");
+    std::fs::create_dir(&dir).expect("a directory");
+    for service in services {
         nodes.file(
-            &format!("{}.toml", service.name),
+            &format!("services/{}.toml", service.name),
             &service.file(endpoints.port),
-        )
-    };
-    let paths: Vec<_> = services.iter().map(write).collect();
-    let paths = paths
-        .iter()
-        .map(|path| path.to_str().expect("a UTF-8 path"));
-    nodes
-        .ctl(
-            &["service", "apply", "--yes"]
-                .into_iter()
-                .chain(paths)
-                .collect::<Vec<_>>(),
-        )
-        .ok();
+        );
+    }
+    let answer = nodes.ctl(&["service", "apply", "--yes", dir.to_str().expect("UTF-8")]);
+    let took = answer.took;
+    answer.ok();
+    wait_until_up(nodes, services.len());
+    took
+}
+
+/// Waits until so many services have no open switch, and all their regions are up.
+pub fn wait_until_up(nodes: &Cluster, services: usize) {
     let is_up = |region: &Value| region["verdict"] == "up";
     let is_ready = |service: &Value| {
         service["phase"] == "serving"
@@ -130,11 +143,11 @@ pub fn apply(nodes: &Cluster, services: &[Service], endpoints: &Endpoints) {
     };
     cluster::until(
         "every service is adopted and up",
-        Duration::from_secs(120),
+        Duration::from_secs(300),
         || {
-            let list = nodes.ctl(&["verdict", "list"]).ok();
+            let list = nodes.ctl(&["verdict", "list"]).json;
             let known = list["verdicts"].as_array()?;
-            (known.len() == services.len() && known.iter().all(is_ready)).then_some(())
+            (known.len() == services && known.iter().all(is_ready)).then_some(())
         },
     );
 }

@@ -4,10 +4,10 @@
 
 use std::net::Ipv4Addr;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::answers::{Watched, all_answer, time_changes};
-use crate::common::cluster::{Cluster, EAST};
+use crate::common::cluster::EAST;
 use crate::each_round;
 use crate::endpoints::{self, Endpoints, Failure};
 use crate::nodes::{self, QUORATE, Service};
@@ -82,80 +82,11 @@ pub fn measure(table: &mut Table, rounds: u32) {
             measure_outage(table, outage, phase(round, rounds));
         }
     }
-    measure_grey_failure(table, rounds);
 }
 
 /// How much later a round's outage begins. The outages of all rounds divide the time between two probes evenly.
 pub fn phase(round: u32, rounds: u32) -> Duration {
     Duration::from_secs(INTERVAL.into()) * (2 * round + 1) / (2 * rounds)
-}
-
-/// Chance decides these times, and they are long. So all rounds run at once, each with an address of its own.
-fn measure_grey_failure(table: &mut Table, rounds: u32) {
-    const ROW: &str =
-        "a region fails 30 % of the requests: to the first changed answer (120: none by then), s";
-    const LIMIT: Duration = Duration::from_secs(120);
-    /// A standby is clean after one window.
-    const WINDOW: Duration = Duration::from_secs(20 * INTERVAL as u64);
-    const FALLS: [(&str, &str, &str); 2] = [
-        (QUORATE, "usual", "3"),
-        ("Quorate with fall = 5 of 20", "grey", "'5 of 20'"),
-    ];
-
-    let hosts: Vec<_> = (1..=rounds)
-        .map(|round| Ipv4Addr::from(0x7f00_0100 + round))
-        .collect();
-    let service = |word: &str, fall, host: Ipv4Addr| Service {
-        fall,
-        ..Service::new(&format!("{word}{}", host.to_bits()), host)
-    };
-    let services: Vec<_> = FALLS
-        .iter()
-        .flat_map(|(_, word, fall)| hosts.iter().map(|host| service(word, *fall, *host)))
-        .collect();
-    let (endpoints, server) = (Endpoints::spawn(), nodes::bind(&services));
-    let cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
-    nodes::apply(&cluster, &services, &endpoints);
-    let gdnsds =
-        [Peer::gdnsd, Peer::patient_gdnsd].map(|start| start(&hosts, endpoints.port, INTERVAL));
-    let haproxies: Vec<_> = hosts
-        .iter()
-        .filter_map(|host| Peer::haproxy(&[*host], endpoints.port, INTERVAL))
-        .collect();
-    sleep(WINDOW + WARM_UP);
-
-    let mut watched: Vec<Watched<'_>> = vec![];
-    for (i, host) in hosts.iter().enumerate() {
-        for (program, word, fall) in FALLS {
-            let name = vec![service(word, fall, *host).name];
-            watched.push((
-                program,
-                all_answer(server.address(), name, EAST.parse().expect("an address")),
-            ));
-        }
-        for gdnsd in gdnsds.iter().flatten() {
-            watched.push((
-                gdnsd.name,
-                all_answer(gdnsd.address, vec![format!("s{i}")], endpoints::HEALTHY),
-            ));
-        }
-    }
-    for haproxy in &haproxies {
-        watched.push((haproxy.name, Box::new(|| haproxy.has_no_server())));
-    }
-
-    let began = Instant::now();
-    endpoints.fail(Failure::Grey);
-    while !watched.is_empty() {
-        watched.retain_mut(|(program, has_changed)| {
-            let has_ended = has_changed() || began.elapsed() >= LIMIT;
-            if has_ended {
-                table.add(ROW, program, began.elapsed().min(LIMIT).as_secs_f64());
-            }
-            !has_ended
-        });
-        sleep(Duration::from_millis(100));
-    }
 }
 
 fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
@@ -164,7 +95,7 @@ fn measure_outage(table: &mut Table, outage: &Outage, phase: Duration) {
         .flat_map(|(_, word, policy)| outage.services(word, policy))
         .collect();
     let (endpoints, server) = (Endpoints::spawn(), nodes::bind(&services));
-    let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
+    let mut cluster = nodes::start(nodes::place(&server, Duration::ZERO));
     nodes::apply(&cluster, &services, &endpoints);
     let leader = cluster.leader();
     let (hosts, load) = (

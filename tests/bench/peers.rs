@@ -7,8 +7,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::common::cluster::{ZONE, until};
 use crate::common::dns_server::{available, free_port, has_soa};
@@ -79,17 +77,14 @@ impl Peer {
         )
     }
 
-    /// The same, but five failures count unless ten passes in a row come between them. That is its nearest to "5 of 20".
-    pub fn patient_gdnsd(hosts: &[Ipv4Addr], port: u16, interval: u32) -> Option<Self> {
-        let thresholds = "up_thresh => 20, ok_thresh => 10, down_thresh => 5";
-        Self::gdnsd_with(
-            "gdnsd with 5 failures, ok_thresh 10",
-            Plugin::Simplefo,
-            hosts,
-            port,
-            interval,
-            thresholds,
-        )
+    /// The same with other thresholds.
+    pub fn tuned_gdnsd(
+        hosts: &[Ipv4Addr],
+        port: u16,
+        interval: u32,
+        thresholds: &str,
+    ) -> Option<Self> {
+        Self::gdnsd_with("gdnsd", Plugin::Simplefo, hosts, port, interval, thresholds)
     }
 
     /// A gdnsd that answers [`HEALTHY`], [`ALSO_HEALTHY`], and the host while that is up.
@@ -241,7 +236,7 @@ impl Peer {
         load: Load,
         group: u32,
     ) -> Self {
-        let mut command = Command::new(std::env::current_exe().expect("this program"));
+        let mut command = crate::load::command();
         command.args(["loop", &target.to_string(), path]);
         command.args([load.endpoints, load.interval, group].map(|number| number.to_string()));
         Self::start(
@@ -251,36 +246,4 @@ impl Peer {
             &mut command,
         )
     }
-}
-
-/// Sends requests until it is killed, each on a connection of its own. Those of a group begin together.
-pub fn probe_loop(arguments: &[&str]) {
-    let [address, path, count, interval, group] = *arguments else {
-        panic!("unexpected arguments: {arguments:?}")
-    };
-    let address: SocketAddr = address.parse().expect("an address");
-    let [count, interval, group] =
-        [count, interval, group].map(|text| text.parse::<u32>().expect("a number"));
-    let interval = Duration::from_secs(interval.into());
-    let request = format!("GET {path} HTTP/1.0\r\nHost: app.example.com\r\n\r\n");
-    let once = async || -> std::io::Result<bool> {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = Vec::with_capacity(512);
-        stream.read_to_end(&mut answer).await?;
-        Ok(answer.starts_with(b"HTTP/1.1 200") || answer.starts_with(b"HTTP/1.0 200"))
-    };
-    let each = async |i: u32| {
-        tokio::time::sleep(interval * (i - i % group) / count).await;
-        let mut ticks = tokio::time::interval(interval);
-        loop {
-            ticks.tick().await;
-            assert!(once().await.unwrap_or(false), "no good answer");
-        }
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("a runtime");
-    runtime.block_on(futures::future::join_all((0..count).map(each)));
 }

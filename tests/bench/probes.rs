@@ -7,12 +7,11 @@ use std::net::{Ipv4Addr, Shutdown};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::common::cluster::{Cluster, Node};
-use crate::each_round;
+use crate::common::cluster::Node;
 use crate::endpoints::{self, Endpoints};
 use crate::nodes::{self, QUORATE, Service};
 use crate::peers::{Load, Peer};
-use crate::process::{cpu_seconds, peak_memory};
+use crate::process::{LONG_WINDOW, Program, busy, peak_memory};
 use crate::table::Table;
 
 /// Probes of each of the two regions of a service.
@@ -21,8 +20,6 @@ const PROBES: u32 = 10;
 const VIEWERS: usize = 100;
 /// One measurement of processor time.
 const WINDOW: Duration = Duration::from_secs(6);
-/// A measurement that includes the rare work of a node: a read of every record, and a hash of the state.
-const LONG_WINDOW: Duration = Duration::from_secs(34);
 /// A loop has its full speed once it has started.
 const LOOP_START: Duration = Duration::from_secs(1);
 
@@ -52,28 +49,26 @@ const LOADS: [(&str, Load); 3] = [
 
 pub fn measure(table: &mut Table, rounds: u32) {
     let endpoints = Endpoints::spawn();
-    for _ in each_round("probes", rounds) {
-        for (size, load) in LOADS {
-            let mut rows = Rows {
-                table,
-                endpoints: &endpoints,
-                size,
-                load,
-            };
-            rows.measure_quorate();
-            rows.measure_peers();
-        }
+    for (size, load) in LOADS {
+        let mut rows = Rows {
+            table,
+            endpoints: &endpoints,
+            size,
+            rounds,
+            load,
+        };
+        rows.measure_quorate();
+        rows.measure_peers();
     }
 }
-
-/// A name in the table, and a process id.
-type Program = (&'static str, u32);
 
 /// The rows of one load.
 struct Rows<'a> {
     table: &'a mut Table,
     endpoints: &'a Endpoints,
     size: &'static str,
+    /// Windows in one life of each program.
+    rounds: u32,
     load: Load,
 }
 
@@ -100,7 +95,7 @@ impl Rows<'_> {
         };
         let services: Vec<_> = (0..endpoints / PROBES / 2).map(service).collect();
         let server = nodes::bind(&services);
-        let mut cluster = Cluster::start(vec![nodes::place(&server, Duration::ZERO); 3]);
+        let mut cluster = nodes::start(nodes::place(&server, Duration::ZERO));
         nodes::apply(&cluster, &services, self.endpoints);
         let leader = cluster.leader();
         let roles = [
@@ -108,23 +103,15 @@ impl Rows<'_> {
             ("Quorate, follower", leader % 3 + 1),
         ];
         let roles = roles.map(|(role, id)| (role, cluster.node(id).pid().expect("it runs")));
-        // Nodes report the first three results of a new endpoint, and later only changes.
-        sleep(Duration::from_secs((2 * interval).into()));
         self.add_costs(&roles, 3);
         if self.is_busy() {
-            self.compare_with_loop(
-                &roles,
-                &Peer::minimal_loop(self.endpoints.port, self.load),
-                LONG_WINDOW,
-            );
-            self.compare_with_loop(
-                &roles,
-                &Peer::grouped_loop(self.endpoints.port, self.load),
-                WINDOW,
-            );
+            self.compare_with_loop(&roles, &Peer::minimal_loop(self.endpoints.port, self.load));
+            self.compare_with_loop(&roles, &Peer::grouped_loop(self.endpoints.port, self.load));
         }
         if endpoints == 1_000 {
-            self.measure_status_pages(cluster.node(leader));
+            for _ in 0..self.rounds.div_ceil(2) {
+                self.measure_status_pages(cluster.node(leader));
+            }
         }
     }
 
@@ -141,16 +128,13 @@ impl Rows<'_> {
         if let Some((blackbox, _prometheus)) = Peer::blackbox(port, load) {
             self.add_costs(&[program(&blackbox)], 1);
         }
-        if self.is_busy() {
-            let peer = Peer::minimal_loop(port, load);
-            self.add_costs(&[program(&peer)], 1);
-        }
     }
 
     /// Adds the costs of some of the processes that probe. The endpoints count the probes, so a slow program gains nothing.
     fn add_costs(&mut self, programs: &[Program], probing: u32) {
         self.warm_up();
-        if self.is_busy() {
+        let windows = if self.is_busy() { self.rounds } else { 0 };
+        for _ in 0..windows {
             let (before, began) = (self.endpoints.requests(), Instant::now());
             let shares = busy(programs, WINDOW);
             let rate = f64::from((self.endpoints.requests() - before) / probing)
@@ -170,9 +154,9 @@ impl Rows<'_> {
     }
 
     /// Measures the nodes and a loop during the same seconds, because the speed of a virtual machine drifts.
-    fn compare_with_loop(&mut self, nodes: &[Program], probe_loop: &Peer, window: Duration) {
+    fn compare_with_loop(&mut self, nodes: &[Program], probe_loop: &Peer) {
         sleep(LOOP_START);
-        let mut shares = busy(&[nodes, &[program(probe_loop)]].concat(), window);
+        let mut shares = busy(&[nodes, &[program(probe_loop)]].concat(), LONG_WINDOW);
         let loop_share = shares.pop().expect("the loop's share");
         let row = format!(
             "processor time as a multiple of {}, side by side ({})",
@@ -203,22 +187,4 @@ impl Rows<'_> {
 
 fn program(peer: &Peer) -> Program {
     (peer.name, peer.pid())
-}
-
-/// Each program's share of a core during one window.
-fn busy(programs: &[Program], window: Duration) -> Vec<f64> {
-    let spent = || {
-        programs
-            .iter()
-            .map(|(_, pid)| cpu_seconds(*pid))
-            .collect::<Vec<_>>()
-    };
-    let (before, began) = (spent(), Instant::now());
-    sleep(window);
-    let elapsed = began.elapsed().as_secs_f64();
-    spent()
-        .into_iter()
-        .zip(before)
-        .map(|(after, before)| (after - before) / elapsed)
-        .collect()
 }

@@ -3,11 +3,18 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::time::ClockId;
 use nix::unistd::Pid;
+
+/// A measurement that includes the rare work of a node: a read of every record, and a hash of the state.
+pub const LONG_WINDOW: Duration = Duration::from_secs(34);
+
+/// A name in the table, and a process id.
+pub type Program = (&'static str, u32);
 
 /// A process that ends with this value.
 pub struct Process(Child);
@@ -44,7 +51,7 @@ impl Drop for Process {
 }
 
 /// Signals a child that was not waited for, so that its pid cannot belong to another process.
-pub fn send(pid: u32, signal: Signal) {
+fn send(pid: u32, signal: Signal) {
     kill(to_pid(pid), signal).expect("to signal our own child");
 }
 
@@ -56,11 +63,25 @@ pub fn cpu_seconds(pid: u32) -> f64 {
 
 /// The most memory that was resident at one time, in MB of 10^6 bytes.
 pub fn peak_memory(pid: u32) -> f64 {
+    megabytes(pid, "VmHWM:")
+}
+
+/// The memory that is resident now, in MB.
+pub fn memory(pid: u32) -> f64 {
+    megabytes(pid, "VmRSS:")
+}
+
+/// The part of [`memory`] that is no file, and so not the program.
+pub fn own_memory(pid: u32) -> f64 {
+    megabytes(pid, "RssAnon:")
+}
+
+fn megabytes(pid: u32, key: &str) -> f64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("its status");
     let line = status
         .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))
-        .expect("VmHWM");
+        .find_map(|line| line.strip_prefix(key))
+        .expect(key);
     let kib: f64 = line
         .trim()
         .trim_end_matches(" kB")
@@ -71,4 +92,22 @@ pub fn peak_memory(pid: u32) -> f64 {
 
 fn to_pid(pid: u32) -> Pid {
     Pid::from_raw(pid.try_into().expect("a pid"))
+}
+
+/// Each program's share of a core during one window.
+pub fn busy(programs: &[Program], window: Duration) -> Vec<f64> {
+    let spent = || {
+        programs
+            .iter()
+            .map(|(_, pid)| cpu_seconds(*pid))
+            .collect::<Vec<_>>()
+    };
+    let (before, began) = (spent(), Instant::now());
+    sleep(window);
+    let elapsed = began.elapsed().as_secs_f64();
+    spent()
+        .into_iter()
+        .zip(before)
+        .map(|(after, before)| (after - before) / elapsed)
+        .collect()
 }

@@ -1,10 +1,12 @@
 //! How long a replay of a day takes: 24 h of 100 endpoints seen from 3 sites, a report a site and second, with outages, flaps and
-//! elections; under the recorded policy and under a stricter one at once, as `quoratectl replay` does it.
+//! elections; under the recorded policy and under a stricter one at once.
 
-use std::time::Instant;
+use std::fs;
+use std::path::Path;
 
-use quorate::history::replay::{self, CandidatePolicies, Options, Source};
+use serde_json::json;
 
+use crate::common::cluster::quoratectl;
 use crate::common::recording::{self, Fault, World};
 use crate::each_round;
 use crate::nodes::QUORATE;
@@ -14,30 +16,55 @@ const HOUR: u64 = 3_600_000;
 
 pub fn measure(table: &mut Table, rounds: u32) {
     let policy = "[policy]\nfall = 8\nquorum = 'all'\nfailback = 'automatic'\n";
-    let candidates = CandidatePolicies::new(vec![("strict.toml".into(), policy.into())], vec![]);
-    let options = Options {
-        candidates,
-        ..Options::default()
-    };
-    let days =
-        [(5, 10), (50, 1)].map(|(services, probes)| (services, record_day(services, probes)));
-    for _ in each_round("replay", rounds) {
+    let file = tempfile::NamedTempFile::with_suffix(".toml").expect("a file");
+    fs::write(&file, policy).expect("the policy");
+    let policy = file.path().display().to_string();
+    let days = [(5, 10), (50, 1)]
+        .map(|(services, probes)| {
+            (
+                services,
+                std::thread::spawn(move || saved_day(services, probes)),
+            )
+        })
+        .map(|(services, day)| (services, day.join().expect("a day")));
+    for _ in each_round("replay", rounds.div_ceil(2)) {
         for (services, day) in &days {
-            let began = Instant::now();
-            let report = replay::run(day, &options).expect("a report");
-            let row = format!("replay of a day with 100 endpoints in {services} services, s");
-            table.add(&row, QUORATE, began.elapsed().as_secs_f64());
-            assert!(
-                report.reproduces_recording,
+            let answer = quoratectl(&["history", "replay", day, "--policy", &policy]);
+            let took = answer.took;
+            let report = answer.ok();
+            assert_eq!(
+                report["reproduces_recording"], true,
                 "the recorded policy must make the recorded switches"
             );
-            assert!(report.recording.gaps.is_empty() && report.recording.diverged.is_empty());
+            assert_eq!(report["recording"]["gaps"], json!([]));
+            assert_eq!(report["recording"]["diverged"], json!([]));
+            let row = format!("replay of a day with 100 endpoints in {services} services, s");
+            table.add(&row, QUORATE, took.as_secs_f64());
         }
     }
 }
 
+/// The path of a day's recording. It takes minutes to make, so it is kept until the code that describes the day changes.
+fn saved_day(services: usize, probes: usize) -> String {
+    let recipe = concat!(
+        include_str!("replay.rs"),
+        include_str!("../common/recording.rs")
+    );
+    let file = format!(
+        "{}/day-{services}-{:x}.qh",
+        env!("CARGO_TARGET_TMPDIR"),
+        crc32fast::hash(recipe.as_bytes())
+    );
+    if !Path::new(&file).exists() {
+        let partial = format!("{file}.partial");
+        fs::write(&partial, record_day(services, probes)).expect("the recording");
+        fs::rename(partial, &file).expect("its name");
+    }
+    file
+}
+
 /// Each service has two regions with so many probes.
-fn record_day(services: usize, probes: usize) -> Source {
+fn record_day(services: usize, probes: usize) -> Vec<u8> {
     let names: Vec<String> = (0..services).map(|i| format!("s{i}")).collect();
     let files: Vec<String> = names
         .iter()
@@ -74,5 +101,5 @@ fn record_day(services: usize, probes: usize) -> Source {
             world.elect();
         }
     }
-    Source::Bytes(world.bytes)
+    world.bytes
 }

@@ -1,5 +1,7 @@
 //! The table that the benchmarks print.
 
+use std::time::SystemTime;
+
 /// What was measured, with each program's figures.
 #[derive(Default)]
 pub struct Table(Vec<(String, Programs)>);
@@ -9,13 +11,14 @@ type Programs = Vec<(String, Vec<f64>)>;
 impl Table {
     /// Adds the figure of one round.
     pub fn add(&mut self, what: &str, program: &str, figure: f64) {
+        note(&format!("{what}: {program}: {}", short(figure)));
         entry(entry(&mut self.0, what), program).push(figure);
     }
 
     /// Prints a line for each program. `tests/run.sh` joins the tables of all parts by the first word.
     pub fn print(mut self) {
         println!(
-            "TABLE: {:<40} {:>8} {:>8} {:>8} {:>7}",
+            "TABLE: {:<48} {:>8} {:>8} {:>8} {:>7}",
             "", "minimum", "median", "maximum", "rounds"
         );
         for (what, programs) in &mut self.0 {
@@ -27,11 +30,23 @@ impl Table {
                 let [minimum, median, maximum] =
                     [figures[0], median, figures[rounds - 1]].map(short);
                 println!(
-                    "TABLE:     {program:<36} {minimum:>8} {median:>8} {maximum:>8} {rounds:>7}"
+                    "TABLE:     {program:<44} {minimum:>8} {median:>8} {maximum:>8} {rounds:>7}"
                 );
             }
         }
     }
+}
+
+/// Prints a line at once, with the time as the nodes' logs have it.
+pub fn note(text: &str) {
+    eprintln!(
+        "{} {text}",
+        humantime::format_rfc3339_millis(SystemTime::now())
+    );
+}
+
+pub fn figure(count: impl TryInto<u32>) -> f64 {
+    count.try_into().ok().expect("a small number").into()
 }
 
 fn entry<'a, T: Default>(list: &'a mut Vec<(String, T)>, key: &str) -> &'a mut T {

@@ -5,7 +5,6 @@
 //! Then both programs are started again and again.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, stream};
 use quorate::config::Timing;
 use quorate::core::{Action, Command, ServiceState};
+use quorate::node::SNAPSHOT_EVERY;
 use quorate::proto::v1::Consistency;
 use quorate::raft::{Member, Options, Raft};
 use quorate::recording::{Recorder, Retention};
@@ -22,15 +22,14 @@ use tokio::task::unconstrained;
 use crate::common::cluster::{CLUSTER, Cluster};
 use crate::common::recording::{self, Fault, World};
 use crate::etcd::{self, ETCD, Etcd};
+use crate::fleet::stores::bytes_in;
 use crate::nodes::{self, QUORATE};
-use crate::table::Table;
+use crate::table::{Table, note};
 use crate::{block_on, each_round, leaders};
 
 const SERVICES: [&str; 5] = ["s0", "s1", "s2", "s3", "s4"];
 const DAYS: u64 = 365;
 const DAY: u64 = 24 * 3_600_000;
-/// As long as the log of a node that runs for real.
-const SNAPSHOT_EVERY: u64 = 10_000;
 const POLICY: &str = "steady = '1s'\nfailback = 'automatic'\n";
 /// So many entries share a sync.
 const UNDER_WAY: usize = 128;
@@ -39,7 +38,7 @@ const ROW: &str = "start after a year of history to the first linearizable read,
 pub fn measure(table: &mut Table, rounds: u32) {
     let server = nodes::bind(&[]);
     let mut cluster = Cluster::prepare(vec![nodes::place(&server, Duration::ZERO)]);
-    let mut etcd = Etcd::start(1, Duration::ZERO);
+    let mut etcd = Etcd::start(1, Duration::ZERO, &[]);
     block_on(write_year(&cluster, etcd.as_ref()));
     if let Some(etcd) = &mut etcd {
         etcd.members[0].process.take().expect("it runs").terminate();
@@ -221,14 +220,7 @@ fn describe(day: u64, raft: &Raft, data: &Path) {
         history / 1_000,
         raft.backup(0).encode().len() / 1_000,
     );
-    eprintln!(
+    note(&format!(
         "day {day}: {entries} entries, {switches} switches; log and snapshot {log} kB, history {history} kB, state {state} kB"
-    );
-}
-
-fn bytes_in(path: &Path) -> u64 {
-    let Ok(entries) = fs::read_dir(path) else {
-        return fs::metadata(path).map_or(0, |file| file.len());
-    };
-    entries.flatten().map(|entry| bytes_in(&entry.path())).sum()
+    ));
 }

@@ -27,6 +27,7 @@ use crate::common::fake_ovh::{self, FakeOvh};
 use crate::common::link::Link;
 use crate::common::polls;
 use crate::common::powerdns_server::{self, PowerDnsServer};
+use crate::common::programs;
 use crate::common::seat::Seat;
 
 /// The cluster's id, which its fences carry.
@@ -144,6 +145,8 @@ pub struct Cluster {
     // The processes go before their files, and the seat is the last to be given up.
     pub nodes: Vec<Node>,
     pub admin: Person,
+    /// Whether logs and stores stay on disk after a panic.
+    pub keeps_wreck: bool,
     dir: TempDir,
     _seat: Seat,
 }
@@ -226,7 +229,7 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
 
 /// Runs `quoratectl` to its end.
 pub fn quoratectl(args: &[&str]) -> Answer {
-    run_quoratectl(Path::new(env!("CARGO_BIN_EXE_quoratectl")), args)
+    run_quoratectl(Path::new(programs::quoratectl()), args)
 }
 
 /// The same with the program of any release.
@@ -245,6 +248,7 @@ pub fn run_quoratectl(program: &Path, args: &[&str]) -> Answer {
             .output()
             .expect("quoratectl to run")
     };
+    let took = began.elapsed();
     let (out, err) = (
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr),
@@ -259,7 +263,7 @@ pub fn run_quoratectl(program: &Path, args: &[&str]) -> Answer {
         exit: output.status.code().unwrap_or(-1),
         json,
         stderr: err.into_owned(),
-        took: began.elapsed(),
+        took,
     }
 }
 
@@ -334,6 +338,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: vec![],
             admin,
+            keeps_wreck: false,
             dir,
             _seat: seat,
         };
@@ -421,7 +426,7 @@ impl Cluster {
         let slow =
             || block_in_place(|| Handle::current().block_on(Link::slow(grpc, place.latency)));
         let link = (!place.latency.is_zero()).then(slow);
-        let program = env!("CARGO_BIN_EXE_quorated");
+        let program = programs::quorated();
         let node = Node {
             id,
             site,
@@ -460,7 +465,7 @@ impl Cluster {
 
     /// Asks whichever node answers, as the admin.
     pub fn ctl(&self, args: &[&str]) -> Answer {
-        self.ctl_of(Path::new(env!("CARGO_BIN_EXE_quoratectl")), args)
+        self.ctl_of(Path::new(programs::quoratectl()), args)
     }
 
     /// The same with the `quoratectl` of any release.
@@ -696,6 +701,10 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.tell_logs();
+            if self.keeps_wreck {
+                self.dir.disable_cleanup(true);
+                eprintln!("the nodes' logs and stores stay in {}", path(self.dir()));
+            }
         }
         for node in &mut self.nodes {
             node.kill();

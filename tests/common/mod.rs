@@ -25,6 +25,7 @@ pub mod npm;
 pub mod pki;
 pub mod polls;
 pub mod powerdns_server;
+pub mod programs;
 pub mod prometheus;
 pub mod python;
 pub mod recording;

@@ -204,6 +204,12 @@ impl World {
 
     /// Lets the world go on until `until`, a report of each node a second.
     pub fn run(&mut self, until: u64) {
+        let endpoints = self.state.catalogue().endpoints;
+        let settles = endpoints
+            .iter()
+            .map(|of| (of.id, of.report_threshold))
+            .collect();
+        let mut judged = None;
         while self.now < until {
             self.now += 100;
             let (now, interval) = (self.now, self.interval);
@@ -216,17 +222,18 @@ impl World {
                 self.apply(action);
             }
             let mut urgent = vec![];
-            for endpoint in &self.state.catalogue().endpoints {
-                for node in 1..=3 {
-                    // Sites interleave; all ends of a probe lie on a tick.
-                    if (now + node * interval / 3 / 100 * 100) % interval != 0 {
-                        continue;
-                    }
-                    let fails = self.faults.iter().any(|fault| {
+            // Sites interleave; all ends of a probe lie on a tick.
+            for node in
+                (1..=3).filter(|node| (now + node * interval / 3 / 100 * 100) % interval == 0)
+            {
+                let is_seen = |fault: &&Fault| {
+                    fault.nodes.contains(&node) && (fault.from..fault.to).contains(&now)
+                };
+                let faults: Vec<_> = self.faults.iter().filter(is_seen).collect();
+                for endpoint in &endpoints {
+                    let fails = faults.iter().any(|fault| {
                         fault.service == endpoint.service.as_str()
                             && fault.region == endpoint.region.as_str()
-                            && fault.nodes.contains(&node)
-                            && (fault.from..fault.to).contains(&now)
                     });
                     let outcome = if fails || self.broken.contains(&endpoint.id) {
                         Outcome::Fail
@@ -261,21 +268,17 @@ impl World {
             let nodes: Vec<NodeId> = (1..=3).filter(|node| !self.silent.contains(node)).collect();
             for node in nodes {
                 if urgent.contains(&node) || (now + node * 300) % 1000 == 0 {
-                    self.report(node);
+                    self.report(node, &settles);
                 }
             }
-            self.lead();
+            // Only an entry can make something due.
+            if judged.replace(self.index) != Some(self.index) {
+                self.lead();
+            }
         }
     }
 
-    fn report(&mut self, node: NodeId) {
-        let settles: BTreeMap<_, _> = self
-            .state
-            .catalogue()
-            .endpoints
-            .iter()
-            .map(|of| (of.id, of.report_threshold))
-            .collect();
+    fn report(&mut self, node: NodeId, settles: &BTreeMap<EndpointId, u32>) {
         let (seq, term) = self.seqs.get(&node).copied().unwrap_or((0, 0));
         let full = term != self.term;
         let (mut runs, mut unchanged) = (vec![], 0);

@@ -29,10 +29,7 @@ pub fn measure(table: &mut Table, rounds: u32) {
         let Some(mut deployment) = Deployment::start(kind, 3, SETTINGS) else {
             continue;
         };
-        let mut add = |what: &str, figure| {
-            eprintln!("{what}: {figure:.2}");
-            table.add(what, kind.name(), figure);
-        };
+        let mut add = |what: &str, figure| table.add(what, kind.name(), figure);
         let mut primary = Side::West;
         for _ in each_round("databases", rounds) {
             for (distance, are_far) in DISTANCES {

@@ -6,8 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::{Deployment, Family, Fence, Side, await_that};
-
-const QUORATECTL: &str = env!("CARGO_BIN_EXE_quoratectl");
+use crate::common::programs;
 
 impl Deployment {
     pub fn watchdog(&self, side: Side) -> &Family {
@@ -54,8 +53,9 @@ impl Deployment {
             .map(|node| node.grpc.to_string())
             .collect();
         let line = format!(
-            "cd '{}' && PATH=$PWD/bin:$PATH XDG_CONFIG_HOME=/nonexistent exec nice -n -10 '{QUORATECTL}' --node {} --ca ca --cert cert --key key {command}",
+            "cd '{}' && PATH=$PWD/bin:$PATH XDG_CONFIG_HOME=/nonexistent exec nice -n -10 '{}' --node {} --ca ca --cert cert --key key {command}",
             server.file("").display(),
+            programs::quoratectl(),
             nodes.join(",")
         );
         self.replace_watchdog(side, &["bash", "-c", &line]);
@@ -99,7 +99,8 @@ impl Deployment {
         let server = self.server(side);
         if self.fence == Fence::Port {
             server.shell(&format!(
-                "'{QUORATECTL}' watchdog disarm app --state-dir state --yes"
+                "'{}' watchdog disarm app --state-dir state --yes",
+                programs::quoratectl()
             ));
         }
         server.shell(&format!("'{}' unfence", server.kind.program()));
