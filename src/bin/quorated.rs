@@ -190,6 +190,7 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     secret::protect_process().context("cannot keep credentials from other programs")?;
     let config = load(args)?;
     telemetry::init(&config.log)?;
+    let _log = telemetry::write_in_background().context("cannot start the log")?;
     #[cfg(feature = "testing")]
     sabotage()?;
     runtime()?.block_on(async {
@@ -203,9 +204,20 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
                 _ = int.recv() => {}
             }
         };
+        tokio::spawn(return_free_memory());
         node::run(config, args.config.clone(), Box::pin(shutdown)).await?;
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// mimalloc keeps freed pages for seconds, and looks at them again only when more are freed. A calm node would keep its peak.
+async fn return_free_memory() {
+    const PURGE_DELAY_MS: std::ffi::c_long = 25;
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        mimalloc::collect(true);
+    }
 }
 
 /// Breaks the rule that the environment names, so that tests can show that they notice.

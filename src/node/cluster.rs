@@ -15,9 +15,10 @@ use quorate_api::grpc::{Cluster, ClusterError, Consistency, ReadInfo, Standing, 
 use quorate_base::runtime::WallClock;
 use quorate_core::{
     Action, Actor, AuditOutcome, EndpointId, MembershipChange, NodeId, Position, ProviderName,
-    Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site, State,
+    Record, Response, RrSet, Sabotage, Service, ServiceName, ServiceState, Site, State, Version,
     human_duration, millis,
 };
+use quorate_inspect::allowance::is_unmetered;
 use quorate_inspect::{InspectionRequest, NodeAnswer};
 use quorate_leader::{ProviderTest, ProviderTestReport, TestProgress, VerdictChange};
 use quorate_proto::raft::EndpointChecks;
@@ -113,6 +114,12 @@ impl Cluster for Node {
             .filter(is_used)
             .flat_map(Plan::warnings)
             .collect()
+    }
+
+    fn allows_batches(&self, service: &Service) -> bool {
+        // A node of the last release makes two previews at a time, and the others would run out of time.
+        self.raft.with_state(|state| state.version().number) >= Version::V1
+            && is_unmetered(&self.inspect_context.providers, &service.records)
     }
 
     fn supports_weights(&self, record: &Record) -> bool {

@@ -16,6 +16,7 @@ pub mod config_check;
 mod disk;
 mod dns_watch;
 mod fences;
+mod following;
 mod guards;
 mod handover;
 mod http_port;
@@ -23,11 +24,13 @@ mod inspection;
 mod isolation;
 mod leftovers;
 mod log;
+mod news_pace;
 mod notices;
 mod peers;
 mod record_checks;
 mod reload;
 mod reporter;
+mod selection;
 mod sending;
 mod standing;
 mod table_checks;
@@ -37,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -62,12 +65,9 @@ use quorate_aws::dynamodb::{DynamoDb, Tables};
 use quorate_base::runtime::{self, Listener, WallClock};
 use quorate_base::tls::{Identity, PeerTls, TlsError};
 use quorate_config::Config;
-use quorate_core::{Catalogue, Check, EndpointId, NodeId, State, millis};
+use quorate_core::{Catalogue, Check, NodeId, State, millis};
 use quorate_inspect::{self as inspect, actions::ActionChecker};
-use quorate_leader::{
-    Actions, Leader, LeaderContext, Nameservers, Reminders, TermClocks, VerdictChange, VerdictLog,
-    rest_after_reading,
-};
+use quorate_leader::{Actions, Leader, LeaderContext, Nameservers, TermClocks, VerdictChange};
 use quorate_probe::{self as probe, Control, Phase, Prober};
 use quorate_providers::Providers;
 use quorate_providers::config::{BuildError, build};
@@ -75,12 +75,12 @@ use quorate_providers::inspect::read_only;
 use quorate_raft::{Options, Raft, StartError, Upgrade};
 use quorate_stored::recording::Recorder;
 
-/// Log entries between two snapshots: about an hour at three reports a second.
-pub const SNAPSHOT_EVERY: u64 = 10_000;
+/// The most log entries between two snapshots. A calm node writes one after half as many: about an hour at three reports a second.
+pub const SNAPSHOT_EVERY: u64 = 20_000;
 /// How many inspections a node makes at a time. Providers limit how often they are asked.
 const INSPECTIONS: usize = 2;
-/// How many changes of verdicts are kept for the status page.
-const VERDICT_CHANGES: usize = 50;
+/// How many previews it makes besides, at providers without a limit.
+const PREVIEWS: usize = 32;
 /// The pause before a leader that no quorum confirmed tries again.
 const LEADER_RETRY: Duration = Duration::from_millis(200);
 
@@ -145,6 +145,7 @@ pub struct Node {
     verdict_changes: Mutex<VecDeque<VerdictChange>>,
     inspect_context: inspect::InspectContext,
     inspections: Semaphore,
+    previews: Semaphore,
     write_checks: Mutex<WriteChecks>,
     action_checker: ActionChecker,
     action_book: Mutex<action_checks::Book>,
@@ -179,13 +180,17 @@ async fn serve_as_configured(
     let dns = build(&config.providers, vec![]).map_err(RunError::Providers)?;
     let hangups =
         signal(SignalKind::hangup()).map_err(|error| RunError::Serve(error.to_string()))?;
-    // In a thread of their own, thousands of probes delay no heartbeat.
-    let probes = Builder::new_multi_thread()
-        .worker_threads(1)
-        .thread_name("probes")
-        .enable_all()
-        .build();
-    let probes = probes.map_err(|error| RunError::Serve(error.to_string()))?;
+    // With threads of their own, probes and heartbeats wait neither for each other nor for thousands of deliveries.
+    let thread = |name: &str| {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name(name)
+            .enable_all()
+            .build();
+        runtime.map_err(|error| RunError::Serve(error.to_string()))
+    };
+    let probes = thread("probes")?;
+    let consensus = thread("consensus")?;
     let (reloaded, reloads) = watch::channel(None);
     let deps = NodeDeps {
         providers: dns.providers.clone(),
@@ -198,6 +203,7 @@ async fn serve_as_configured(
         tables: None,
         actions: None,
         probes: probes.handle().clone(),
+        consensus: consensus.handle().clone(),
     };
     let reloading = tokio::spawn(reload::read_on_hangup(
         hangups,
@@ -209,6 +215,7 @@ async fn serve_as_configured(
     let ended = run_with(config, deps, shutdown).await;
     reloading.abort();
     probes.shutdown_background();
+    consensus.shutdown_background();
     ended
 }
 
@@ -222,7 +229,7 @@ pub struct NodeDeps {
     pub guard_programs: PathBuf,
     /// The time of day.
     pub wall: WallClock,
-    /// Log entries between two snapshots.
+    /// The most log entries between two snapshots.
     pub snapshot_every: u64,
     /// Asks the node to read its certificates again.
     pub reload: Arc<Notify>,
@@ -234,6 +241,8 @@ pub struct NodeDeps {
     pub actions: Option<Arc<dyn Actions>>,
     /// Where the probes run.
     pub probes: Handle,
+    /// Where Raft and the connections between nodes run.
+    pub consensus: Handle,
 }
 
 /// Runs a node as [`run`] does, but with these dependencies in place of the configured ones.
@@ -265,7 +274,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         None => None,
     };
     let history = start_history(&config);
-    let raft = Raft::start(Options {
+    let starting = Raft::start(Options {
         node: config.node.id,
         data: config.node.data.clone(),
         round_trip: config.timing.round_trip,
@@ -273,8 +282,8 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         snapshot_every: deps.snapshot_every,
         routes: BTreeMap::new(),
         history: history.clone(),
-    })
-    .await?;
+    });
+    let raft = runtime::run_on(&deps.consensus, starting).await?;
 
     let mut tasks = JoinSet::new();
     let (peers_control, peers_control_works) = watch::channel(true);
@@ -320,6 +329,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         verdict_changes: Mutex::default(),
         inspect_context: inspect::InspectContext {
             node: config.node.id,
+            bursts: inspect::Bursts::default(),
             cluster: config.node.cluster.clone(),
             providers: read_only(&deps.providers),
             nameservers: deps.nameservers.clone(),
@@ -328,6 +338,7 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
             channels: channels.clone(),
         },
         inspections: Semaphore::new(INSPECTIONS),
+        previews: Semaphore::new(PREVIEWS),
         write_checks: Mutex::default(),
         action_checker: ActionChecker::new(actions.clone()),
         action_book: Mutex::default(),
@@ -356,13 +367,10 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
         heartbeat: config.dynamodb.heartbeat,
         term_clocks: term_clocks.clone(),
     };
-    tasks.spawn(follow_state(
-        node.clone(),
-        config.node.id,
-        catalogue,
-        failing,
-        phase,
-    ));
+    tasks.spawn(node.clone().note_entries());
+    tasks.spawn(node.clone().follow_catalogue(catalogue));
+    tasks.spawn(node.clone().follow_sites(failing, phase));
+    tasks.spawn(node.clone().follow_verdicts());
     tasks.spawn(run_leader(raft.clone(), context, leader_sender));
     tasks.spawn(node.clone().report(config.timing.report, term_clocks));
     tasks.spawn(node.clone().watch_quorum());
@@ -407,7 +415,10 @@ async fn serve(config: Config, deps: NodeDeps, shutdown: Shutdown<'_>) -> Result
     ));
     let cluster = config.node.cluster.clone();
     let serving = grpc::serve(
-        listener,
+        grpc::Port {
+            listener,
+            consensus: deps.consensus,
+        },
         tls,
         limits,
         cluster,
@@ -500,78 +511,6 @@ fn update<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
         *old = value;
         is_new
     });
-}
-
-/// Passes the applied state on: endpoints to the probes, the order of the sites to their schedule, verdicts to the log.
-async fn follow_state(
-    node: Arc<Node>,
-    id: NodeId,
-    catalogue: watch::Sender<Arc<Catalogue>>,
-    failing: watch::Sender<BTreeSet<EndpointId>>,
-    phase: watch::Sender<Phase>,
-) {
-    let mut applied = node.raft.applied();
-    let mut catalogue_at = None;
-    let (mut verdict_log, mut reminders) = (VerdictLog::default(), Reminders::default());
-    loop {
-        let position = *applied.borrow_and_update();
-        let (new_catalogue, verdict_changes, due_reminders) = node.raft.with_state(|state| {
-            let is_new = catalogue_at != Some(state.catalogue_at());
-            catalogue_at = Some(state.catalogue_at());
-            update(&phase, phase_of(state, id));
-            update(&failing, state.unconfirmed_failures());
-            (
-                is_new.then(|| state.catalogue()),
-                verdict_log.update(state),
-                reminders.update(state),
-            )
-        });
-        if let Some(new_catalogue) = new_catalogue {
-            catalogue.send_replace(Arc::new(new_catalogue));
-        }
-        let is_leader = node.raft.leadership().borrow().is_leader;
-        for change in verdict_changes {
-            if is_leader {
-                change.log();
-            }
-            let mut kept = node
-                .verdict_changes
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            if kept.len() == VERDICT_CHANGES {
-                kept.pop_front();
-            }
-            kept.push_back(change);
-        }
-        if is_leader {
-            for reminder in due_reminders {
-                reminder.log();
-            }
-        }
-        if position.term > 0 {
-            node.last_applied.send_replace(Some(Instant::now()));
-            node.note_entry();
-        }
-        rest_after_reading(&RaftLog(node.raft.clone())).await;
-        if applied.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// This site's place among the sites, so that their probes of one endpoint interleave.
-fn phase_of(state: &State, id: NodeId) -> Phase {
-    let sites: BTreeSet<_> = state.voters().values().collect();
-    let rank = state
-        .voters()
-        .get(&id)
-        .and_then(|own| sites.iter().position(|site| *site == own))
-        .unwrap_or_default();
-    let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    Phase {
-        rank: number(rank),
-        sites: number(sites.len()),
-    }
 }
 
 /// Runs a [`Leader`] in each term in which Raft says that this node leads.

@@ -221,7 +221,7 @@ impl PeerHandler for Node {
         let tracker = self.prober.tracker();
         let check = |check: &RecentCheck| pb::Check {
             passed: check.passed,
-            took_ms: u32::try_from(check.took.as_millis()).unwrap_or(u32::MAX),
+            took_ms: check.took_ms,
         };
         let endpoints = tracker.recent_checks();
         endpoints

@@ -1,6 +1,7 @@
 //! The state after an entry, with what consensus needs to know about it, and its form as a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Cursor, Read, Seek, Write};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -8,6 +9,7 @@ use prost::Message;
 use tracing::error;
 
 use super::store::format::{self, Kind, Unreadable};
+use super::store::snapshot_frame;
 use super::types::{
     Entry, LogId, LoggedCommand, Membership, SnapshotMeta, StoredMembership, position,
 };
@@ -72,37 +74,30 @@ impl AppliedState {
 
         // The recorder may have to copy the state before the entry changes it.
         let recorder = recorder.filter(|recorder| recorder.prepare(at, &self.state));
-        let (response, record) = match entry.payload {
-            EntryPayload::Normal(LoggedCommand::Current(command)) => {
-                self.note_stores(&command);
-                (
-                    self.state.apply(at, &command),
-                    Record::Entry {
-                        position: at,
-                        command,
-                    },
-                )
+        let record = match entry.payload {
+            EntryPayload::Normal(LoggedCommand::Current(logged)) => {
+                self.note_stores(&logged.command);
+                let response = self.state.apply(at, &logged.command);
+                if let Some(recorder) = recorder {
+                    recorder.record_command(at, logged.cbor.clone());
+                }
+                return Ok(response);
             }
             // Only the leader that proposed a command waits for its response, and that is a node of the earlier release.
-            EntryPayload::Normal(LoggedCommand::Earlier(command)) => {
-                (Response::Done, self.follow(at, &command)?)
-            }
+            EntryPayload::Normal(LoggedCommand::Earlier(command)) => self.follow(at, &command)?,
             EntryPayload::Blank => {
                 self.state.enter_term(at);
                 if let Era::Earlier { state, .. } = &mut self.era {
                     state.enter_term(at);
                 }
-                (Response::Done, Record::Term { position: at })
+                Record::Term { position: at }
             }
-            EntryPayload::Membership(membership) => (
-                Response::Done,
-                self.change_members(entry.log_id, membership),
-            ),
+            EntryPayload::Membership(membership) => self.change_members(entry.log_id, membership),
         };
         if let Some(recorder) = recorder {
             recorder.record(record);
         }
-        Ok(response)
+        Ok(Response::Done)
     }
 
     fn note_stores(&mut self, command: &Command) {
@@ -205,7 +200,7 @@ impl AppliedState {
     pub(super) fn hash(&self) -> String {
         match &self.era {
             Era::Earlier { state, .. } => wire::cbor_hash(state),
-            Era::Unknown | Era::Current => wire::cbor_hash(&self.state),
+            Era::Unknown | Era::Current => wire::cbor_hash(&self.state.hashed()),
         }
     }
 
@@ -216,12 +211,18 @@ impl AppliedState {
         }
     }
 
-    /// As a snapshot. Until the conversion it has the earlier format, which all members can install.
+    /// As a snapshot in memory.
     pub(super) fn encode(&self) -> Bytes {
-        let (version, state) = match &self.era {
-            Era::Earlier { state, .. } => (EARLIER_FORMAT, wire::to_cbor(state)),
-            Era::Unknown | Era::Current => (Kind::Snapshot.version(), wire::to_cbor(&self.state)),
-        };
+        let mut bytes = Vec::new();
+        let length = self
+            .write_to(&mut Cursor::new(&mut bytes))
+            .expect("the core's types serialise");
+        bytes.truncate(usize::try_from(length).unwrap_or(usize::MAX));
+        bytes.into()
+    }
+
+    /// Writes a snapshot, and returns where it ends. Until the conversion it has the earlier format, which all members can install.
+    pub(super) fn write_to(&self, out: &mut (impl Read + Write + Seek)) -> io::Result<u64> {
         let node_store = |(node, mark): (&NodeId, &StoreMark)| pb::NodeStore {
             node: *node,
             mark: Some(wire::store_mark_to_proto(*mark)),
@@ -230,26 +231,23 @@ impl AppliedState {
             last: self.last.map(wire::log_id_to_proto),
             membership_at: self.membership.log_id().map(wire::log_id_to_proto),
             membership: Some(wire::membership_to_proto(self.membership.membership())),
-            state: state.into(),
+            state: Bytes::new(),
             removed: self.removed.iter().copied().collect(),
             stores: self.stores.iter().map(node_store).collect(),
         };
-        let payload = message.encode_to_vec();
-        // It has megabytes, which the frame can use again.
-        drop(message);
-        format::write_frame_of_version(Kind::Snapshot, version, &payload).into()
-    }
-
-    /// The last entry in a snapshot whose checksum is right. It does not build the state.
-    pub(super) fn last_of(bytes: &Bytes) -> Result<Option<LogId>, Unreadable> {
-        let payload = bytes.slice_ref(format::read_frame(Kind::Snapshot, bytes)?);
-        let message = pb::SnapshotFile::decode(payload).map_err(Unreadable::damaged)?;
-        Ok(message.last.map(wire::log_id_from_proto))
+        match &self.era {
+            Era::Earlier { state, .. } => {
+                snapshot_frame::write(out, EARLIER_FORMAT, message, state)
+            }
+            Era::Unknown | Era::Current => {
+                snapshot_frame::write(out, Kind::Snapshot.version(), message, &self.state.stored())
+            }
+        }
     }
 
     /// Reads and checks a snapshot of any released format.
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let payload = format::read_frame(Kind::Snapshot, bytes)?;
+    pub(super) fn decode(bytes: &Bytes) -> Result<Self, Unreadable> {
+        let payload = bytes.slice_ref(format::read_frame(Kind::Snapshot, bytes)?);
         let message = pb::SnapshotFile::decode(payload).map_err(Unreadable::damaged)?;
         let (state, era) = if format::frame_version(bytes) == EARLIER_FORMAT {
             let state = EarlierState::decode(&message.state)?;

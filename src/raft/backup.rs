@@ -23,6 +23,10 @@ use super::types::{Entry, Membership, Vote, log_id, position};
 use super::{Member, OpenedStore, state_machine};
 use quorate_core::{Actor, AuditAction, ClusterId, NodeId, Position, Stamp, State};
 use quorate_proto::raft as pb;
+use quorate_stored::checksummed::Written;
+
+/// The number of `BackupFile::snapshot`, its last field.
+const SNAPSHOT_FIELD: u32 = 4;
 
 /// The whole state of a cluster, as one node had it. It has no secrets: those are in the nodes' own files.
 pub struct Backup {
@@ -70,11 +74,21 @@ impl Backup {
             cluster: cluster.to_string(),
             node: *node,
             written_at: *written_at,
-            snapshot: applied.encode(),
+            snapshot: Bytes::new(),
         };
+        // The snapshot has megabytes, so the rest is put in front of it in the same buffer.
+        let mut bytes = Vec::from(applied.encode());
+        let mut snapshot = Written::default();
+        snapshot.add(&bytes);
+        let mut head = file.encode_to_vec();
+        format::begin_field(&mut head, SNAPSHOT_FIELD, snapshot.length);
         // Until the conversion, a backup is one that the earlier release can restore.
-        let version = format::frame_version(&file.snapshot);
-        format::write_frame_of_version(Kind::Backup, version, &file.encode_to_vec()).into()
+        let version = format::frame_version(&bytes);
+        bytes.splice(
+            ..0,
+            format::frame_start(Kind::Backup, version, &head, snapshot),
+        );
+        bytes.into()
     }
 
     /// Reads a file of any released format, and checks all of it.
@@ -310,7 +324,7 @@ mod tests {
             service: None,
             freeze,
         };
-        let command = LoggedCommand::Current(Command {
+        let command = LoggedCommand::from(Command {
             at: LogTime(1),
             wall: 1,
             action,

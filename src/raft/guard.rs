@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{ANSWER_TIMEOUT, Leadership, Member, Raft, lease, peer_status, types::Vote};
-use quorate_core::{Holder, NodeId};
+use quorate_core::NodeId;
 
 /// How far a message may raise the term. An election raises it by one.
 const TERM_STEP: u64 = 1_000_000;
@@ -98,7 +98,7 @@ impl Raft {
     pub(super) fn check_peer(&self, caller: NodeId) -> Result<(), Status> {
         let why = if self.is_removed(caller) {
             format!("node {caller} was removed from this cluster")
-        } else if self.with_state(|state| state.is_revoked(&Holder::Node(caller))) {
+        } else if self.0.state_machine.is_revoked(caller) {
             format!("node {caller} has only revoked certificates")
         } else if let Some(reason) = self.peers().statuses().refusal(caller) {
             peer_status::explain(caller, reason)

@@ -17,7 +17,8 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::Mutex;
 
 use super::server::OpenRaft;
-use super::types::{Snapshot, TypeConfig, Vote};
+use super::snapshot::Snapshot;
+use super::types::{TypeConfig, Vote};
 
 /// Keeps snapshots and entries apart. Clones share the lock, which is held for one snapshot.
 #[derive(Clone, Default)]

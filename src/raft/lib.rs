@@ -21,6 +21,7 @@ mod server;
 #[cfg(feature = "testing")]
 #[path = "../../tests/simulation/raft_log.rs"]
 pub mod simulated;
+mod snapshot;
 mod state_machine;
 mod status;
 pub(crate) mod store;
@@ -28,6 +29,7 @@ pub(crate) mod store;
 mod test_node;
 mod types;
 mod upgrade;
+mod upkeep;
 mod version;
 mod wire;
 
@@ -63,7 +65,7 @@ use self::store::writer::DurableWrites;
 pub use self::store::{CreateError, OpenError, create_store};
 use self::store::{LogStore, MAX_ENTRY, PendingUpgrade, StoreDir};
 pub use self::types::Member;
-use self::types::{CommittedLeaderId, LogId, LoggedCommand, TypeConfig, position};
+use self::types::{CommittedLeaderId, LogId, TypeConfig, position};
 pub use self::upgrade::Upgrade;
 use quorate_base::tls::{Identity, PeerTls};
 use quorate_core::{ClusterId, Command, NodeId, Position, Response, State, millis};
@@ -94,7 +96,7 @@ pub struct Options {
     pub round_trip: Duration,
     /// Its certificate, for calls to its peers. New connections use the newest.
     pub tls: watch::Receiver<PeerTls>,
-    /// The number of entries between two snapshots.
+    /// The most entries between two snapshots. After half as many, a snapshot is written at the next calm moment.
     pub snapshot_every: u64,
     /// Addresses of peers that replace those in the membership, for tunnels and NAT.
     pub routes: BTreeMap<NodeId, String>,
@@ -157,7 +159,7 @@ impl OpenedStore {
 }
 
 impl Raft {
-    /// Opens and checks the store, and joins the cluster.
+    /// Opens and checks the store, and joins the cluster. Consensus stays on the runtime that polls this.
     ///
     /// The box keeps openraft's code in this crate: every crate that awaits an `async fn` compiles it again.
     pub fn start(options: Options) -> BoxFuture<'static, Result<Self, StartError>> {
@@ -265,6 +267,7 @@ impl Raft {
         }));
         tokio::spawn(raft.clone().keep_a_leader());
         tokio::spawn(raft.clone().complete_changes());
+        tokio::spawn(raft.clone().use_calm_moments(options.snapshot_every));
         Ok(raft)
     }
 
@@ -315,20 +318,25 @@ impl Raft {
         term: u64,
         command: Command,
     ) -> Result<(Position, Response), ProposeError> {
-        let length = wire::to_cbor(&command).len();
+        let cbor = wire::to_cbor(&command);
+        let length = cbor.len();
         if length > MAX_ENTRY {
             return Err(ProposeError::TooLong {
                 length,
                 max: MAX_ENTRY,
             });
         }
+        // The leader applies what the bytes say, as its peers do.
+        let command =
+            wire::command_from_cbor(&cbor).map_err(|e| ProposeError::Fatal(e.to_string()))?;
+        drop(cbor);
         let give_up_at = Instant::now() + lease(self.0.round_trip);
         loop {
             let (responder, answer) = ProgressResponder::complete_only();
             let write = self
                 .0
                 .openraft
-                .write(LoggedCommand::Current(command.clone()))
+                .write(command.clone())
                 .with_leader(CommittedLeaderId::new(term));
             write
                 .responder(responder)

@@ -7,7 +7,6 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt, future::OptionFuture, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -25,8 +24,10 @@ use self::acknowledged::Acknowledged;
 use super::guard;
 use super::peer_status::explain;
 use super::peers::{PeerStub, Peers};
-use super::types::{LogId, Member, Snapshot, TypeConfig, Vote};
+use super::snapshot::{Snapshot, SnapshotData};
+use super::types::{LogId, Member, TypeConfig, Vote};
 use super::wire::{self, AppendResult, TransferResult, WireError};
+use quorate_base::runtime::aside_now;
 use quorate_core::{NodeId, StoreMark, innermost};
 use quorate_proto::raft as pb;
 
@@ -324,7 +325,7 @@ fn from_wire(error: WireError) -> RPCError<TypeConfig> {
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
-    type SnapshotData = Bytes;
+    type SnapshotData = SnapshotData;
 
     /// The trait requires this only for its own `stream_append`, which the one below replaces.
     async fn append_entries(
@@ -425,16 +426,23 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let bytes = snapshot.snapshot;
+        let data = Arc::new(snapshot.snapshot);
         let header = pb::SnapshotHeader {
             vote: Some(wire::vote_to_proto(&vote)),
-            length: bytes.len() as u64,
+            length: data.length() as u64,
         };
-        let chunks = bytes.len().div_ceil(CHUNK).max(1);
-        let messages = stream::iter((0..chunks).map(move |n| pb::SnapshotChunk {
-            header: (n == 0).then_some(header),
-            data: bytes.slice(n * CHUNK..bytes.len().min((n + 1) * CHUNK)),
-        }));
+        let source = data.clone();
+        let chunks = stream::iter((0..data.length()).step_by(CHUNK)).then(move |offset| {
+            let source = source.clone();
+            aside_now(move || {
+                Some(pb::SnapshotChunk {
+                    header: (offset == 0).then_some(header),
+                    data: source.read(offset, CHUNK).ok()?,
+                })
+            })
+        });
+        // The peer refuses a snapshot that ends early.
+        let messages = tokio_stream::StreamExt::map_while(chunks, |chunk| chunk);
         let mut client = self.client()?;
         let call = self.peers.answer(
             self.target,
@@ -442,10 +450,17 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             client.install_snapshot(Request::new(messages)),
         );
         let answer = tokio::select! {
-            answer = call => answer.map_err(from_status)?,
+            answer = call => answer,
             closed = cancel => return Err(closed.into()),
         };
+        if answer
+            .as_ref()
+            .is_err_and(|status| status.code() == Code::DataLoss)
+        {
+            data.doubt();
+        }
         let answered = answer
+            .map_err(from_status)?
             .vote
             .ok_or(WireError::Missing("vote"))
             .map_err(from_wire)?;

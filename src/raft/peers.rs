@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::{sync::watch, time::Instant};
+use tokio::{runtime::Handle, sync::watch, time::Instant};
 use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -64,6 +64,8 @@ impl Interceptor for StoreProof {
 pub struct Peers(Arc<Inner>);
 
 struct Inner {
+    /// Where consensus runs. Connections run there too, also if another runtime opens them.
+    runtime: Handle,
     tls: watch::Receiver<PeerTls>,
     routes: BTreeMap<NodeId, String>,
     connections: Mutex<BTreeMap<NodeId, Connection>>,
@@ -87,6 +89,7 @@ impl Peers {
         statuses: PeerStatuses,
     ) -> Self {
         Self(Arc::new(Inner {
+            runtime: Handle::current(),
             tls,
             routes,
             connections: Mutex::default(),
@@ -211,6 +214,7 @@ impl Peers {
                 kept.channel.clone()
             }
             _ => {
+                let _there = self.0.runtime.enter();
                 let channel = Self::connect(id, address, &tls).map_err(|e| {
                     Status::invalid_argument(format!(
                         "node {id} cannot be reached at `{address}`: {e}"

@@ -8,14 +8,16 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
-use openraft::raft::VoteResponse;
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
+use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::install::Installer;
 use super::peers::{MAX_MESSAGE, ReportAnswer};
-use super::types::{Snapshot, TypeConfig, Vote};
+use super::types::{TypeConfig, Vote};
 use super::wire::{self, WireError};
-use super::{Raft, state_machine};
+use super::{Raft, snapshot, state_machine};
+use quorate_base::runtime::aside_now;
 use quorate_base::tls::{Identity, caller_identity};
 use quorate_core::{NodeId, Position, Report};
 use quorate_proto::raft as pb;
@@ -24,6 +26,9 @@ use quorate_proto::{Messages, Reply};
 
 /// How long the next part of a snapshot may take.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A longer message is decoded on another thread than that of the heartbeats.
+const QUICK_BYTES: usize = 16 * 1024;
 
 /// How far the number of a report may be above that of the last one: more reports than a node sends in its life.
 const REPORT_STEP: u64 = 1 << 32;
@@ -119,6 +124,15 @@ fn invalid(error: impl Into<WireError>) -> Status {
     Status::invalid_argument(error.into().to_string())
 }
 
+async fn decode_entries(
+    message: pb::AppendEntriesRequest,
+) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
+    if message.encoded_len() <= QUICK_BYTES {
+        return wire::append_request_from_proto(message);
+    }
+    aside_now(move || wire::append_request_from_proto(message)).await
+}
+
 fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("this node's consensus stopped: {error}"))
 }
@@ -142,9 +156,7 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
                 async move {
                     let (mut messages, refused) = open?;
                     let decoded = match messages.message().await {
-                        Ok(Some(message)) => {
-                            wire::append_request_from_proto(message).map_err(invalid)
-                        }
+                        Ok(Some(message)) => decode_entries(message).await.map_err(invalid),
                         Ok(None) => return None,
                         Err(status) => Err(status),
                     };
@@ -205,9 +217,11 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
             self.raft.check_snapshot_sender(caller, vote)
         })
         .await?;
-        let meta = state_machine::check_snapshot(&bytes)
+        let snapshot = aside_now(move || snapshot::decode(bytes))
+            .await
             .map_err(|e| Status::data_loss(format!("the snapshot: {e}")))?;
-        let last = meta
+        let last = snapshot
+            .meta
             .last_log_id
             .ok_or_else(|| Status::invalid_argument("the snapshot contains no entry"))?;
         // openraft does not check this, and would panic.
@@ -219,10 +233,6 @@ impl<H: PeerHandler> PeerService for PeerServer<H> {
                 "the snapshot does not match this log",
             ));
         }
-        let snapshot = Snapshot {
-            meta,
-            snapshot: bytes,
-        };
         let answer = self
             .installer
             .install(self.raft.openraft(), vote, snapshot)
@@ -388,6 +398,8 @@ async fn receive_snapshot(
                 .filter(|n| *n as u64 <= state_machine::MAX_SNAPSHOT);
             let length =
                 length.ok_or_else(|| Status::resource_exhausted("the snapshot is too long"))?;
+            // Pages take memory only when they are written. Growing would copy them.
+            bytes.reserve(length.saturating_sub(bytes.len()));
             header = Some((vote, length));
         }
         let (_, length) = header.ok_or_else(|| invalid(WireError::Missing("header")))?;

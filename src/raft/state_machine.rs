@@ -1,27 +1,32 @@
 //! The replicated state and its snapshots, behind openraft's state machine traits.
 //!
-//! The state lives in memory. After a restart it is rebuilt from the last snapshot and the log. A snapshot is one file with
-//! a checksum, synced before it is renamed into place. Damaged snapshots are never installed.
+//! The state lives in memory. After a restart it is rebuilt from the last snapshot and the log.
+//!
+//! openraft calls this module on the thread of the heartbeats. That thread never waits for the state's lock: entries are applied on
+//! another one, and peers are checked against the [`Roster`]. Snapshots and hashes are made from a copy of the state.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::{fs, io};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{
+    Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+};
+use std::{fs::File, io, mem};
 
-use bytes::Bytes;
-use futures::{Stream, TryStreamExt};
+use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tracing::info;
 
 use super::applied::AppliedState;
-use super::store::format::Unreadable;
-use super::store::{self, OpenError, files};
+use super::snapshot::{Snapshot, SnapshotData, SnapshotStorage, invalid_data};
+use super::store::{self, OpenError};
 use super::types::{
-    Entry, LogId, LoggedCommand, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position,
+    Entry, LogId, LoggedCommand, SnapshotMeta, StoredMembership, TypeConfig, position,
 };
-use quorate_core::{Action, NodeId, Position, State, StoreMark};
+use quorate_base::runtime::aside_now;
+use quorate_core::{Action, Holder, NodeId, Position, Response, State, StoreMark};
 use quorate_stored::recording::Recorder;
 use quorate_stored::upgrade::FORMAT;
 
@@ -30,6 +35,10 @@ pub(crate) const MAX_SNAPSHOT: u64 = 256 * 1024 * 1024;
 pub(super) const FILE: &str = "snapshot";
 /// Nodes compare their states after entries whose index is a multiple of this: about twice a minute.
 const HASH_INTERVAL: u64 = 100;
+/// With more services than this the interval grows with them, so that hashes take the same share of the time.
+const HASHED_SERVICES: usize = 250;
+/// How many entries are applied before their proposers hear of them.
+const APPLY_BATCH: usize = 64;
 /// How many of these hashes a node remembers, because its peers may be a little behind.
 const HASHES: usize = 16;
 
@@ -39,8 +48,11 @@ pub(crate) struct StateMachine(Arc<Shared>);
 
 struct Shared {
     applied: RwLock<AppliedState>,
-    /// Held while entries are applied, or a snapshot is encoded. A wait for `applied` would block threads that heartbeats need.
-    turn: tokio::sync::Mutex<()>,
+    roster: Mutex<Roster>,
+    /// The bytes of all commands that this process has applied.
+    applied_bytes: AtomicU64,
+    /// Taken while a hash for the peers is computed.
+    hashing: Semaphore,
     position: watch::Sender<Position>,
     snapshots: SnapshotStorage,
     /// The last computed hash of the state, and the entry after which it was computed.
@@ -52,24 +64,33 @@ struct Shared {
     conversion: Notify,
 }
 
+/// What the applied entries say about peers.
+#[derive(Default)]
+struct Roster {
+    removed: BTreeSet<NodeId>,
+    revoked: BTreeSet<NodeId>,
+    stores: BTreeMap<NodeId, StoreMark>,
+    is_current: bool,
+}
+
 impl StateMachine {
     /// Starts from the snapshot in `dir`, if there is one. `purged` is the last entry that the log no longer contains.
     pub(crate) fn open(dir: &Path, purged: Option<LogId>) -> Result<Self, OpenError> {
         let path = dir.join(FILE);
-        let applied = match fs::read(&path) {
-            Ok(bytes) => {
-                let applied = AppliedState::decode(&bytes)
+        let io = |source| OpenError::Io {
+            dir: dir.to_owned(),
+            source,
+        };
+        let (applied, current) = match File::open(&path).and_then(SnapshotData::of_file) {
+            Ok(snapshot) => {
+                let applied = AppliedState::decode(&snapshot.read(0, usize::MAX).map_err(io)?)
                     .map_err(|why| store::unreadable(&path, None, why))?;
                 applied.state.version().check()?;
-                applied
+                let meta = applied.meta();
+                (applied, Some(Snapshot { meta, snapshot }))
             }
-            Err(e) if e.kind() == io::ErrorKind::NotFound => AppliedState::default(),
-            Err(source) => {
-                return Err(OpenError::Io {
-                    dir: dir.to_owned(),
-                    source,
-                });
-            }
+            Err(e) if e.kind() == io::ErrorKind::NotFound => (AppliedState::default(), None),
+            Err(e) => return Err(io(e)),
         };
         if applied.last < purged {
             let why = match applied.last {
@@ -81,13 +102,7 @@ impl StateMachine {
             };
             return Err(store::corrupt(&path, purged.map(|id| id.index()), why));
         }
-        Ok(Self::new(
-            applied,
-            SnapshotStorage::File {
-                path,
-                writing: Arc::default(),
-            },
-        ))
+        Ok(Self::new(applied, SnapshotStorage::file(path, current)))
     }
 
     /// Starts from the snapshot on a simulated disk.
@@ -103,19 +118,20 @@ impl StateMachine {
     }
 
     fn new(applied: AppliedState, snapshots: SnapshotStorage) -> Self {
-        let at = applied
-            .last
-            .map_or(Position { term: 0, index: 0 }, position);
-        Self(Arc::new(Shared {
+        let machine = Self(Arc::new(Shared {
             applied: RwLock::new(applied),
-            turn: tokio::sync::Mutex::default(),
-            position: watch::Sender::new(at),
+            roster: Mutex::default(),
+            applied_bytes: AtomicU64::new(0),
+            hashing: Semaphore::new(1),
+            position: watch::Sender::default(),
             snapshots,
             hash: Mutex::new(None),
             compared_hashes: Mutex::default(),
             recorder: OnceLock::new(),
             conversion: Notify::new(),
-        }))
+        }));
+        machine.publish();
+        machine
     }
 
     /// Records all entries that are applied from now on. The first recorder stays.
@@ -137,7 +153,7 @@ impl StateMachine {
 
     /// Whether the log has a command that no earlier release can read.
     pub(super) fn is_current(&self) -> bool {
-        self.read().is_current()
+        self.roster().is_current
     }
 
     /// Waits until an entry has converted the state of an earlier release. Only one caller may wait.
@@ -152,12 +168,22 @@ impl StateMachine {
 
     /// Whether this node was a member and was removed.
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
-        self.read().removed.contains(&id)
+        self.roster().removed.contains(&id)
+    }
+
+    /// Whether this node's certificates are revoked.
+    pub(super) fn is_revoked(&self, id: NodeId) -> bool {
+        self.roster().revoked.contains(&id)
+    }
+
+    /// The bytes of all commands that this process has applied.
+    pub(super) fn applied_bytes(&self) -> u64 {
+        self.0.applied_bytes.load(Ordering::Relaxed)
     }
 
     /// The last mark of a node's store in the log.
     pub(crate) fn logged_store(&self, id: NodeId) -> Option<StoreMark> {
-        self.read().stores.get(&id).copied()
+        self.roster().stores.get(&id).copied()
     }
 
     /// The position of the last applied entry.
@@ -168,7 +194,7 @@ impl StateMachine {
     /// SHA-256 over the state's CBOR, in hex, and the last entry that it contains. Cached until the next entry is applied.
     pub(crate) fn hash(&self) -> (Option<LogId>, String) {
         let (last, hash) = {
-            let applied = self.read();
+            let applied = self.applied();
             let cache = self.0.hash.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some((at, hash)) = cache.as_ref()
                 && *at == applied.last
@@ -190,8 +216,12 @@ impl StateMachine {
             .clone()
     }
 
-    fn remember_hash(&self) {
-        let (last, hash) = self.hash();
+    async fn remember_hash(self, copy: AppliedState) {
+        // Peers compare only the hashes that they share, so a busy node may leave one out.
+        let Ok(_hashing) = self.0.hashing.try_acquire() else {
+            return;
+        };
+        let (last, hash) = aside_now(move || (copy.last, copy.hash())).await;
         let mut hashes = self
             .0
             .compared_hashes
@@ -218,197 +248,175 @@ impl StateMachine {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn publish_position(&self) {
-        if let Some(last) = self.read().last {
+    fn roster(&self) -> MutexGuard<'_, Roster> {
+        self.0.roster.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Updates the roster and then the position, so that a task that waits for an entry finds its effect in both.
+    fn publish(&self) {
+        let revoked = self.with_state(|state| {
+            let nodes = state.revocations().filter_map(|revocation| {
+                if let Holder::Node(id) = revocation.holder {
+                    Some(id)
+                } else {
+                    None
+                }
+            });
+            nodes.collect()
+        });
+        let applied = self.read();
+        *self.roster() = Roster {
+            removed: applied.removed.clone(),
+            revoked,
+            stores: applied.stores.clone(),
+            is_current: applied.is_current(),
+        };
+        let last = applied.last;
+        drop(applied);
+        if let Some(last) = last {
             self.0.position.send_replace(position(last));
         }
     }
-}
 
-/// Where the last snapshot is stored.
-#[derive(Clone)]
-enum SnapshotStorage {
-    File {
-        path: PathBuf,
-        /// Held during a write, because openraft may build one snapshot while it installs another.
-        writing: Arc<Mutex<()>>,
-    },
-    #[cfg(feature = "testing")]
-    Simulated(super::simulated::SimulatedSnapshot),
-}
-
-impl SnapshotStorage {
-    /// Stores a snapshot, durable when it returns. An older snapshot never replaces a newer one.
-    async fn write(&self, bytes: Bytes) -> io::Result<()> {
-        let (path, writing) = match self {
-            Self::File { path, writing } => (path.clone(), writing.clone()),
-            #[cfg(feature = "testing")]
-            Self::Simulated(snapshot) => return snapshot.write(bytes).await,
-        };
-        let write = move || {
-            let _writing = writing.lock().unwrap_or_else(PoisonError::into_inner);
-            let stored = fs::read(&path)
-                .ok()
-                .and_then(|bytes| AppliedState::last_of(&bytes.into()).ok()?);
-            debug_assert!(AppliedState::decode(&bytes).is_ok());
-            let last = AppliedState::last_of(&bytes).map_err(invalid_data)?;
-            if stored > last {
-                return Ok(());
-            }
-            files::replace(&path, &bytes)
-        };
-        tokio::task::spawn_blocking(write)
-            .await
-            .map_err(io::Error::other)?
-    }
-
-    async fn read(&self) -> io::Result<Option<Bytes>> {
-        let path = match self {
-            Self::File { path, .. } => path.clone(),
-            #[cfg(feature = "testing")]
-            Self::Simulated(snapshot) => return Ok(snapshot.read()),
-        };
-        match tokio::task::spawn_blocking(move || fs::read(path))
-            .await
-            .map_err(io::Error::other)?
-        {
-            Ok(bytes) => Ok(Some(bytes.into())),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(e),
+    /// Applies entries and answers their proposers. Blocks.
+    fn apply_batch(&self, entries: Vec<io::Result<EntryResponder<TypeConfig>>>) -> io::Result<()> {
+        let mut answers = Vec::new();
+        for next in entries {
+            let (entry, responder) = next?;
+            let response = self.apply_entry(entry)?;
+            answers.extend(responder.map(|responder| (responder, response)));
         }
+        self.publish();
+        for (responder, response) in answers {
+            responder.send(response);
+        }
+        Ok(())
     }
-}
 
-/// Checks a snapshot as its installation would, and returns its metadata.
-pub(crate) fn check_snapshot(bytes: &[u8]) -> Result<SnapshotMeta, Unreadable> {
-    AppliedState::decode(bytes).map(|applied| applied.meta())
+    fn apply_entry(&self, entry: Entry) -> io::Result<Response> {
+        if let EntryPayload::Normal(LoggedCommand::Current(logged)) = &entry.payload {
+            self.0
+                .applied_bytes
+                .fetch_add(logged.cbor.len() as u64, Ordering::Relaxed);
+        }
+        let mut applied = self.write();
+        let index = entry.log_id.index();
+        let is_compared = is_compared(&entry, applied.state.services().len());
+        let was_earlier = applied.is_earlier();
+        let response = applied
+            .apply(entry, self.0.recorder.get().map(Arc::as_ref))
+            .map_err(invalid_data)?;
+        if was_earlier && applied.is_current() {
+            info!(
+                index,
+                "the cluster's state is converted to format {FORMAT}: the rules of this release apply"
+            );
+            self.0.conversion.notify_one();
+        }
+        // This node must stop before it applies entries by rules that it does not know.
+        applied.state.version().check().map_err(io::Error::other)?;
+        if is_compared {
+            tokio::spawn(self.clone().remember_hash(applied.clone()));
+        }
+        Ok(response)
+    }
 }
 
 /// Whether the nodes compare their states after this entry.
 ///
 /// A hash reads every service. When many leave a region, users wait for thousands of entries, so those of a switch have none.
-fn is_compared(entry: &Entry) -> bool {
+fn is_compared(entry: &Entry, services: usize) -> bool {
     let is_of_switch = match &entry.payload {
-        EntryPayload::Normal(LoggedCommand::Current(command)) => matches!(
-            command.action,
+        EntryPayload::Normal(LoggedCommand::Current(logged)) => matches!(
+            logged.command.action,
             Action::Authorise(_) | Action::BeginLeaseWait { .. } | Action::Delivery { .. }
         ),
         _ => false,
     };
-    entry.log_id.index().is_multiple_of(HASH_INTERVAL) && !is_of_switch
+    // With powers of two, nodes that disagree on the number of services still share indexes.
+    let factor = services.div_ceil(HASHED_SERVICES).next_power_of_two() as u64;
+    entry.log_id.index().is_multiple_of(HASH_INTERVAL * factor) && !is_of_switch
 }
 
-fn invalid_data(why: impl std::fmt::Display) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.to_string())
+/// A copy of the state, which is written while further entries are applied.
+pub(crate) struct SnapshotBuilder {
+    machine: StateMachine,
+    copy: Option<AppliedState>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
-    type SnapshotData = Bytes;
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // No entry is applied meanwhile, as during a hash. A copy would double the memory of the state.
-        let turn = self.0.turn.lock().await;
-        let machine = self.clone();
-        let encode = move || {
-            let applied = machine.read();
-            (applied.meta(), applied.encode())
-        };
-        let (meta, bytes) = match &self.0.snapshots {
-            SnapshotStorage::File { .. } => tokio::task::spawn_blocking(encode)
-                .await
-                .map_err(io::Error::other)?,
-            // A thread would make the simulation depend on the speed of the machine.
-            #[cfg(feature = "testing")]
-            SnapshotStorage::Simulated(_) => encode(),
-        };
-        drop(turn);
-        self.0.snapshots.write(bytes.clone()).await?;
-        Ok(Snapshot {
-            meta,
-            snapshot: bytes,
-        })
+        // The copy may be the last owner of much, so the thread that writes it frees it too.
+        let copy = self
+            .copy
+            .take()
+            .ok_or_else(|| io::Error::other("the snapshot is built already"))?;
+        self.machine.0.snapshots.write_state(copy).await
     }
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
-    type SnapshotData = Bytes;
-    type SnapshotBuilder = Self;
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let applied = self.read();
         Ok((applied.last, applied.membership.clone()))
     }
 
-    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let _turn = self.0.turn.lock().await;
-        while let Some((entry, responder)) = entries.try_next().await? {
-            let index = entry.log_id.index();
-            let is_compared = is_compared(&entry);
-            let was_earlier = self.read().is_earlier();
-            let response = self
-                .write()
-                .apply(entry, self.0.recorder.get().map(Arc::as_ref))
-                .map_err(invalid_data)?;
-            if was_earlier && self.is_current() {
-                info!(
-                    index,
-                    "the cluster's state is converted to format {FORMAT}: the rules of this release apply"
-                );
-                self.0.conversion.notify_one();
-            }
-            // This node must stop before it applies entries by rules that it does not know.
-            self.read()
-                .state
-                .version()
-                .check()
-                .map_err(io::Error::other)?;
-            if is_compared {
-                self.remember_hash();
-            }
-            if let Some(responder) = responder {
-                responder.send(response);
-            }
+        let mut batches = entries.ready_chunks(APPLY_BATCH);
+        while let Some(batch) = batches.next().await {
+            let machine = self.clone();
+            aside_now(move || machine.apply_batch(batch)).await?;
         }
-        self.publish_position();
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Self {
-        self.clone()
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let machine = self.clone();
+        aside_now(move || SnapshotBuilder {
+            copy: Some(machine.applied()),
+            machine,
+        })
+        .await
     }
 
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: Bytes,
+        snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
-        let applied = AppliedState::decode(&snapshot).map_err(invalid_data)?;
+        let (bytes, applied) = aside_now(move || snapshot.into_decoded()).await?;
         if applied.meta() != *meta {
             return Err(invalid_data(
                 "the content of the snapshot does not match its metadata",
             ));
         }
         applied.state.version().check().map_err(io::Error::other)?;
-        self.0.snapshots.write(snapshot).await?;
+        self.0.snapshots.write_bytes(meta.clone(), bytes).await?;
         if let (Some(recorder), Some(last)) = (self.0.recorder.get(), applied.last) {
             recorder.snapshot_installed(position(last));
         }
-        *self.write() = applied;
-        self.publish_position();
+        let machine = self.clone();
+        aside_now(move || {
+            // The old state is freed outside the lock.
+            let _old = mem::replace(&mut *machine.write(), applied);
+            machine.publish();
+        })
+        .await;
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let Some(bytes) = self.0.snapshots.read().await? else {
-            return Ok(None);
-        };
-        let meta = check_snapshot(&bytes).map_err(invalid_data)?;
-        Ok(Some(Snapshot {
-            meta,
-            snapshot: bytes,
-        }))
+        self.0.snapshots.current().await
     }
 }
+
+#[cfg(all(test, feature = "testing"))]
+mod tests;

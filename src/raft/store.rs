@@ -6,7 +6,7 @@
 //! | `lock` | nothing; locked while a process uses the store | |
 //! | `vote` | vote, committed, purged, last entry and its hash ([`meta`]) | two copies, synced one after the other |
 //! | `log/` | the entries ([`engine`], the only file that names sled) | synced before `vote` names them |
-//! | `snapshot` | the state after an entry ([`super::state_machine`]) | written as a whole, synced, renamed |
+//! | `snapshot` | the state after an entry ([`super::snapshot`]) | written as a whole, synced, renamed |
 //! | `format-1/` | a copy of the store of an earlier release | once, before this release writes anything |
 //!
 //! Everything is checked when the store is opened. A damaged store is refused, with the file and the entry. It is never read
@@ -23,6 +23,8 @@ pub(crate) mod format;
 #[path = "../../tests/fuzz/targets/store.rs"]
 pub mod fuzz;
 pub(crate) mod meta;
+mod recent;
+pub(crate) mod snapshot_frame;
 #[cfg(test)]
 mod tests;
 pub(crate) mod writer;
@@ -30,13 +32,13 @@ pub(crate) mod writer;
 use std::fmt::Debug;
 use std::fs::File;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::fcntl::Flock;
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader};
+use openraft::{LogIdOptionExt, LogState, OptionalSend, RaftLogReader};
 use prost::Message;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -46,9 +48,11 @@ pub(crate) use self::dir::{PendingUpgrade, StoreDir, StoreKey, corrupt, unreadab
 use self::engine::Engine;
 use self::format::{Hash, NO_HASH, Unreadable};
 use self::meta::{Meta, MetaError, MetaFile};
+use self::recent::{Recent, RecentEntry};
 use self::writer::{Change, DurableWrites, Job, Writer};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use super::wire;
+use quorate_base::runtime::aside_now;
 use quorate_proto::raft as pb;
 
 /// The longest entry, in bytes. One message to a peer must have room for it.
@@ -65,6 +69,7 @@ struct Shared {
     writer: Writer,
     durable: DurableWrites,
     tail: Mutex<Meta>,
+    recent: Mutex<Recent>,
     /// Declared after everything that uses files, so that it is unlocked last.
     _lock: Flock<File>,
     released: DropGuard,
@@ -113,6 +118,7 @@ impl LogStore {
             writer,
             durable,
             tail: Mutex::new(meta),
+            recent: Mutex::default(),
             _lock: dir.lock,
             released,
         })))
@@ -138,6 +144,16 @@ impl LogStore {
         self.0.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn recent(&self) -> MutexGuard<'_, Recent> {
+        self.0.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The indexes of the log. The engine may still have entries before and after them.
+    fn indexes(&self) -> Range<u64> {
+        let tail = self.tail();
+        tail.purged.next_index()..tail.end().0.next_index()
+    }
+
     fn decode(index: u64, record: &[u8]) -> io::Result<(Entry, Hash)> {
         parse(index, record).map_err(|why| {
             io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {why}"))
@@ -146,35 +162,88 @@ impl LogStore {
 
     /// The entries from `from` up to, but not including, `until`: at most `bytes`, unless the first entry alone is longer.
     fn read(&self, from: u64, until: Option<u64>, bytes: usize) -> io::Result<Vec<Entry>> {
-        let (mut entries, mut size, mut failed) = (Vec::new(), 0, None);
-        if until.is_some_and(|until| until <= from) {
-            return Ok(entries);
+        let kept = self.indexes();
+        let wanted = from.max(kept.start)..until.unwrap_or(u64::MAX).min(kept.end);
+        let mut batch = Batch {
+            entries: Vec::new(),
+            room: bytes,
+        };
+
+        // Memory comes first, because entries leave it while the engine is read.
+        let recent = self.recent();
+        let border = recent
+            .first_index()
+            .unwrap_or(u64::MAX)
+            .min(wanted.end)
+            .max(wanted.start);
+        let newer: Vec<_> = (border..wanted.end)
+            .map_while(|index| recent.get(index))
+            .map(|recent| (recent.entry.clone(), recent.bytes))
+            .collect();
+        drop(recent);
+
+        if wanted.start < border {
+            let mut added = Ok(true);
+            self.0.engine.scan(wanted.start, |index, record| {
+                if index >= border {
+                    return false;
+                }
+                added =
+                    Self::decode(index, &record).map(|(entry, _)| batch.add(entry, record.len()));
+                matches!(added, Ok(true)) && index + 1 < border
+            })?;
+            added?;
         }
-        self.0.engine.scan(from, |index, record| {
-            size += record.len();
-            if until.is_some_and(|until| index >= until) || (size > bytes && !entries.is_empty()) {
-                return false;
+        for (entry, bytes) in newer {
+            if !batch.add(entry, bytes) {
+                break;
             }
-            match Self::decode(index, &record) {
-                Ok((entry, _)) => entries.push(entry),
-                Err(e) => failed = Some(e),
-            }
-            failed.is_none() && until.is_none_or(|until| index + 1 < until)
-        })?;
-        failed.map_or(Ok(entries), Err)
+        }
+        Ok(batch.entries)
+    }
+
+    /// Like `read`. Heartbeats share the caller's thread, so the disk is read on another.
+    async fn fetch(&self, from: u64, until: Option<u64>, bytes: usize) -> io::Result<Vec<Entry>> {
+        if self
+            .recent()
+            .first_index()
+            .is_some_and(|first| first <= from)
+        {
+            return self.read(from, until, bytes);
+        }
+        let store = self.clone();
+        aside_now(move || store.read(from, until, bytes)).await
     }
 
     /// The id and hash of the entry at `index`.
-    fn at(&self, index: u64) -> io::Result<(LogId, Hash)> {
-        let record = self.0.engine.get(index)?;
-        let missing = || {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("entry {index} is missing"),
-            )
+    fn at(&self, index: u64) -> io::Result<Option<(LogId, Hash)>> {
+        if let Some(recent) = self.recent().get(index) {
+            return Ok(Some((recent.entry.log_id, recent.hash)));
+        }
+        let Some(record) = self.0.engine.get(index)? else {
+            return Ok(None);
         };
-        let (entry, hash) = Self::decode(index, &record.ok_or_else(missing)?)?;
-        Ok((entry.log_id, hash))
+        Self::decode(index, &record).map(|(entry, hash)| Some((entry.log_id, hash)))
+    }
+}
+
+/// Consecutive entries of a limited size.
+struct Batch {
+    entries: Vec<Entry>,
+    room: usize,
+}
+
+impl Batch {
+    /// Returns whether the entry was added. A purge during the read leaves a gap, at which the batch ends.
+    fn add(&mut self, entry: Entry, bytes: usize) -> bool {
+        let fits = self.entries.last().is_none_or(|last| {
+            bytes <= self.room && last.log_id.index() + 1 == entry.log_id.index()
+        });
+        if fits {
+            self.room = self.room.saturating_sub(bytes);
+            self.entries.push(entry);
+        }
+        fits
     }
 }
 
@@ -281,7 +350,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(n) => Some(*n),
             Bound::Unbounded => None,
         };
-        self.read(from, until, usize::MAX)
+        self.fetch(from, until, usize::MAX).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -293,7 +362,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        Ok(without_gap(start, self.read(start, Some(end), READ_BYTES)?))
+        Ok(without_gap(
+            start,
+            self.fetch(start, Some(end), READ_BYTES).await?,
+        ))
     }
 }
 
@@ -338,6 +410,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let (mut last, mut hash) = self.tail().end();
         let mut records = Vec::new();
+        let mut recent = Vec::new();
         for entry in entries {
             let index = entry.log_id.index();
             if last.is_some_and(|last: LogId| last.index() + 1 != index) {
@@ -346,19 +419,28 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 )));
             }
             let body = wire::entry_to_proto(&entry).encode_to_vec();
-            records.push((index, format::write_record(index, &hash, &body)));
+            let record = format::write_record(index, &hash, &body);
             (last, hash) = (Some(entry.log_id), format::chain(&hash, &body));
+            recent.push(RecentEntry {
+                entry,
+                hash,
+                bytes: record.len(),
+            });
+            records.push((index, record));
         }
         let Some(end) = last.filter(|_| !records.is_empty()) else {
             callback.io_completed(Ok(()));
             return Ok(());
         };
-        self.0.engine.insert(&records)?;
+        let committed = self.tail().committed.next_index();
+        self.recent()
+            .append(recent, self.0.writer.inserted(), committed);
         {
             let mut tail = self.tail();
             (tail.last, tail.last_hash) = (last, hash);
         }
         self.0.writer.send(Job::Append {
+            records,
             last: end,
             hash,
             done: callback,
@@ -375,7 +457,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let (last, hash) = match last_log_id {
             Some(id) if Some(id) > purged => {
-                let (found, hash) = self.at(id.index())?;
+                let missing = || {
+                    io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("entry {} is missing", id.index()),
+                    )
+                };
+                let (found, hash) = self.at(id.index())?.ok_or_else(missing)?;
                 (Some(found), hash)
             }
             _ => (purged, if purged.is_some() { base } else { NO_HASH }),
@@ -389,9 +477,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let mut tail = self.tail();
             (tail.last, tail.last_hash) = (last, hash);
         }
-        self.0
-            .engine
-            .remove(last.map_or(0, |id| id.index() + 1), None)
+        self.recent().keep(0..last.next_index());
+        let store = self.clone();
+        aside_now(move || store.0.engine.remove(last.next_index(), None)).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
@@ -406,9 +494,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if log_id.index() < first {
             return Ok(());
         }
-        let base = if end >= Some(log_id) {
-            match self.0.engine.get(log_id.index())? {
-                Some(record) => Self::decode(log_id.index(), &record)?.1,
+        let is_in_log = end >= Some(log_id);
+        let base = if is_in_log {
+            match self.at(log_id.index())? {
+                Some((_, hash)) => hash,
                 // The log begins later. The hash before its first entry does not change.
                 None => base,
             }
@@ -416,17 +505,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // The snapshot is newer than the log. A new chain of hashes begins at its last entry.
             format::chain(&NO_HASH, &wire::log_id_to_proto(log_id).encode_to_vec())
         };
-        self.0
-            .writer
-            .change(Change::Purged {
-                purged: log_id,
-                base,
-            })
-            .await?;
+        let change = Change::Purged {
+            purged: log_id,
+            base,
+        };
+        if is_in_log {
+            // Heartbeats would wait with this call. If a crash undoes the purge, the log only has entries that it does not need.
+            self.0.writer.change_later(change)?;
+        } else {
+            self.0.writer.change(change).await?;
+        }
         {
             let mut tail = self.tail();
             (tail.purged, tail.base_hash) = (Some(log_id), base);
         }
-        self.0.engine.remove(0, Some(log_id.index() + 1))
+        self.recent().keep(log_id.index() + 1..u64::MAX);
+        Ok(())
     }
 }

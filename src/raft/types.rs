@@ -1,6 +1,6 @@
 //! The types with which openraft is configured. Only [`Member`] leaves the module `raft`.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -18,15 +18,22 @@ pub struct Member {
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum LoggedCommand {
-    Current(Command),
+    Current(Arc<EncodedCommand>),
     /// The CBOR of a command that an earlier release wrote. Only the module `upgrade` can read it.
     Earlier(Vec<u8>),
+}
+
+/// A command with its CBOR, which the log, the peers and the recording take as it is.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct EncodedCommand {
+    pub command: Command,
+    pub cbor: Arc<[u8]>,
 }
 
 impl fmt::Display for LoggedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Current(command) => write!(f, "command at log time {}", command.at),
+            Self::Current(logged) => write!(f, "command at log time {}", logged.command.at),
             Self::Earlier(_) => f.write_str("command of an earlier release"),
         }
     }
@@ -55,7 +62,6 @@ pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<NodeId, Member>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
-pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, bytes::Bytes>;
 
 /// The position of an entry, as the core's type.
 pub(crate) fn position(id: LogId) -> Position {

@@ -1,8 +1,9 @@
 //! Converts openraft's types to protobuf messages and back. Fields may be missing in messages of a peer, so each is checked.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::{io, sync::Arc};
 
+use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest,
@@ -12,7 +13,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
 use super::types::{
-    Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig, Vote, log_id,
+    EncodedCommand, Entry, LogId, LoggedCommand, Member, Membership, StoredMembership, TypeConfig,
+    Vote, log_id,
 };
 use quorate_core::{Command, StoreMark};
 use quorate_proto::raft as pb;
@@ -61,7 +63,7 @@ pub(crate) fn cbor_hash(value: &impl Serialize) -> String {
         }
     }
     let mut hash = Hash(Sha256::new());
-    write_cbor(value, &mut hash);
+    write_cbor(value, io::BufWriter::new(&mut hash));
     hex::encode(hash.0.finalize())
 }
 
@@ -70,10 +72,19 @@ fn write_cbor(value: &impl Serialize, memory: impl io::Write) {
     ciborium::into_writer(value, memory).expect("the core's types serialise");
 }
 
+impl From<Command> for LoggedCommand {
+    fn from(command: Command) -> Self {
+        let cbor = to_cbor(&command).into();
+        Self::Current(Arc::new(EncodedCommand { command, cbor }))
+    }
+}
+
 /// Decodes a command. All nodes must apply the whole of it, so it fails if a later release added something to it.
-fn command_from_cbor(bytes: &[u8]) -> Result<Command, WireError> {
-    match from_cbor("command", bytes) {
-        Ok(command) if to_cbor(&command) == bytes => Ok(command),
+pub(crate) fn command_from_cbor(bytes: &[u8]) -> Result<LoggedCommand, WireError> {
+    match from_cbor::<Command>("command", bytes).map(LoggedCommand::from) {
+        Ok(LoggedCommand::Current(logged)) if *logged.cbor == *bytes => {
+            Ok(LoggedCommand::Current(logged))
+        }
         _ => Err(unknown_entry()),
     }
 }
@@ -194,8 +205,8 @@ pub(crate) fn stored_membership_from_proto(
 pub(crate) fn entry_to_proto(entry: &Entry) -> pb::Entry {
     let payload = match &entry.payload {
         EntryPayload::Blank => pb::entry::Payload::Blank(pb::Blank {}),
-        EntryPayload::Normal(LoggedCommand::Current(command)) => {
-            pb::entry::Payload::CommandV2(to_cbor(command).into())
+        EntryPayload::Normal(LoggedCommand::Current(logged)) => {
+            pb::entry::Payload::CommandV2(Bytes::from_owner(logged.cbor.clone()))
         }
         EntryPayload::Normal(LoggedCommand::Earlier(bytes)) => {
             pb::entry::Payload::Command(bytes.clone().into())
@@ -215,9 +226,7 @@ pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, WireError> {
         .ok_or(WireError::Missing("log_id"))?;
     let payload = match entry.payload.ok_or_else(unknown_entry)? {
         pb::entry::Payload::Blank(_) => EntryPayload::Blank,
-        pb::entry::Payload::CommandV2(bytes) => {
-            EntryPayload::Normal(LoggedCommand::Current(command_from_cbor(&bytes)?))
-        }
+        pb::entry::Payload::CommandV2(bytes) => EntryPayload::Normal(command_from_cbor(&bytes)?),
         pb::entry::Payload::Command(bytes) if is_earlier_command(&bytes) => {
             EntryPayload::Normal(LoggedCommand::Earlier(bytes.into()))
         }

@@ -90,6 +90,7 @@ async fn run_until_signal(arguments: TryArguments) -> Result<()> {
         tables: None,
         actions: None,
         probes: tokio::runtime::Handle::current(),
+        consensus: tokio::runtime::Handle::current(),
     };
 
     let watch = async {

@@ -224,9 +224,9 @@ impl SimulatedSnapshot {
         tokio::time::sleep(duration).await;
         let mut disk = self.0.lock();
         let last = |bytes: &Bytes| {
-            super::state_machine::check_snapshot(bytes)
+            super::snapshot::decode(bytes.clone())
                 .ok()
-                .and_then(|meta| meta.last_log_id)
+                .and_then(|snapshot| snapshot.meta.last_log_id)
         };
         if disk
             .snapshot

@@ -3,14 +3,17 @@
 //! A release has the system's alone. With the feature `testing`, a node that runs inside turmoil uses turmoil's network and
 //! clock. A whole cluster then runs in one thread, and does the same again from the same seed.
 
+mod log_queue;
 #[cfg(feature = "testing")]
 #[path = "../../../tests/simulation/runtime.rs"]
 pub mod simulated;
 pub mod telemetry;
+mod threads;
 
 use std::{
     io,
     net::{IpAddr, SocketAddr},
+    os::fd::AsFd,
     path::Path,
     time::Duration,
 };
@@ -18,7 +21,10 @@ use std::{
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::statvfs::statvfs;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::runtime::Handle;
 use tonic::transport::{Channel, Endpoint};
+
+pub use self::threads::{aside, aside_now, run_on};
 
 /// The common trait of both kinds of connection.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -147,7 +153,34 @@ impl Listener {
 pub struct AcceptedConnection {
     /// The client's address.
     pub from: SocketAddr,
-    stream: Connection,
+    stream: Box<dyn Socket>,
+}
+
+impl AcceptedConnection {
+    /// Lets another runtime watch the socket. Its reader then wakes even while the runtime that accepted it is busy.
+    pub fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
+        let _there = runtime.enter();
+        self.stream.register_again()
+    }
+}
+
+trait Socket: Io {
+    fn register_again(&mut self) -> io::Result<()>;
+}
+
+impl Socket for tokio::net::TcpStream {
+    fn register_again(&mut self) -> io::Result<()> {
+        *self = Self::from_std(self.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
+    }
+}
+
+#[cfg(feature = "testing")]
+impl Socket for turmoil::net::TcpStream {
+    /// A simulated node has one runtime.
+    fn register_again(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 mod accepted {

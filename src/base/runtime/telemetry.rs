@@ -4,6 +4,7 @@
 //! (`quorate=debug,openraft=info`). There and in the log, a module is called `quorate::raft::store`, whichever crate has it.
 
 use std::{backtrace::Backtrace, borrow::Cow, io, panic, panic::PanicHookInfo};
+use std::{sync::OnceLock, thread, time::Duration};
 
 use tracing::{Level, Metadata, error, info};
 use tracing_subscriber::filter::{FilterFn, LevelFilter, ParseError, Targets, filter_fn};
@@ -11,10 +12,16 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::{field::RecordFields, fmt, prelude::*};
 
+use super::log_queue::LogQueue;
 use quorate_core::{printable_json, printable_lines};
 
 /// The environment variable with filter directives.
 pub const ENVIRONMENT: &str = "RUST_LOG";
+/// How long an ending process waits for its last lines.
+const FLUSH_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Without it, each event is written by the thread that logs it.
+static QUEUE: OnceLock<LogQueue> = OnceLock::new();
 
 /// `[log]` in a node's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,6 +80,29 @@ pub fn init(log: &LogSection) -> Result<(), TelemetryError> {
     panic::set_hook(Box::new(log_panic));
     info!(version = env!("CARGO_PKG_VERSION"), "quorate is starting");
     Ok(())
+}
+
+/// Lets a thread write the log from here on, so that nothing else waits for stderr. To be called once.
+pub fn write_in_background() -> io::Result<FlushOnDrop> {
+    let queue = QUEUE.get_or_init(LogQueue::default);
+    thread::Builder::new()
+        .name("quorate-stderr".to_owned())
+        .spawn(|| {
+            loop {
+                queue.write_to(&mut io::stderr());
+            }
+        })?;
+    Ok(FlushOnDrop(queue))
+}
+
+/// Dropping it waits until the lines so far are written.
+#[must_use]
+pub struct FlushOnDrop(&'static LogQueue);
+
+impl Drop for FlushOnDrop {
+    fn drop(&mut self) {
+        self.0.flush(FLUSH_PATIENCE);
+    }
 }
 
 /// Writes message and fields of an event so that others' text in them cannot steer a terminal or forge an event.
@@ -147,7 +177,10 @@ impl io::Write for EventWriter {
                 printable_json(&line.replacen(&field(&self.target), &field(&name), 1))
             }
         };
-        io::stderr().write_all(line.as_bytes())?;
+        match QUEUE.get() {
+            Some(queue) => queue.push(line.as_bytes()),
+            None => io::stderr().write_all(line.as_bytes())?,
+        }
         Ok(event.len())
     }
 
@@ -174,6 +207,10 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
         .unwrap_or_default();
     let message = panic.payload_as_str().unwrap_or("no message");
     error!(backtrace = %Backtrace::capture(), "panic at {place}: {message}");
+    // The process may abort next.
+    if let Some(queue) = QUEUE.get() {
+        queue.flush(FLUSH_PATIENCE);
+    }
 }
 
 #[cfg(test)]

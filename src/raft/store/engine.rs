@@ -171,22 +171,26 @@ impl Engine {
 
     /// Removes the records from `from` up to, but not including, `until`.
     pub(crate) fn remove(&self, from: u64, until: Option<u64>) -> io::Result<()> {
-        loop {
-            let mut batch = sled::Batch::default();
-            let mut count = 0;
-            let range = match until {
-                Some(until) => self.db().range(key(from, 0)..key(until, 0)),
-                None => self.db().range(key(from, 0)..),
-            };
-            for item in range.take(BATCH) {
-                batch.remove(item.map_err(to_io)?.0);
-                count += 1;
-            }
-            if count == 0 {
-                return Ok(());
-            }
+        while self.remove_some(from, until)? {}
+        Ok(())
+    }
+
+    /// Removes the first few of these records. Returns whether there were any.
+    pub(crate) fn remove_some(&self, from: u64, until: Option<u64>) -> io::Result<bool> {
+        let mut batch = sled::Batch::default();
+        let mut has_any = false;
+        let range = match until {
+            Some(until) => self.db().range(key(from, 0)..key(until, 0)),
+            None => self.db().range(key(from, 0)..),
+        };
+        for item in range.take(BATCH) {
+            batch.remove(item.map_err(to_io)?.0);
+            has_any = true;
+        }
+        if has_any {
             self.write(|db| db.apply_batch(batch))?;
         }
+        Ok(has_any)
     }
 
     /// Makes everything that was stored before durable.

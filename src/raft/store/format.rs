@@ -10,9 +10,11 @@
 
 use std::fmt;
 
+use prost::encoding::{WireType, encode_key, encode_varint};
 use sha2::{Digest, Sha256};
 
 use crate::wire::WireError;
+use quorate_stored::checksummed::Written;
 use quorate_stored::upgrade::{FORMAT, NewerFormat, UpgradeError};
 
 /// An entry's hash.
@@ -20,7 +22,7 @@ pub(crate) type Hash = [u8; 32];
 /// The previous hash of the first entry of a log.
 pub(crate) const NO_HASH: Hash = [0; 32];
 
-const FRAME_HEADER: usize = 8 + 4 + 8 + 4;
+pub(crate) const FRAME_HEADER: usize = 8 + 4 + 8 + 4;
 const RECORD_VERSION: u8 = 1;
 const RECORD_HEADER: usize = 1 + 4 + 32;
 
@@ -125,14 +127,26 @@ pub(crate) fn write_frame(kind: Kind, payload: &[u8]) -> Vec<u8> {
 
 /// The same for a payload of an earlier format.
 pub(crate) fn write_frame_of_version(kind: Kind, version: u32, payload: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(FRAME_HEADER + payload.len());
+    frame_start(kind, version, payload, Written::default())
+}
+
+/// The beginning of a frame whose payload is `head` and then `rest`. It ends with `head`.
+pub(crate) fn frame_start(kind: Kind, version: u32, head: &[u8], mut rest: Written) -> Vec<u8> {
+    rest.add_in_front(head);
+    let mut out = Vec::with_capacity(FRAME_HEADER + head.len());
     out.extend_from_slice(&kind.magic());
     out.extend_from_slice(&version.to_le_bytes());
-    out.extend_from_slice(&(payload.len() as u64).to_le_bytes());
-    let crc = checksum(&[&out, payload]);
-    out.extend_from_slice(&crc.to_le_bytes());
-    out.extend_from_slice(payload);
+    out.extend_from_slice(&rest.length.to_le_bytes());
+    rest.add_in_front(&out);
+    out.extend_from_slice(&rest.crc.finalize().to_le_bytes());
+    out.extend_from_slice(head);
     out
+}
+
+/// Adds to a protobuf message what precedes the bytes of a field.
+pub(crate) fn begin_field(message: &mut Vec<u8>, number: u32, length: u64) {
+    encode_key(number, WireType::LengthDelimited, message);
+    encode_varint(length, message);
 }
 
 /// The payload of a frame at the beginning of `bytes`. Ignores what follows, which [`read_frame`] refuses.

@@ -61,7 +61,7 @@ fn entry(term: u64, index: u64, size: usize) -> Entry {
     };
     Entry {
         log_id: log_id(term, index),
-        payload: EntryPayload::Normal(LoggedCommand::Current(command)),
+        payload: EntryPayload::Normal(LoggedCommand::from(command)),
     }
 }
 
@@ -159,6 +159,58 @@ async fn the_log_and_the_vote_survive_a_restart() {
     append(&mut store, vec![entry(3, 81, 0), entry(3, 82, 0)]).await;
     drop(store);
     assert_eq!(ids(&dir.open()), [log_id(3, 81), log_id(3, 82)]);
+}
+
+#[tokio::test]
+async fn memory_and_disk_together_give_each_entry_once() {
+    let dir = TestStore::new();
+    let mut store = dir.open();
+    let mut log: Vec<_> = (0..16).map(|index| entry(1, index, 40_000)).collect();
+    for entry in &log {
+        append(&mut store, vec![entry.clone()]).await;
+    }
+    let in_memory = store.recent().first_index().unwrap();
+    assert!((3..13).contains(&in_memory), "from entry {in_memory} on");
+
+    // A new leader replaces entries in memory, and the next one also some that only the disk has.
+    for (term, index) in [(2, 14), (3, 2)] {
+        store
+            .truncate_after(Some(log[index - 1].log_id))
+            .await
+            .unwrap();
+        log.truncate(index);
+        log.push(entry(term, index as u64, 0));
+        append(&mut store, log[index..].to_vec()).await;
+        for from in 0..log.len() {
+            assert!(store.read(from as u64, None, usize::MAX).unwrap() == log[from..]);
+            assert!(store.read(from as u64, None, 0).unwrap() == log[from..=from]);
+        }
+    }
+    drop(store);
+    assert!(dir.open().read(0, None, usize::MAX).unwrap() == log);
+}
+
+#[tokio::test]
+async fn the_log_uses_the_space_of_purged_entries_again() {
+    const ROUNDS: u64 = 100;
+    const ENTRIES: u64 = 40;
+    let dir = TestStore::new();
+    let mut store = dir.open();
+    // About a megabyte in each round.
+    let payload = entry(1, 0, 20_000).payload;
+    let mut largest = 0;
+    for round in 0..ROUNDS {
+        let first = round * ENTRIES;
+        let entries = (first..first + ENTRIES).map(|index| Entry {
+            log_id: log_id(1, index),
+            payload: payload.clone(),
+        });
+        append(&mut store, entries.collect()).await;
+        store.purge(log_id(1, first)).await.unwrap();
+        largest = largest.max(fs::metadata(dir.path().join(LOG).join("db")).unwrap().len());
+    }
+    println!("{} MiB", largest >> 20);
+    assert!(largest < 64 << 20, "{largest} bytes");
 }
 
 #[tokio::test]

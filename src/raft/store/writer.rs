@@ -2,6 +2,8 @@
 //!
 //! An entry is reported durable after two syncs: first of its bytes, then of the new last index. Entries after the last
 //! index on disk were never reported, and are removed when the store is opened.
+//!
+//! Between two syncs it removes a few purged entries, so that no append waits for thousands of removals.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use metrics::histogram;
-use openraft::storage::IOFlushed;
+use openraft::{LogIdOptionExt, storage::IOFlushed};
 use tokio::sync::oneshot;
 
 use super::dir::StoreKey;
@@ -22,17 +24,18 @@ use crate::types::{LogId, TypeConfig, Vote};
 use quorate_core::StoreMark;
 
 /// How many jobs may wait. Another append blocks.
-const QUEUE: usize = 1024;
+const QUEUE: usize = 4_096;
 /// How many jobs share one sync.
-const BATCH: usize = 256;
+const BATCH: usize = 1_024;
 /// How long a new committed index may wait for another write that includes it. A node that loses it
 /// starts with an older state, as if it had died that much earlier.
 const COMMITTED_DELAY: Duration = Duration::from_millis(200);
 
 /// A task for the writer.
 pub(crate) enum Job {
-    /// Makes the entries up to `last` durable. The engine already has them.
+    /// Stores the entries up to `last`, and makes them durable.
     Append {
+        records: Vec<(u64, Vec<u8>)>,
         last: LogId,
         hash: Hash,
         done: IOFlushed<TypeConfig>,
@@ -92,6 +95,7 @@ impl DurableWrites {
 pub(crate) struct Writer {
     jobs: Option<SyncSender<Job>>,
     thread: Option<JoinHandle<()>>,
+    inserted: Arc<AtomicU64>,
 }
 
 impl Writer {
@@ -102,12 +106,15 @@ impl Writer {
         writes: DurableWrites,
     ) -> io::Result<Self> {
         let (jobs, queue) = sync_channel(QUEUE);
+        let inserted = Arc::new(AtomicU64::new(0));
         let worker = Worker {
+            inserted: inserted.clone(),
             engine,
             file,
             meta,
             writes,
             is_dirty: false,
+            has_purged: false,
             failure: None,
         };
         let thread = thread::Builder::new()
@@ -116,7 +123,19 @@ impl Writer {
         Ok(Self {
             jobs: Some(jobs),
             thread: Some(thread),
+            inserted,
         })
+    }
+
+    /// How many appends can be read from the engine.
+    pub(crate) fn inserted(&self) -> u64 {
+        self.inserted.load(Ordering::Acquire)
+    }
+
+    /// Makes a change without waiting for it. If it fails, all later jobs do.
+    pub(crate) fn change_later(&self, change: Change) -> io::Result<()> {
+        let (done, _) = oneshot::channel();
+        self.send(Job::Change { change, done })
     }
 
     /// Sends a job to the thread. Blocks while the queue is full.
@@ -156,6 +175,9 @@ struct Worker {
     writes: DurableWrites,
     /// Whether the committed index changed since the last write.
     is_dirty: bool,
+    /// Whether the engine may still have purged entries.
+    has_purged: bool,
+    inserted: Arc<AtomicU64>,
     /// The first error. Nothing is written after it, because the content of the disk is unknown.
     failure: Option<(io::ErrorKind, String)>,
 }
@@ -163,7 +185,13 @@ struct Worker {
 impl Worker {
     fn run(mut self, queue: &Receiver<Job>) {
         loop {
-            let first = if self.is_dirty {
+            let first = if self.has_purged {
+                self.remove_some_purged();
+                match queue.try_recv() {
+                    Ok(job) => Ok(job),
+                    Err(_) => continue,
+                }
+            } else if self.is_dirty {
                 queue.recv_timeout(COMMITTED_DELAY)
             } else {
                 queue.recv().map_err(|_| RecvTimeoutError::Disconnected)
@@ -183,10 +211,29 @@ impl Worker {
         }
     }
 
-    fn perform(&mut self, jobs: Vec<Job>) {
+    /// Both copies of the vote file name the purge by now, unless a write has failed.
+    fn remove_some_purged(&mut self) {
+        self.has_purged = false;
+        if self.failure.is_none() {
+            match self
+                .engine
+                .remove_some(0, Some(self.meta.purged.next_index()))
+            {
+                Ok(has_any) => self.has_purged = has_any,
+                Err(e) => self.fail(&e),
+            }
+        }
+    }
+
+    fn fail(&mut self, why: &io::Error) {
+        tracing::error!(%why, "the log cannot be written, so this node stops");
+        self.failure = Some((why.kind(), why.to_string()));
+    }
+
+    fn perform(&mut self, mut jobs: Vec<Job>) {
         let outcome = match &self.failure {
             Some((kind, why)) => Err((*kind, why.clone())),
-            None => self.write(&jobs).map_err(|e| (e.kind(), e.to_string())),
+            None => self.write(&mut jobs).map_err(|e| (e.kind(), e.to_string())),
         };
         if let Err((kind, why)) = &outcome
             && self.failure.is_none()
@@ -214,16 +261,25 @@ impl Worker {
     }
 
     /// Syncs the entries, then the first copy of the vote file. Returns whether the second copy must follow.
-    fn write(&mut self, jobs: &[Job]) -> io::Result<bool> {
-        let (mut has_entries, mut has_changes) = (false, jobs.is_empty());
+    fn write(&mut self, jobs: &mut [Job]) -> io::Result<bool> {
+        let mut has_changes = jobs.is_empty();
+        let mut appends = 0;
+        let mut all_records = Vec::new();
         for job in jobs {
             match job {
-                Job::Append { last, hash, .. } => {
-                    has_entries = true;
+                Job::Append {
+                    records,
+                    last,
+                    hash,
+                    ..
+                } => {
+                    appends += 1;
+                    all_records.append(records);
                     (self.meta.last, self.meta.last_hash) = (Some(*last), *hash);
                 }
                 Job::Change { change, .. } => {
                     has_changes = true;
+                    self.has_purged |= matches!(change, Change::Purged { .. });
                     self.meta.apply(change);
                 }
                 Job::Committed(committed) => {
@@ -233,7 +289,10 @@ impl Worker {
             }
         }
         let began = Instant::now();
+        let has_entries = appends > 0;
         if has_entries {
+            self.engine.insert(&all_records)?;
+            self.inserted.fetch_add(appends, Ordering::Release);
             self.engine.sync()?;
         }
         if has_entries || has_changes {
@@ -248,8 +307,7 @@ impl Worker {
 
     fn write_second_copy(&mut self) {
         if let Err(e) = self.file.write_second(&self.meta) {
-            tracing::error!(why = %e, "the log cannot be written, so this node stops");
-            self.failure = Some((e.kind(), e.to_string()));
+            self.fail(&e);
         }
     }
 }
@@ -290,6 +348,7 @@ mod tests {
             let (sender, receiver) = TypeConfig::oneshot();
             let done = IOFlushed::signal(sender);
             jobs.send(Job::Append {
+                records: vec![],
                 last: log_id(1, index),
                 hash: NO_HASH,
                 done,
@@ -300,11 +359,13 @@ mod tests {
         drop(jobs);
         let writes = DurableWrites::new(StoreKey([7; 16]), before);
         Worker {
+            inserted: Arc::default(),
             engine,
             file,
             meta,
             writes: writes.clone(),
             is_dirty: false,
+            has_purged: false,
             failure: None,
         }
         .run(&queue);

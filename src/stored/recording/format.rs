@@ -6,11 +6,12 @@
 //!
 //! The header names the format of its segment. The decoder returns the records of earlier formats as today's.
 
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use serde::Deserialize;
 
 use super::record::{Record, SegmentHeader};
+use crate::checksummed::{Written, write_cbor};
 use crate::upgrade::{EARLIER_FORMAT, EarlierSegment, FORMAT, NewerFormat};
 use quorate_core::Position;
 
@@ -24,17 +25,47 @@ const CHUNK: usize = 256 * 1024;
 
 /// The frame of a record.
 pub fn encode(record: &Record) -> Vec<u8> {
-    let mut bytes = MARK.to_vec();
-    bytes.resize(HEADER, 0);
+    let mut bytes = vec![0; HEADER];
     // Writing to memory fails only for a type that refuses to be serialised, and these do not.
     ciborium::into_writer(record, &mut bytes).expect("records serialise");
-    let length = u32::try_from(bytes.len() - HEADER)
-        .unwrap_or(u32::MAX)
-        .to_le_bytes();
-    bytes[2..6].copy_from_slice(&length);
-    let crc = checksum(length, &bytes[HEADER..]).to_le_bytes();
-    bytes[6..HEADER].copy_from_slice(&crc);
+    fill_header(&mut bytes);
     bytes
+}
+
+/// The frame of a [`Record::Entry`] whose command is CBOR already.
+pub(super) fn encode_command(position: Position, command: &[u8]) -> Vec<u8> {
+    let mut bytes = vec![0; HEADER];
+    // {"E": {"p": position, "c": command}}
+    bytes.extend([0xa1, 0x61, b'E', 0xa2, 0x61, b'p']);
+    ciborium::into_writer(&position, &mut bytes).expect("positions serialise");
+    bytes.extend([0x61, b'c']);
+    bytes.extend(command);
+    fill_header(&mut bytes);
+    bytes
+}
+
+/// Writes the frame of a long record piece by piece, and returns where it ends.
+pub(super) fn stream(record: &Record, out: &mut (impl Write + Seek)) -> io::Result<u64> {
+    let start = out.stream_position()?;
+    out.write_all(&[0; HEADER])?;
+    let body = write_cbor(record, out)?;
+    out.seek(SeekFrom::Start(start))?;
+    out.write_all(&header(body))?;
+    out.seek(SeekFrom::End(0))
+}
+
+fn fill_header(frame: &mut [u8]) {
+    let (header, body) = frame.split_at_mut(HEADER);
+    let length = u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes();
+    header[..2].copy_from_slice(&MARK);
+    header[2..6].copy_from_slice(&length);
+    header[6..].copy_from_slice(&checksum(length, body).to_le_bytes());
+}
+
+fn header(mut body: Written) -> Vec<u8> {
+    let length = u32::try_from(body.length).unwrap_or(u32::MAX).to_le_bytes();
+    body.add_in_front(&length);
+    [&MARK[..], &length, &body.crc.finalize().to_le_bytes()].concat()
 }
 
 fn checksum(length: [u8; 4], body: &[u8]) -> u32 {
@@ -328,5 +359,34 @@ impl<R: Read> Iterator for Items<R> {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_core::{Action, Command, LogTime};
+
+    #[test]
+    fn all_ways_to_write_a_record_give_the_same_bytes() {
+        let position = Position {
+            term: 2,
+            index: 700,
+        };
+        let command = Command {
+            at: LogTime(5),
+            wall: 6,
+            action: Action::Reports(vec![]),
+        };
+        let mut cbor = vec![];
+        ciborium::into_writer(&command, &mut cbor).unwrap();
+        let record = Record::Entry { position, command };
+        assert_eq!(encode_command(position, &cbor), encode(&record));
+
+        let mut file = io::Cursor::new(vec![]);
+        for _ in 0..2 {
+            stream(&record, &mut file).unwrap();
+        }
+        assert_eq!(file.into_inner(), encode(&record).repeat(2));
     }
 }

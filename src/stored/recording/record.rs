@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::upgrade::{Converted, FORMAT, Followed};
 use quorate_core::{ClusterId, Command, NodeId, Position, Site, State};
@@ -43,7 +43,7 @@ pub enum Record {
         /// Wall time at which it was copied, in ms since 1970.
         #[serde(rename = "w")]
         wall: u64,
-        #[serde(rename = "s")]
+        #[serde(rename = "s", serialize_with = "as_stored")]
         state: Box<State>,
     },
     /// A committed command.
@@ -85,6 +85,10 @@ pub enum Record {
         #[serde(rename = "s")]
         state: Box<State>,
     },
+}
+
+fn as_stored<S: Serializer>(state: &State, serializer: S) -> Result<S::Ok, S::Error> {
+    state.stored().serialize(serializer)
 }
 
 impl From<Converted<'_>> for Record {

@@ -1,6 +1,6 @@
 //! The recording side: a front that never waits, and the thread that writes.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use super::format::encode;
+use super::format::{self, encode, encode_command};
 use super::record::{Record, SegmentHeader};
 use super::segments;
 use quorate_base::runtime;
@@ -24,12 +24,14 @@ const QUEUE: usize = 4_096;
 const BUFFER: usize = 64 * 1024;
 /// How long a record waits for others at most.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// A segment is limited to the configured size divided by this, and to [`SEGMENT_BYTES`].
+/// A segment is limited to the configured size divided by this, and to [`SEGMENT_BYTES`], unless its state needs more.
 const SEGMENT_PART: u64 = 8;
 const SEGMENT_BYTES: u64 = 8 * 1024 * 1024;
-/// The longest time that a segment covers. Damage makes the rest of a segment useless, because each entry needs the
-/// state before it.
+/// The time that a segment covers for each MiB of its state. Damage makes the rest of a segment useless, because each entry
+/// needs the state before it.
 const SEGMENT_SPAN: Duration = Duration::from_hours(1);
+/// The name of a segment until its state is complete. Readers do not list it.
+const UNFINISHED: &str = "next-segment";
 /// Below this much free space nothing is recorded: the log and its snapshots need it.
 const RESERVED_BYTES: u64 = 64 * 1024 * 1024;
 /// How long the recording pauses after the disk refused a write.
@@ -72,10 +74,16 @@ struct Shared {
 }
 
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "nearly every request is a write")]
 enum Request {
-    Write(Record),
+    Write(Queued),
     Flush(SyncSender<()>),
+}
+
+#[derive(Debug)]
+enum Queued {
+    Record(Box<Record>),
+    /// The CBOR of a command.
+    Command(Position, Arc<[u8]>),
 }
 
 impl Recorder {
@@ -135,10 +143,10 @@ impl Recorder {
             return false;
         }
         if self.shared.needs_state.swap(false, Ordering::Relaxed) {
-            self.enqueue(Record::State {
+            self.enqueue(Queued::Record(Box::new(Record::State {
                 wall: millis(runtime::unix_time()),
                 state: Box::new(state.clone()),
-            });
+            })));
         }
         true
     }
@@ -150,7 +158,15 @@ impl Recorder {
                 .last_index
                 .store(position.index, Ordering::Relaxed);
         }
-        self.enqueue(record);
+        self.enqueue(Queued::Record(Box::new(record)));
+    }
+
+    /// The same for a [`Record::Entry`] whose command is CBOR already.
+    pub fn record_command(&self, position: Position, command: Arc<[u8]>) {
+        self.shared
+            .last_index
+            .store(position.index, Ordering::Relaxed);
+        self.enqueue(Queued::Command(position, command));
     }
 
     /// A snapshot replaced the state: entries are missing between the last record and the next.
@@ -182,7 +198,7 @@ impl Recorder {
         }
     }
 
-    fn enqueue(&self, record: Record) {
+    fn enqueue(&self, record: Queued) {
         let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(queue) = queue.as_ref() else { return };
         if queue.try_send(Request::Write(record)).is_ok() {
@@ -246,6 +262,7 @@ struct Writer {
 struct OpenSegment {
     file: File,
     opened: Instant,
+    limits: SegmentLimits,
     flushed: Instant,
     bytes: u64,
     /// It is full: the next record will bring the state and open another segment.
@@ -253,11 +270,31 @@ struct OpenSegment {
     buffer: Vec<u8>,
 }
 
-impl Writer {
-    fn segment_bytes(&self) -> u64 {
-        SEGMENT_BYTES.min(self.settings.bytes / SEGMENT_PART)
-    }
+/// When a segment is full.
+#[derive(Clone, Copy)]
+struct SegmentLimits {
+    bytes: u64,
+    span: Duration,
+}
 
+impl SegmentLimits {
+    /// A large state gets a large segment. Otherwise the recording would consist of copies of the state.
+    fn new(settings: Retention, state_bytes: u64) -> Self {
+        let part = settings.bytes / SEGMENT_PART;
+        let mib = u32::try_from(state_bytes >> 20).unwrap_or(u32::MAX);
+        Self {
+            bytes: SEGMENT_BYTES
+                .min(part)
+                .max(state_bytes + state_bytes.min(part)),
+            // Old records are deleted a segment at a time.
+            span: (SEGMENT_SPAN * mib)
+                .min(settings.keep / 8)
+                .max(SEGMENT_SPAN),
+        }
+    }
+}
+
+impl Writer {
     fn run(mut self, queue: &Receiver<Request>) {
         loop {
             let request = queue.recv_timeout(FLUSH_INTERVAL);
@@ -279,7 +316,7 @@ impl Writer {
         }
     }
 
-    fn write(&mut self, record: &Record) -> io::Result<()> {
+    fn write(&mut self, queued: &Queued) -> io::Result<()> {
         if self
             .paused_until
             .is_some_and(|until| until <= Instant::now())
@@ -287,19 +324,23 @@ impl Writer {
             self.paused_until = None;
             self.shared.needs_state.store(true, Ordering::Relaxed);
         }
-        if let Record::State { wall, .. } = record
+        if let Queued::Record(record) = queued
+            && let Record::State { wall, .. } = **record
             && self.paused_until.is_none()
         {
-            self.open_segment(*wall)?;
+            return self.open_segment(wall, record);
         }
-        let segment_bytes = self.segment_bytes();
         let Some(segment) = &mut self.segment else {
             metrics::counter!("quorate_history_missed_total").increment(1);
             return Ok(());
         };
-        segment.buffer.extend_from_slice(&encode(record));
+        segment.buffer.extend(match queued {
+            Queued::Record(record) => encode(record),
+            Queued::Command(position, command) => encode_command(*position, command),
+        });
         let bytes = segment.bytes + segment.buffer.len() as u64;
-        if !segment.is_full && (bytes >= segment_bytes || segment.opened.elapsed() >= SEGMENT_SPAN)
+        if !segment.is_full
+            && (bytes >= segment.limits.bytes || segment.opened.elapsed() >= segment.limits.span)
         {
             segment.is_full = true;
             self.shared.needs_state.store(true, Ordering::Relaxed);
@@ -309,35 +350,47 @@ impl Writer {
         if must_flush { self.flush() } else { Ok(()) }
     }
 
-    /// Opens the next segment and removes old ones.
-    fn open_segment(&mut self, wall: u64) -> io::Result<()> {
+    /// Opens the next segment with its state, and removes old ones.
+    fn open_segment(&mut self, wall: u64, state: &Record) -> io::Result<()> {
         self.flush()?;
         self.segment = None;
         check_free_space(&self.dir)?;
-        let path = segments::path(&self.dir, self.next_number);
-        let file = OpenOptions::new()
-            .append(true)
-            .create_new(true)
+        let unfinished = self.dir.join(UNFINISHED);
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
             .mode(0o600)
-            .open(path)?;
+            .open(&unfinished)?;
+        let header = Record::Header(SegmentHeader {
+            wall,
+            ..self.header.clone()
+        });
+        let bytes = file
+            .write_all(&encode(&header))
+            .and_then(|()| format::stream(state, &mut file))
+            // The disk may be full.
+            .inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+        fs::rename(unfinished, segments::path(&self.dir, self.next_number))?;
         self.next_number += 1;
+        metrics::counter!("quorate_history_bytes_total").increment(bytes);
+
+        // There must be room for the rest of this segment, and for the state of the next.
+        let limits = SegmentLimits::new(self.settings, bytes);
         segments::prune(
             &self.dir,
             self.settings.keep,
-            self.settings.bytes - self.segment_bytes(),
+            self.settings.bytes.saturating_sub(limits.bytes),
         )?;
-        let buffer = encode(&Record::Header(SegmentHeader {
-            wall,
-            ..self.header.clone()
-        }));
         let now = Instant::now();
         self.segment = Some(OpenSegment {
             file,
             opened: now,
             flushed: now,
-            bytes: 0,
+            limits,
+            bytes,
             is_full: false,
-            buffer,
+            buffer: Vec::new(),
         });
         metrics::gauge!("quorate_history_recording").set(1.0);
         Ok(())
@@ -357,7 +410,7 @@ impl Writer {
         segment.flushed = Instant::now();
         metrics::counter!("quorate_history_bytes_total").increment(segment.buffer.len() as u64);
         segment.buffer.clear();
-        // Only a state needs a large buffer, and states are rare.
+        // Long records are rare.
         segment.buffer.shrink_to(BUFFER);
         Ok(())
     }
@@ -382,4 +435,18 @@ fn check_free_space(dir: &Path) -> io::Result<()> {
         RESERVED_BYTES >> 20
     );
     Err(io::Error::new(io::ErrorKind::StorageFull, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_has_room_for_entries_whatever_the_size_of_its_state() {
+        for mib in [0, 7, 8, 30, 200] {
+            let state = mib << 20;
+            let limits = SegmentLimits::new(Retention::default(), state);
+            assert!(limits.bytes >= state + SEGMENT_BYTES / 2, "{mib} MiB");
+        }
+    }
 }

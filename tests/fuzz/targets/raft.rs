@@ -273,7 +273,8 @@ pub fn snapshot(input: &[u8], query_everything: fn(&State)) {
         return;
     };
     let sealed = store::format::write_frame(store::format::Kind::Snapshot, bytes);
-    let Ok(mut applied) = AppliedState::decode(if kind == 0 { bytes } else { &sealed }) else {
+    let file = if kind == 0 { bytes.to_vec() } else { sealed };
+    let Ok(mut applied) = AppliedState::decode(&file.into()) else {
         return;
     };
     let encoded = applied.encode();

@@ -71,7 +71,7 @@ pub(crate) fn log() -> Vec<Entry> {
         };
         entries.push(Entry {
             log_id: log_id(1, index),
-            payload: EntryPayload::Normal(LoggedCommand::Current(command)),
+            payload: EntryPayload::Normal(LoggedCommand::from(command)),
         });
     }
     entries

@@ -67,7 +67,7 @@ fn a_report_about_1000_unchanged_endpoints_takes_few_bytes() {
             wall: 60 * year,
             action: Action::Reports(vec![report]),
         };
-        let entry = Entry::new_normal(log_id(40_000, index), LoggedCommand::Current(command));
+        let entry = Entry::new_normal(log_id(40_000, index), LoggedCommand::from(command));
         last = format::write_record(
             index,
             &NO_HASH,

@@ -237,7 +237,8 @@ async fn a_damaged_or_lost_snapshot_is_refused() {
         .await
         .unwrap();
     let hash = state_machine.hash();
-    state_machine.build_snapshot().await.unwrap();
+    let mut builder = state_machine.get_snapshot_builder().await;
+    let built = builder.build_snapshot().await.unwrap();
     let reopened = StateMachine::open(dir.path(), Some(log_id(1, 5))).unwrap();
     assert_eq!(reopened.hash(), hash);
     let file = dir.path().join("snapshot");
@@ -252,6 +253,11 @@ async fn a_damaged_or_lost_snapshot_is_refused() {
         assert!(
             matches!(refused, Err(OpenError::Corrupt { .. })),
             "byte {at}"
+        );
+        built.snapshot.doubt();
+        assert!(
+            state_machine.get_current_snapshot().await.is_err(),
+            "byte {at} is sent again"
         );
         flip(&file, at, 2);
     }

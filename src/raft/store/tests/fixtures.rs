@@ -42,7 +42,7 @@ fn entries() -> Vec<Entry> {
 fn earlier_entry(index: u64) -> Entry {
     let mut entry = entry(1, index, 200);
     if let EntryPayload::Normal(LoggedCommand::Current(command)) = &entry.payload {
-        entry.payload = EntryPayload::Normal(LoggedCommand::Earlier(wire::to_cbor(command)));
+        entry.payload = EntryPayload::Normal(LoggedCommand::Earlier(command.cbor.to_vec()));
     }
     entry
 }
