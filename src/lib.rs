@@ -44,7 +44,7 @@
 //! | What comes first on the page? | `api/page/condition.rs`, `row.rs` |
 //! | Where does the status come from? | `core/status/service.rs` |
 //! | When is a service protected? | `core/status/readiness.rs`; `node/record_checks` checks each node's rights |
-//! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/dispatch.rs` |
+//! | When may the leader send a write, and when does it withdraw a switch? | `leader/lease.rs`, `leader/proposals.rs` |
 //! | Where is a late write refused? | by the DNS service itself (grades A and B): read `update` in `providers/rfc2136/mod.rs` first. Grade C cannot refuse: `leader/reconcile.rs` corrects the record |
 //! | What may a node say to its peers? | `raft/guard.rs`: votes and leaders; `raft/server.rs`: the rest |
 //! | Who notices a store that was restored or created again, or a state that differs? | `raft/peer_status.rs` |

@@ -42,9 +42,7 @@ impl<L: Log> Leader<L> {
     /// The loop of a service whose records are only read. It ends when they are delivered instead.
     pub(super) async fn keep_adopting(&self, name: &ServiceName, mut pace: Pace) {
         let mut rounds = Rounds::default();
-        while let Some(service) = self.with_service(name, |_, service| service.without_history())
-            && is_adopting(&service)
-        {
+        while self.service_is(name, is_adopting) {
             if !pace.is_read_due() {
                 if pace.rest(None).await.is_err() {
                     return;
@@ -52,6 +50,9 @@ impl<L: Log> Leader<L> {
                 continue;
             }
 
+            let Some(service) = self.log.with_state(|state| state.services().shared(name)) else {
+                return;
+            };
             let round = rounds.next(service.revision());
             // Somebody waits for the first look at a new file.
             let lane = if round == 0 {
@@ -59,7 +60,7 @@ impl<L: Log> Leader<L> {
             } else {
                 Lane::Reads
             };
-            if self.adopt(name, lane).await.is_err() {
+            if Box::pin(self.adopt(name, lane)).await.is_err() {
                 sleep(UNCONFIRMED_PAUSE).await;
             }
 
@@ -82,7 +83,7 @@ impl<L: Log> Leader<L> {
     ///
     /// If Quorate only observes the service, another system moves the records: then their region is the active one each time.
     async fn adopt(&self, name: &ServiceName, lane: Lane) -> Result<(), LeadershipLost> {
-        let Some(service) = self.with_service(name, |_, service| service.clone()) else {
+        let Some(service) = self.log.with_state(|state| state.services().shared(name)) else {
             return Ok(());
         };
 
@@ -93,7 +94,7 @@ impl<L: Log> Leader<L> {
         };
         let readings = tokio::select! {
             biased;
-            () = self.wait_for_state(has_changed) => return Ok(()),
+            () = self.wait_for_service(name, has_changed) => return Ok(()),
             readings = self.read_for_adoption(&service, lane) => readings,
         };
         let (readings, unread) = readings.unwrap_or_else(|conflict| (vec![], Some(conflict)));

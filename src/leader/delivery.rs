@@ -81,7 +81,7 @@ impl Assignment<'_> {
         }
     }
 
-    fn unwritten(&self) -> impl Iterator<Item = &AssignedRecord> {
+    pub(super) fn unwritten(&self) -> impl Iterator<Item = &AssignedRecord> {
         self.records
             .iter()
             .filter(|record| record.progress < Progress::Held)
@@ -108,6 +108,8 @@ struct Attempts {
     write_turn: WriteTurn,
     questions: Backoff,
     was_answered: bool,
+    /// Whether the next write belongs to a rush.
+    is_in_rush: bool,
 }
 
 impl Attempts {
@@ -118,6 +120,7 @@ impl Attempts {
             write_turn: WriteTurn::new(is_urgent),
             questions: Backoff::new(QUESTION_PAUSES.0, QUESTION_PAUSES.1),
             was_answered: false,
+            is_in_rush: false,
         }
     }
 
@@ -164,6 +167,7 @@ impl<L: Log> Leader<L> {
         while let Some(assignment) = self.assignment(service, place) {
             if attempts.epoch != assignment.fence.epoch {
                 attempts = Attempts::new(assignment.fence.epoch, assignment.is_urgent);
+                attempts.is_in_rush = self.join_rush(&assignment);
                 self.log_switch(service, place);
             }
             attempts.follow_answers(&assignment, &mut clock);
@@ -181,7 +185,7 @@ impl<L: Log> Leader<L> {
                 if written.is_empty() {
                     clock.postpone_read();
                 }
-                Box::pin(self.write_records(&assignment, &mut attempts)).await
+                self.write_place(&assignment, &mut attempts).await
             } else if assignment.in_question().next().is_some() && attempts.questions.is_due() {
                 let asked =
                     Box::pin(self.ask_nameservers(&assignment, assignment.in_question())).await;
@@ -191,10 +195,13 @@ impl<L: Log> Leader<L> {
                 let checked = Box::pin(self.check_records(&assignment)).await;
                 clock.postpone_read();
                 checked
-            } else if clock.rest(attempts.next(&assignment)).await.is_ok() {
-                continue;
             } else {
-                return;
+                let other_work = attempts.next(&assignment);
+                drop(assignment);
+                if clock.rest(other_work).await.is_err() {
+                    return;
+                }
+                continue;
             };
 
             // If no quorum confirms this leader for long, another one is elected and this one steps down.
@@ -255,6 +262,21 @@ impl<L: Log> Leader<L> {
                 info!(service = %name, epoch = %open.epoch, "{continuing}{}", open.describe(name));
             }
         });
+    }
+
+    async fn write_place(
+        &self,
+        assignment: &Assignment<'_>,
+        attempts: &mut Attempts,
+    ) -> Result<(), Interruption> {
+        // After a write in a rush, the usual attempt finds the records in sync. So it is their read-back.
+        let _read_turn = if attempts.is_in_rush {
+            Box::pin(self.write_in_rush(assignment)).await?
+        } else {
+            None
+        };
+        attempts.is_in_rush = false;
+        Box::pin(self.write_records(assignment, attempts)).await
     }
 
     /// Tries once to write each record that the provider does not hold yet.
@@ -383,7 +405,7 @@ impl<L: Log> Leader<L> {
         if has_change {
             let answer = self.with_service(name, State::answer_outside_change);
             if let Some(Ok(intent)) = answer.flatten() {
-                self.propose_decision(intent).await?;
+                Box::pin(self.propose_decision(intent)).await?;
             }
             return Ok(());
         }
@@ -425,7 +447,7 @@ impl<L: Log> Leader<L> {
             epoch,
             reports,
         };
-        let (position, response) = self.commit(action).await?;
+        let (position, response) = Box::pin(self.commit(action)).await?;
         if let Response::Refused(_) = response {
             return Err(Interruption::Superseded);
         }

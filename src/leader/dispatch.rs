@@ -1,20 +1,22 @@
-//! Proposes what is due, and keeps a loop running for every record, every gate, and the steps of every switch.
+//! Keeps a loop running for every record, gate and guard, and for the steps of every switch.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep_until};
+use tracing::warn;
 
 use super::delivery::Place;
-use super::pace::{Pace, rest_after_reading};
-use super::{Leader, LeadershipLost, Log};
+use super::pace::{Pace, time_between_passes};
+use super::{Leader, Log};
 use quorate_core::{
-    Action, ActionName, Intent, Record, RegionName, Response, RolloutChange, Sabotage, ServiceName,
-    ServiceState, State,
+    ActionName, GuardName, Record, RegionName, Sabotage, ServiceName, ServiceState, Services,
 };
+
+/// How often the cues of unchanged services are checked. Time alone can change how often their records are read.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One loop of a service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +27,8 @@ enum Job {
     Deliver(Place),
     /// Checks one gate for one region.
     CheckGate(ActionName, RegionName),
+    /// Checks one guard of a rollout.
+    WatchGuard(GuardName),
     RunSteps,
 }
 
@@ -33,28 +37,30 @@ enum Job {
 struct Loops {
     running: BTreeSet<(ServiceName, Job)>,
     tasks: JoinSet<(ServiceName, Job)>,
+    /// The services from which the loops have their cues.
+    services: Services,
+    /// Whether a cue has changed since the providers' budgets were planned.
+    has_outdated_budgets: bool,
 }
 
 impl<L: Log> Leader<L> {
     /// Runs until this node no longer leads.
     pub(super) async fn dispatch(self: Arc<Self>) {
+        tokio::select! {
+            biased;
+            () = self.keep_loops() => {}
+            () = self.keep_proposing() => {}
+        }
+    }
+
+    async fn keep_loops(self: &Arc<Self>) {
         let mut applied = self.log.applied();
-        let mut loops = Loops::default();
-        self.log
-            .with_state(|state| self.begin_loops(state, &mut loops));
-        applied.mark_changed();
+        let mut loops = self.begin_loops();
+        let mut next_sweep = Instant::now() + SWEEP_INTERVAL;
+        let mut next_budgets = Instant::now();
         loop {
             tokio::select! {
-                changed = applied.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    self.log.with_state(|state| self.cue_loops(state, &mut loops));
-                    let (proposed, ()) = tokio::join!(self.propose_due(), rest_after_reading(&*self.log));
-                    if proposed.is_err() {
-                        return;
-                    }
-                }
+                biased;
                 Some(ended) = loops.tasks.join_next() => {
                     let Ok(ended) = ended else {
                         warn!(?ended, "a worker failed: this leader steps down");
@@ -62,39 +68,73 @@ impl<L: Log> Leader<L> {
                     };
                     // The service may need that loop again by now.
                     loops.running.remove(&ended);
-                    self.log.with_state(|state| {
-                        if let Some(service) = state.services().get(&ended.0) {
-                            self.start_loops(service, Instant::now(), &mut loops);
-                        }
-                    });
+                    self.follow_changes(&mut loops);
+                    if let Some(service) = loops.services.shared(&ended.0) {
+                        self.start_loops(&service, Instant::now(), &mut loops);
+                    }
                 }
+                changed = applied.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    self.follow_changes(&mut loops);
+                }
+                () = sleep_until(next_budgets), if loops.has_outdated_budgets => {}
+            }
+
+            let now = Instant::now();
+            if now >= next_sweep {
+                next_sweep = now + SWEEP_INTERVAL;
+                let services = loops.services.clone();
+                for service in services.values() {
+                    self.cue_loops(service, &mut loops);
+                }
+            }
+            if now >= next_budgets && std::mem::take(&mut loops.has_outdated_budgets) {
+                next_budgets = now + time_between_passes(loops.services.len());
+                self.keep_calls_for_failover(&loops.services);
             }
         }
     }
 
     /// Spreads a new leader's first reads over each service's interval, because providers limit the rate of requests.
-    fn begin_loops(self: &Arc<Self>, state: &State, loops: &mut Loops) {
+    fn begin_loops(self: &Arc<Self>) -> Loops {
         let now = Instant::now();
-        self.keep_calls_for_failover(state);
-        let count = u32::try_from(state.services().len()).unwrap_or(u32::MAX);
-        for (i, service) in (0..).zip(state.services().values()) {
-            self.start_loops(
-                service,
-                now + self.read_interval(service) / count * i,
-                loops,
-            );
+        let services = self.services();
+        self.keep_calls_for_failover(&services);
+
+        let mut loops = Loops::default();
+        let count = u32::try_from(services.len()).unwrap_or(u32::MAX);
+        for (i, service) in (0..).zip(services.values()) {
+            let first_read = now + self.read_interval(service) / count * i;
+            self.start_loops(service, first_read, &mut loops);
         }
+        Loops { services, ..loops }
     }
 
-    /// Wakes the loops of the services for which an entry has changed something.
-    fn cue_loops(self: &Arc<Self>, state: &State, loops: &mut Loops) {
-        let mut has_changed = self.cues.forget_removed(state);
-        for service in self.cues.outdated(state, |service| self.cue(service)) {
-            self.start_loops(service, Instant::now(), loops);
-            has_changed = true;
+    /// Looks at the services that entries have changed since the last call.
+    fn follow_changes(self: &Arc<Self>, loops: &mut Loops) {
+        let services = self.services();
+        for name in services.changed_since(&loops.services) {
+            self.changes.announce(&name);
+            if let Some(service) = services.get(&name) {
+                self.cue_loops(service, loops);
+            } else {
+                self.cues.forget(&name);
+                loops.has_outdated_budgets = true;
+            }
         }
-        if has_changed {
-            self.keep_calls_for_failover(state);
+        loops.services = services;
+    }
+
+    /// Wakes a service's loops if their cue has changed.
+    fn cue_loops(self: &Arc<Self>, service: &ServiceState, loops: &mut Loops) {
+        if !self
+            .cues
+            .is_given(&service.config().name, self.cue(service))
+        {
+            self.start_loops(service, Instant::now(), loops);
+            loops.has_outdated_budgets = true;
         }
     }
 
@@ -131,6 +171,10 @@ impl<L: Log> Leader<L> {
                 regions.map(|region| Job::CheckGate(gate.action.clone(), region.name.clone())),
             );
         }
+        if cue.guards > 0 {
+            let guards = service.config().guards.iter();
+            jobs.extend(guards.map(|guard| Job::WatchGuard(guard.name.clone())));
+        }
         if cue.has_steps_left {
             jobs.push(Job::RunSteps);
         }
@@ -140,7 +184,7 @@ impl<L: Log> Leader<L> {
             }
             let is_read_by_job = |record: &&Record| match &job {
                 Job::Adopt => true,
-                Job::CheckGate(..) | Job::RunSteps => false,
+                Job::CheckGate(..) | Job::WatchGuard(_) | Job::RunSteps => false,
                 Job::Deliver(place) => Place::of(record) == *place,
             };
             let record = service.config().records.iter().find(is_read_by_job);
@@ -164,103 +208,9 @@ impl<L: Log> Leader<L> {
             Job::CheckGate(action, to) => {
                 Box::pin(self.keep_checking_gate(&name, action, to)).await
             }
+            Job::WatchGuard(guard) => Box::pin(self.watch_guard(&name, guard)).await,
             Job::RunSteps => Box::pin(self.keep_stepping(&name)).await,
         }
         (name, job)
     }
-
-    /// Proposes everything that is due, all at once: many services may leave a region together.
-    async fn propose_due(&self) -> Result<(), LeadershipLost> {
-        let (intents, others) = self
-            .log
-            .with_state(|state| (self.due_intents(state), due_entries(state)));
-        let decisions = join_all(
-            intents
-                .into_iter()
-                .map(|intent| self.propose_decision(intent)),
-        );
-        let others = join_all(others.into_iter().map(|action| self.propose(action)));
-        let (decisions, others) = tokio::join!(decisions, others);
-        decisions
-            .into_iter()
-            .chain(others)
-            .try_for_each(|response| response.map(drop))
-    }
-
-    /// At most one for each service.
-    fn due_intents(&self, state: &State) -> Vec<Intent> {
-        let services = || state.services().values();
-        let mut intents: Vec<Intent> = services()
-            .filter_map(|service| self.unsent_withdrawal(state, service))
-            .collect();
-
-        let mut due = state.due();
-        if Sabotage::OneByOne.active() {
-            due.truncate(usize::from(
-                services().all(|service| service.open().is_none()),
-            ));
-        }
-        due.retain(|due| {
-            intents
-                .iter()
-                .all(|withdrawal| withdrawal.service != due.service)
-        });
-        intents.append(&mut due);
-        intents
-    }
-
-    /// The withdrawal of a decision whose reason is gone, if this leader made it and has sent nothing (invariant 14).
-    pub(super) fn unsent_withdrawal(
-        &self,
-        state: &State,
-        service: &ServiceState,
-    ) -> Option<Intent> {
-        let withdrawal = state.withdrawal(service)?;
-        let open = service.open()?;
-        let outcomes = self.tenure.writes(&withdrawal.service, open.epoch);
-        (self.tenure.has_authorised(open) && outcomes.nothing_sent()).then_some(withdrawal)
-    }
-
-    pub(super) async fn propose_decision(
-        &self,
-        intent: Intent,
-    ) -> Result<Response, LeadershipLost> {
-        let Intent {
-            service, epoch, to, ..
-        } = &intent;
-        let response = self.propose(Action::Authorise(intent.clone())).await?;
-        if let Response::Refused(why) = &response {
-            warn!(%service, %epoch, "no switch to {to}: {why}");
-        }
-
-        // Delivery logs a switch that is to be written, no matter who proposed it.
-        self.with_service(service, |_, state| {
-            if let Some(last) = state.history().back()
-                && last.simulated
-                && last.epoch == *epoch
-            {
-                warn!(%service, %epoch, "{}", last.describe(service));
-            }
-        });
-        Ok(response)
-    }
-}
-
-/// The entries that are due beside the decisions.
-fn due_entries(state: &State) -> Vec<Action> {
-    let mut entries = vec![];
-    for (service, epoch) in state.unbegun_lease_waits() {
-        entries.push(Action::BeginLeaseWait { service, epoch });
-    }
-    for (service, revision) in state.shortened_leases() {
-        entries.push(Action::LeaseShortened { service, revision });
-    }
-    for service in state.finished_rollouts() {
-        info!(%service, "the rollout is complete");
-        entries.push(Action::Rollout {
-            service,
-            change: RolloutChange::Complete,
-        });
-    }
-    entries
 }

@@ -47,7 +47,7 @@ impl<L: Log> Leader<L> {
             // A new writer voids the results, so its standbys are checked at once.
             tokio::select! {
                 biased;
-                () = self.wait_for_state(|state| assignment(state).as_ref() != Some(&assigned)) => {}
+                () = self.wait_for_service(name, |state| assignment(state).as_ref() != Some(&assigned)) => {}
                 () = sleep_until(next) => {}
             }
         }

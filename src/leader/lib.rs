@@ -1,7 +1,7 @@
 //! What only the leader does: propose due decisions, and deliver them to the records.
 //!
 //! ```text
-//! dispatch:  due ─▶ propose the intent ─▶ (committed; `apply` checks again)
+//! proposals: due ─▶ propose the intent ─▶ (committed; `apply` checks again)
 //!                                              │
 //! delivery, a loop for each record:            └▶ ReadIndex ─▶ read ─▶ conditional write ─▶ read back ─▶ ask every nameserver
 //!                                                 └────────── under a lease that is renewed ─────────┘
@@ -13,6 +13,7 @@
 
 pub mod adopt;
 mod adopt_choice;
+mod changes;
 mod delivery;
 mod dispatch;
 mod gates;
@@ -23,10 +24,12 @@ mod measure;
 mod nameservers;
 mod pace;
 pub mod plan;
+mod proposals;
 mod provider_test;
 mod publication;
 pub mod reconcile;
 mod reminders;
+mod rush;
 mod steps;
 mod telemetry;
 mod tenure;
@@ -50,7 +53,6 @@ use tracing::{info, warn};
 
 pub use guards::Guards;
 pub use nameservers::NameserverReply;
-pub use pace::rest_after_reading;
 pub use provider_test::{ProviderTest, ProviderTestError, ProviderTestReport, TestProgress};
 pub use reminders::Reminders;
 pub use steps::Actions;
@@ -62,7 +64,7 @@ use quorate_aws::dynamodb::Tables;
 use quorate_base::runtime::WallClock;
 use quorate_core::{
     Action, ClusterId, Command, DnsRound, NameserverLine, NodeId, Position, Record, Report,
-    Response, RrSet, Sabotage, ServiceName, ServiceState, State, WatchedDns, millis,
+    Response, RrSet, Sabotage, ServiceName, ServiceState, Services, State, WatchedDns, millis,
 };
 use quorate_providers::Providers;
 
@@ -181,6 +183,8 @@ pub struct Leader<L> {
     reports: mpsc::Sender<PendingReport>,
     lease: lease::SharedLease,
     cues: pace::Cues,
+    changes: changes::Changes,
+    rushes: rush::Rushes,
 }
 
 /// A report that waits for the next log entry.
@@ -239,11 +243,13 @@ impl<L: Log> Leader<L> {
         let (reports, inbox) = mpsc::channel(PENDING_REPORTS_LIMIT);
         let leader = Arc::new(Self {
             log,
+            rushes: rush::Rushes::new(&context.providers),
             context,
             tenure,
             reports,
             lease: lease::SharedLease::expired(),
             cues: pace::Cues::default(),
+            changes: changes::Changes::default(),
         });
         local_leader.send_replace(Some(leader.clone()));
         metrics::counter!("quorate_leaderships_total").increment(1);
@@ -253,7 +259,6 @@ impl<L: Log> Leader<L> {
             () = leader.clone().dispatch() => {}
             () = leader.keep_lease() => {}
             () = leader.clone().measure() => {}
-            () = leader.clone().guard_rollouts() => {}
             () = leader.clone().finish_earlier_tests() => {}
             () = cancel.cancelled() => {}
         }
@@ -346,6 +351,11 @@ impl<L: Log> Leader<L> {
         }
     }
 
+    /// A cheap copy of the applied services, to read without the state's lock.
+    fn services(&self) -> Services {
+        self.log.with_state(|state| state.services().clone())
+    }
+
     /// Reads the applied state of one service; `None` if it was removed.
     fn with_service<R>(
         &self,
@@ -365,6 +375,7 @@ impl<L: Log> Leader<L> {
         self.with_service(name, |_, service| condition(service)) == Some(true)
     }
 
+    /// Every entry wakes the caller. Where the condition is about one service, use [`Self::wait_for_service`].
     async fn wait_for_state(&self, is_reached: impl Fn(&State) -> bool) {
         let mut applied = self.log.applied();
         while !self.log.with_state(&is_reached) {

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use super::{Leader, LeadershipLost, Log};
 use quorate_aws::dynamodb::lag_monitor::{HeartbeatAuthor, LagMonitor, ReplicationLink};
 use quorate_core::{
-    Action, LogTime, LoggedSample, RegionName, ReplicationSample, ServiceName, State,
+    Action, LogTime, LoggedSample, RegionName, ReplicationSample, ServiceName, Services, State,
 };
 
 /// The interval between two readings of the meters.
@@ -34,7 +34,7 @@ impl<L: Log> Leader<L> {
         );
         let mut applied = self.log.applied();
         loop {
-            let candidates = self.log.with_state(candidates);
+            let candidates = candidates(&self.services());
             let links: BTreeSet<_> = candidates
                 .iter()
                 .map(|candidate| candidate.link.clone())
@@ -125,9 +125,9 @@ impl<L: Log> Leader<L> {
 }
 
 /// Every region with a table except the active one.
-fn candidates(state: &State) -> Vec<Candidate> {
+fn candidates(services: &Services) -> Vec<Candidate> {
     let mut candidates = vec![];
-    for (name, service) in state.services() {
+    for (name, service) in services {
         let Some(active) = service
             .target()
             .and_then(|active| service.config().region(active))

@@ -5,11 +5,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::turns::Turn;
 use super::{Leader, Log};
-use quorate_core::{Epoch, Phase, ServiceName, ServiceState, State, Verdict};
+use quorate_core::{Epoch, Phase, ServiceName, ServiceState, Verdict};
 use quorate_providers::Grade;
 use quorate_providers::budget::Ticket;
 
@@ -24,14 +24,9 @@ const READ_SLOT_MS: u128 = 250;
 const SERVICES_PER_MS_OF_REST: usize = 25;
 const LONGEST_REST_MS: usize = 100;
 
-/// For a task that reads all services whenever the state changes. With many services it would do nothing else while they leave a
-/// region. With a few it does not wait at all.
-pub async fn rest_after_reading(log: &impl Log) {
-    let services = log.with_state(|state| state.services().len());
-    let ms = (services / SERVICES_PER_MS_OF_REST).min(LONGEST_REST_MS);
-    if ms > 0 {
-        sleep(Duration::from_millis(ms as u64)).await;
-    }
+/// The least time between two passes over so many services. With a few it is zero.
+pub(super) fn time_between_passes(services: usize) -> Duration {
+    Duration::from_millis((services / SERVICES_PER_MS_OF_REST).min(LONGEST_REST_MS) as u64)
 }
 
 /// What a service's loops must know of the state. They sleep as long as it stays the same.
@@ -43,6 +38,8 @@ pub(super) struct Cue {
     phase: Phase,
     has_drift: bool,
     pub has_steps_left: bool,
+    /// How many guards a running rollout has.
+    pub guards: usize,
     /// Whether the records are only read.
     pub is_adopting: bool,
     read_interval: Duration,
@@ -57,23 +54,10 @@ impl Cues {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The services whose loops lack their present cue. Call [`Self::forget_removed`] first.
-    pub(super) fn outdated<'s>(
-        &self,
-        state: &'s State,
-        cue_of: impl Fn(&ServiceState) -> Cue,
-    ) -> Vec<&'s ServiceState> {
-        // Both are in the order of the names, so one walk compares them.
-        let cues = self.lock();
-        let mut cues = cues.iter().peekable();
-        let mut outdated = vec![];
-        for (name, service) in state.services() {
-            let given = cues.next_if(|(known, _)| *known == name);
-            if given.is_none_or(|(_, cue)| *cue.borrow() != cue_of(service)) {
-                outdated.push(service);
-            }
-        }
-        outdated
+    pub(super) fn is_given(&self, name: &ServiceName, cue: Cue) -> bool {
+        self.lock()
+            .get(name)
+            .is_some_and(|given| *given.borrow() == cue)
     }
 
     /// Wakes the service's loops. Returns a receiver for new ones.
@@ -86,14 +70,9 @@ impl Cues {
         sender.subscribe()
     }
 
-    /// Forgets the services that were removed. Returns whether there were any.
-    pub(super) fn forget_removed(&self, state: &State) -> bool {
-        let mut cues = self.lock();
-        let before = cues.len();
-        if !cues.keys().eq(state.services().keys()) {
-            cues.retain(|name, _| state.services().contains_key(name));
-        }
-        cues.len() < before
+    /// Ends the rest of a removed service's loops.
+    pub(super) fn forget(&self, name: &ServiceName) {
+        self.lock().remove(name);
     }
 
     /// Waits until the service is removed, or its cue forbids writes under `epoch`.
@@ -254,6 +233,9 @@ impl<L: Log> Leader<L> {
             has_drift: service.has_drift(),
             has_steps_left: service.pending().is_some()
                 || service.procedure().is_some_and(|it| !it.is_finished()),
+            guards: service
+                .running_rollout()
+                .map_or(0, |_| service.config().guards.len()),
             is_adopting: is_adopting(service),
             read_interval: self.read_interval(service),
         }

@@ -27,9 +27,13 @@ impl<L: Log> Leader<L> {
             Ok(provider) => provider,
             Err(obstacle) => return Ok(failed(obstacle)),
         };
+        let read = async {
+            let _turn = self.rushes.read_turn(record).await;
+            provider.read(record).await
+        };
         // A new decision must not wait for a slow answer.
         let reading = match self
-            .unless_superseded(name, fence.epoch, provider.read(record))
+            .unless_superseded(name, fence.epoch, Box::pin(read))
             .await?
         {
             Ok(reading) => reading,
@@ -76,14 +80,13 @@ impl<L: Log> Leader<L> {
             SyncStatus::InSync => return Ok(held),
             SyncStatus::Outdated(why) => {
                 warn!(service = %name, epoch = %fence.epoch, "{why}: writing it again");
-                return Ok(self
-                    .write_again(order, overwrites)
+                return Ok(Box::pin(self.write_again(order, overwrites))
                     .await?
                     .map_or_else(failed, |()| held));
             }
             SyncStatus::Drift(what) if overwrites => {
                 warn!(service = %name, "{what}: correcting it, as the service's policy says");
-                match self.write_again(order, true).await? {
+                match Box::pin(self.write_again(order, true)).await? {
                     Ok(()) => {
                         // If the TTL is back at the next reading, correcting it would never end.
                         if has_wanted_values && has_ttl_drift {

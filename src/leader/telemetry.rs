@@ -49,7 +49,7 @@ pub(super) fn note_progress(service: &ServiceState, position: Position) {
             count(service.config(), switch, Some(written.at));
         }
         if switch.observed.as_ref().is_some_and(is_now) {
-            let nameservers = switch.evidence.answers.len();
+            let nameservers = switch.evidence.get().answers.len();
             info!(service = %name, %epoch, nameservers, agreeing = nameservers, "switch complete: traffic goes to {}", switch.placement());
         }
     }
@@ -95,9 +95,10 @@ fn count(service: &Service, switch: &Switch, written: Option<LogTime>) {
 /// How long the first site had seen the region fail when the switch was authorised.
 fn time_to_verdict(service: &Service, switch: &Switch) -> Option<Duration> {
     let from = switch.from.as_ref()?;
+    let evidence = switch.evidence.get();
     let (probes, votes) = (
         &service.region(from)?.probes,
-        &switch.evidence.regions.get(from)?.votes,
+        &evidence.regions.get(from)?.votes,
     );
     let failing = votes
         .iter()

@@ -119,7 +119,7 @@ impl WriteOutcome {
 
 /// What this leader knows of its writes under one epoch, by record. Records are written side by side.
 #[derive(Debug, Default)]
-pub(super) struct WriteOutcomes(Mutex<BTreeMap<Record, RecordWrites>>);
+pub(super) struct WriteOutcomes(Mutex<Vec<(Record, RecordWrites)>>);
 
 #[derive(Debug, Default)]
 struct RecordWrites {
@@ -133,12 +133,20 @@ struct RecordWrites {
 }
 
 impl WriteOutcomes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Record, RecordWrites>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<(Record, RecordWrites)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn with<R>(&self, record: &Record, act: impl FnOnce(&mut RecordWrites) -> R) -> R {
-        act(self.lock().entry(record.clone()).or_default())
+        let mut all = self.lock();
+        let known = all.iter().position(|(known, _)| known == record);
+        let i = known.unwrap_or_else(|| {
+            // Most services have one record, and the leader keeps this list for each service.
+            all.reserve_exact(1);
+            all.push((record.clone(), RecordWrites::default()));
+            all.len() - 1
+        });
+        act(&mut all[i].1)
     }
 
     /// Notes an outcome and returns the one before.
@@ -167,6 +175,11 @@ impl WriteOutcomes {
         })
     }
 
+    /// Whether no write of the record can have been applied.
+    pub(super) fn is_unsent(&self, record: &Record) -> bool {
+        self.with(record, |writes| writes.outcome == WriteOutcome::NotWritten)
+    }
+
     /// Whether no write of the record can have been applied. The caller is about to log that.
     pub(super) fn declare_unsent(&self, record: &Record) -> bool {
         self.with(record, |writes| {
@@ -190,13 +203,13 @@ impl WriteOutcomes {
 
     pub(super) fn expects_high_ttl(&self, record: &Record) -> bool {
         self.lock()
-            .get(record)
-            .is_some_and(|writes| writes.expects_high_ttl)
+            .iter()
+            .any(|(known, writes)| known == record && writes.expects_high_ttl)
     }
 
     pub(super) fn nothing_sent(&self) -> bool {
         self.lock()
-            .values()
-            .all(|writes| writes.outcome == WriteOutcome::NotWritten)
+            .iter()
+            .all(|(_, writes)| writes.outcome == WriteOutcome::NotWritten)
     }
 }

@@ -8,6 +8,7 @@ mod no_tables;
 mod partial_writes;
 mod provider;
 mod rollout;
+mod rush;
 mod serving;
 mod tenure;
 mod write_outcomes;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Leader, Log};
-use quorate_core::{Record, ServiceState, State};
+use quorate_core::{Record, ServiceState, Services};
 use quorate_providers::budget::{Lane, Plan, Price, Prices, Ticket, Work};
 
 /// How often a write that waits for its turn looks whether the provider works again.
@@ -13,8 +13,8 @@ const RECOVERY_LOOK: Duration = Duration::from_millis(500);
 
 impl<L: Log> Leader<L> {
     /// Has each budget keep what a failover of every service needs.
-    pub(super) fn keep_calls_for_failover(&self, state: &State) {
-        let services = state.services().values().map(ServiceState::config);
+    pub(super) fn keep_calls_for_failover(&self, services: &Services) {
+        let services = services.values().map(ServiceState::config);
         for plan in Plan::of_accounts(&self.context.providers, services) {
             plan.budget.keep(plan.failover());
         }

@@ -99,7 +99,7 @@ struct Effort {
 }
 
 /// The result of reading a record, and of writing it once if needed.
-enum Attempt {
+pub(super) enum Attempt {
     InSync,
     /// The provider accepted a write, which must still read back.
     Written,
@@ -236,6 +236,7 @@ impl<L: Log> Leader<L> {
             Err(error) => return Ok(Attempt::Failed(error)),
         };
 
+        self.rushes.note_answer(record);
         self.note_fence_ahead(order, &found).await?;
         self.note_ttl(service, record, &found).await?;
 
@@ -254,18 +255,7 @@ impl<L: Log> Leader<L> {
             return Ok(Attempt::InSync);
         }
 
-        let writes_atomically = provider.writes_atomically(record);
-        let is_replaceable = self.service_is(service, |service| {
-            may_replace(service, record, &fence.cluster, writes_atomically, &found)
-        });
-        let desired = DesiredRecord {
-            record,
-            rrset: &wanted,
-            fence,
-            fence_place: &provider.fence_place(record),
-            may_replace: effort.overwrites || is_replaceable,
-        };
-        match decide_write(desired, found) {
+        match self.plan_write(provider, order, found, effort.overwrites) {
             WriteDecision::InSync => Ok(Attempt::InSync),
             WriteDecision::Conflict(why) => Ok(Attempt::Forbidden(why)),
             WriteDecision::Superseded(later) => Ok(Attempt::Forbidden(format!(
@@ -280,6 +270,34 @@ impl<L: Log> Leader<L> {
                 Ok(self.send(provider, service, &change, outcomes).await)
             }
         }
+    }
+
+    /// What to do about a record that is as `found`.
+    pub(super) fn plan_write(
+        &self,
+        provider: &Configured,
+        order: Order<'_>,
+        found: Reading,
+        overwrites: bool,
+    ) -> WriteDecision {
+        let Order {
+            service,
+            record,
+            rrset,
+            fence,
+        } = order;
+        let writes_atomically = provider.writes_atomically(record);
+        let is_replaceable = self.service_is(service, |service| {
+            may_replace(service, record, &fence.cluster, writes_atomically, &found)
+        });
+        let desired = DesiredRecord {
+            record,
+            rrset: &provider.normalize(rrset),
+            fence,
+            fence_place: &provider.fence_place(record),
+            may_replace: overwrites || is_replaceable,
+        };
+        decide_write(desired, found)
     }
 
     /// Logs a TTL that the file does not tell. That comes before the write, because nobody can read it afterwards.
@@ -357,7 +375,7 @@ impl<L: Log> Leader<L> {
     }
 
     /// Returns when a write may be sent at once.
-    async fn prepare_to_send(
+    pub(super) async fn prepare_to_send(
         &self,
         order: Order<'_>,
         outcomes: &WriteOutcomes,
@@ -399,7 +417,7 @@ impl<L: Log> Leader<L> {
         Err(Interruption::Superseded)
     }
 
-    async fn send(
+    pub(super) async fn send(
         &self,
         provider: &Configured,
         name: &ServiceName,

@@ -74,6 +74,12 @@ pub trait Provider: Send + Sync + fmt::Debug {
         false
     }
 
+    /// Whether a write may expect what the record held some time ago. That needs grade A, a condition of nothing but values and
+    /// fence, and no limit of calls.
+    fn writes_without_read(&self) -> bool {
+        false
+    }
+
     /// The values and TTL that the provider will publish for `wanted`: some raise a TTL. Readings and the nameservers'
     /// answers are compared with this.
     fn normalize(&self, wanted: &RrSet) -> RrSet {

@@ -469,9 +469,11 @@ async fn many_writes_share_updates_and_each_keeps_its_condition() {
             let results = write(&plan(epoch).await).await;
             assert!(results.iter().all(Result::is_ok), "{results:?}");
         }
-        let soa = server.dig(ZONE, "SOA").concat();
-        let serial: usize = soa.split(' ').nth(2).unwrap().parse().unwrap();
-        assert!(serial < hosts.len(), "each write had its own update: {soa}");
+        let serial = || -> usize {
+            let soa = server.dig(ZONE, "SOA").concat();
+            soa.split(' ').nth(2).unwrap().parse().unwrap()
+        };
+        assert!(serial() < hosts.len(), "each write had its own update");
 
         // Two writes of one record expect the same, and only one may pass.
         let mut changes = plan(3).await;
@@ -488,7 +490,10 @@ async fn many_writes_share_updates_and_each_keeps_its_condition() {
         switch(&provider, &records[20], &["192.0.2.5"], 5)
             .await
             .unwrap();
+        let before = serial();
         stale(write(&changes).await.remove(20));
+        let updates = serial() - before;
+        assert!(updates <= 20, "one refusal led to {updates} updates");
         for (i, next) in plan(6).await.into_iter().enumerate() {
             let epoch = if i == 20 { 5 } else { 4 };
             assert_eq!(

@@ -56,6 +56,7 @@ impl Delivery {
 
         // A new service file may have other records.
         let known = std::mem::take(&mut self.records);
+        self.records.reserve_exact(records.len());
         for record in records {
             let same = known.iter().find(|known| known.record().is_same(record));
             let mut delivery = same.cloned().unwrap_or_else(|| RecordDelivery::new(record));

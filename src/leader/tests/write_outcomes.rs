@@ -16,6 +16,7 @@ async fn receipt_after(fates: &[Option<WriteFate>]) -> (String, World) {
         );
         switch
             .evidence
+            .get()
             .receipts
             .values()
             .cloned()
@@ -96,6 +97,7 @@ async fn a_record_that_was_written_before_the_first_reading_has_no_receipt() {
             .next()
             .unwrap()
             .evidence
+            .get()
             .receipts
             .clone()
     });
@@ -133,6 +135,7 @@ async fn a_write_that_was_given_up_with_its_lease_is_in_the_evidence() {
             .next()
             .unwrap()
             .evidence
+            .get()
             .receipts
             .clone()
     });

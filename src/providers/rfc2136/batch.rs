@@ -1,20 +1,25 @@
-//! Writes that wait for a connection share one UPDATE. A server syncs its journal for each message, one after the other.
+//! Writes that come together share one UPDATE. A server syncs its journal for each message, one after the other.
 //!
-//! The message has the prerequisites of every write, so the server applies all or none. After a refusal each write goes alone, and
-//! gets its own answer.
+//! The message has the prerequisites of every write, so the server applies all or none. It does not say which record it objects
+//! to. So a refused batch is sent again in small groups, and each write of a refused group goes alone and gets its own answer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures::future::join_all;
 use hickory_proto::op::Message;
 use tokio::time::Instant;
 
-use super::Rfc2136;
+use super::{Rfc2136, not_in_dns, update};
 use crate::shared_calls::Gathering;
-use crate::{ProviderError, Receipt, Result};
-use quorate_core::{DomainName, Record};
+use crate::{ConditionalWrite, ProviderError, Receipt, Result};
+use quorate_core::Record;
 
-/// Writes gather only while all connections are in use, so a single switch never waits for this.
+/// A write goes alone while at most so many are under way. Each message delays all later ones by a sync.
+pub(super) const LONE_WRITES: usize = 4;
+/// How many writes of a refused batch are tried together.
+const GROUP_SIZE: usize = 10;
+/// Writes gather only while the server is busy, so a single switch never waits for this.
 pub(super) const GATHERING: Gathering = Gathering {
     quiet: Duration::from_millis(5),
     longest: Duration::from_millis(20),
@@ -30,41 +35,44 @@ pub(super) type Write = (Record, Message);
 /// The result of a write in a batch. `None` if nothing was changed, and it must go alone.
 pub(super) type Outcome = Result<Option<Receipt>>;
 
-/// Writes that follow each other, as one message.
-struct Batch {
-    first: Record,
-    message: Message,
-    writes: usize,
-    bytes: usize,
-    names: BTreeSet<DomainName>,
-}
-
 impl Rfc2136 {
     /// Sends a write with the others of its zone that are waiting.
-    pub(super) async fn send_with_others(
-        &self,
-        message: Message,
-        record: &Record,
-    ) -> Result<Receipt> {
-        let calls = self.waiting_writes.of(&record.zone);
-        let write = (record.clone(), message.clone());
-        match calls.write(write, |all| self.send_batches(all)).await? {
-            Some(receipt) => Ok(receipt),
-            None => self.send_update(message, record).await,
-        }
+    pub(super) async fn send_with_others(&self, change: &ConditionalWrite) -> Outcome {
+        let calls = self.waiting_writes.of(&change.record.zone);
+        let message = update(change).map_err(not_in_dns)?;
+        let write = (change.record.clone(), message);
+        calls
+            .write(write, |all| Box::pin(self.send_batches(all)))
+            .await
     }
 
-    async fn send_batches(&self, writes: Vec<Write>) -> Vec<Outcome> {
-        let deadline = Instant::now() + self.timeout;
+    async fn send_batches(&self, mut writes: Vec<Write>) -> Vec<Outcome> {
+        let mut deadline = Instant::now() + self.timeout;
         let mut outcomes = vec![];
-        for batch in batches(writes) {
-            let count = batch.writes;
-            outcomes.extend(vec![self.send_batch(batch, deadline).await; count]);
+        while !writes.is_empty() {
+            let batch: Vec<_> = writes.drain(..batch_size(&writes)).collect();
+            let outcome = self.send_batch(&batch, deadline).await;
+
+            // The timeout is for a server that does not answer, however long the queue is.
+            if outcome.is_ok() {
+                deadline = Instant::now() + self.timeout;
+            }
+            if matches!(outcome, Ok(None)) && batch.len() > GROUP_SIZE {
+                let mut groups = vec![];
+                for group in batch.chunks(GROUP_SIZE) {
+                    groups.push(async move {
+                        vec![self.send_batch(group, deadline).await; group.len()]
+                    });
+                }
+                outcomes.extend(join_all(groups).await.into_iter().flatten());
+            } else {
+                outcomes.extend(vec![outcome; batch.len()]);
+            }
         }
         outcomes
     }
 
-    async fn send_batch(&self, batch: Batch, deadline: Instant) -> Outcome {
+    async fn send_batch(&self, batch: &[Write], deadline: Instant) -> Outcome {
         // Users wait for these writes, so they do not queue behind reads. With many zones they take the usual turns too.
         let _permit = tokio::select! {
             biased;
@@ -72,45 +80,31 @@ impl Rfc2136 {
             permit = self.wait_for_turn(deadline) => permit?,
         };
         let connection = self.open(deadline).await?;
-        match self
-            .send_over(connection, batch.message, &batch.first)
-            .await
-        {
+
+        let (first, mut message) = batch[0].clone();
+        for (_, other) in &batch[1..] {
+            message.add_answers(other.answers.iter().cloned());
+            message.add_authorities(other.authorities.iter().cloned());
+        }
+        match self.send_over(connection, message, &first).await {
             Ok(receipt) => Ok(Some(receipt)),
             Err(error @ ProviderError::Indeterminate(_)) => Err(error),
-            // The server does not say which record it objects to.
-            Err(_) if batch.writes > 1 => Ok(None),
+            Err(_) if batch.len() > 1 => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-/// Joins writes of one zone, and keeps their order.
-fn batches(writes: Vec<Write>) -> Vec<Batch> {
-    let mut batches: Vec<Batch> = vec![];
-    for (record, message) in writes {
-        let bytes = message.to_vec().map_or(BATCH_BYTES, |bytes| bytes.len());
-        let names = BTreeSet::from([record.name.clone(), record.fence_name()]);
-
+/// How many of the first writes fit into one message. At least one does.
+fn batch_size(writes: &[Write]) -> usize {
+    let mut bytes = 0;
+    let mut names = BTreeSet::new();
+    let fitting = writes.iter().take_while(|(record, message)| {
+        bytes += message.to_vec().map_or(BATCH_BYTES, |bytes| bytes.len());
         // The server checks all prerequisites before any change, so two writes of one name would both pass.
-        if let Some(batch) = batches.last_mut()
-            && batch.names.is_disjoint(&names)
-            && batch.bytes + bytes <= BATCH_BYTES
-        {
-            batch.message.add_answers(message.answers);
-            batch.message.add_authorities(message.authorities);
-            batch.writes += 1;
-            batch.bytes += bytes;
-            batch.names.extend(names);
-        } else {
-            batches.push(Batch {
-                first: record,
-                message,
-                writes: 1,
-                bytes,
-                names,
-            });
-        }
-    }
-    batches
+        bytes <= BATCH_BYTES
+            && names.insert(record.name.clone())
+            && names.insert(record.fence_name())
+    });
+    fitting.count().max(1)
 }

@@ -82,6 +82,8 @@ pub struct Rfc2136 {
     timeout: Duration,
     new_connections: Semaphore,
     batch_connections: Semaphore,
+    /// Each write that is under way holds a clone.
+    writers: Arc<()>,
     spare_connections: SpareConnections,
     waiting_writes: ZoneCalls<batch::Write, batch::Outcome>,
     controls: Controls,
@@ -98,6 +100,7 @@ impl Rfc2136 {
             timeout: config.timeout,
             new_connections,
             batch_connections: Semaphore::new(batch::CONNECTIONS),
+            writers: Arc::default(),
             spare_connections: SpareConnections::default(),
             waiting_writes: ZoneCalls::new(batch::GATHERING),
             controls: Controls::default(),
@@ -276,11 +279,7 @@ impl Rfc2136 {
             let rrset = self.look_up_rrset(&mut connection, record, &before).await?;
             let fence = self.look_up_fence(&mut connection, record).await?;
             if fence == before {
-                if self.is_busy() {
-                    self.spare_connections.keep(connection);
-                } else {
-                    self.spare_connections.close_all();
-                }
+                self.spare_connections.offer(connection, self.is_busy());
                 return Ok(Reading { rrset, fence });
             }
             before = fence;
@@ -454,6 +453,10 @@ impl Provider for Rfc2136 {
         Grade::A
     }
 
+    fn writes_without_read(&self) -> bool {
+        true
+    }
+
     /// The server answers an update once it has applied it, and nothing is pending after that.
     fn longest_request(&self) -> Duration {
         self.timeout
@@ -491,12 +494,16 @@ impl Provider for Rfc2136 {
 
     async fn write(&self, change: &ConditionalWrite) -> Result<Receipt> {
         change.check()?;
-        let message = update(change).map_err(not_in_dns)?;
-        if self.is_busy() {
-            self.send_with_others(message, &change.record).await
-        } else {
-            self.send_update(message, &change.record).await
+        let writer = self.writers.clone();
+        let under_way = Arc::strong_count(&writer) - 1;
+        if (under_way > batch::LONE_WRITES || self.is_busy())
+            && let Some(receipt) = self.send_with_others(change).await?
+        {
+            return Ok(receipt);
         }
+        let message = update(change).map_err(not_in_dns)?;
+        // Thousands of writes may wait for a batch, and they need no room for this.
+        Box::pin(self.send_update(message, &change.record)).await
     }
 }
 

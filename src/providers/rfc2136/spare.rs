@@ -13,26 +13,38 @@ use quorate_base::dns::wire::Connection;
 const LONGEST_REST: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
-pub(super) struct SpareConnections(Mutex<Vec<(Instant, Connection)>>);
+pub(super) struct SpareConnections(Mutex<Spare>);
+
+#[derive(Debug, Default)]
+struct Spare {
+    connections: Vec<(Instant, Connection)>,
+    /// When a read last found others waiting. They come in bursts.
+    last_busy: Option<Instant>,
+}
 
 impl SpareConnections {
-    fn lock(&self) -> MutexGuard<'_, Vec<(Instant, Connection)>> {
+    fn lock(&self) -> MutexGuard<'_, Spare> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a connection on which every question was answered.
-    pub(super) fn keep(&self, connection: Connection) {
-        self.lock().push((Instant::now(), connection));
+    /// Keeps a connection on which every question was answered, if another read is likely to need it. Otherwise closes all.
+    pub(super) fn offer(&self, connection: Connection, is_busy: bool) {
+        let now = Instant::now();
+        let mut spare = self.lock();
+        if is_busy {
+            spare.last_busy = Some(now);
+        }
+        if spare.last_busy.is_some_and(|at| now < at + LONGEST_REST) {
+            spare.connections.push((now, connection));
+        } else {
+            spare.connections.clear();
+        }
     }
 
     pub(super) fn take(&self, deadline: Instant) -> Option<Connection> {
-        let mut spare = self.lock();
-        spare.retain(|(since, _)| since.elapsed() < LONGEST_REST);
-        let (_, connection) = spare.pop()?;
+        let connections = &mut self.lock().connections;
+        connections.retain(|(since, _)| since.elapsed() < LONGEST_REST);
+        let (_, connection) = connections.pop()?;
         Some(connection.until(deadline))
-    }
-
-    pub(super) fn close_all(&self) {
-        self.lock().clear();
     }
 }

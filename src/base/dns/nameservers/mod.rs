@@ -9,6 +9,7 @@
 
 pub mod present;
 mod replies;
+mod searches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -22,6 +23,7 @@ use hickory_proto::rr::{Name, RData, RecordType as WireType};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
+use self::searches::Searches;
 use super::stagger::first_success;
 use super::wildcard;
 use super::wire::{self, Connection, LookupResult, ServerAddress, UnusableAnswer};
@@ -95,6 +97,7 @@ impl Answer {
 pub struct NameserverClient {
     configured: BTreeMap<ProviderName, Vec<ServerAddress>>,
     resolvers: Vec<ServerAddress>,
+    searches: Searches<(ProviderName, DomainName), Result<Vec<Nameserver>, NameserverAnswer>>,
 }
 
 /// One nameserver, and where to ask it.
@@ -116,6 +119,7 @@ impl NameserverClient {
         Self {
             configured,
             resolvers,
+            searches: Searches::default(),
         }
     }
 
@@ -182,6 +186,15 @@ impl NameserverClient {
 
     /// Every nameserver to ask, or an answer that says why there are none.
     async fn find_nameservers(&self, record: &Record) -> Result<Vec<Nameserver>, NameserverAnswer> {
+        let zone = (record.provider.clone(), record.zone.clone());
+        let search = || Box::pin(self.search_nameservers(record));
+        self.searches.share(zone, search).await
+    }
+
+    async fn search_nameservers(
+        &self,
+        record: &Record,
+    ) -> Result<Vec<Nameserver>, NameserverAnswer> {
         let started = Instant::now();
         let deadline = started + ANSWER_TIMEOUT;
         let failed = |server: String, error: String| NameserverAnswer {
@@ -243,6 +256,10 @@ impl NameserverClient {
 /// Leaves out the IPv6 addresses if this node has a route to none of them, or else the IPv4 addresses. It could never ask them.
 fn keep_usable_families(servers: &mut Vec<Nameserver>, has_route: impl Fn(SocketAddr) -> bool) {
     let addresses = servers.iter().flat_map(|server| &server.addresses);
+    // Looking up a route takes a socket, and with one family there is nothing to choose.
+    if addresses.clone().all(SocketAddr::is_ipv4) || addresses.clone().all(SocketAddr::is_ipv6) {
+        return;
+    }
     let routed: Vec<_> = addresses
         .copied()
         .filter(|address| has_route(*address))

@@ -1,0 +1,168 @@
+//! Proposes what is due. Time alone can make a switch due, so each pass asks about all services.
+
+use std::collections::BTreeSet;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::time::{Instant, sleep_until};
+use tracing::{info, warn};
+
+use super::pace::time_between_passes;
+use super::{Leader, LeadershipLost, Log};
+use quorate_base::runtime::aside_now;
+use quorate_core::{
+    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, State,
+};
+
+/// A pass over so many services takes less time than handing it to another thread.
+const FEW_SERVICES: usize = 50;
+/// How many decisions wait for their commit at a time. Reports and confirmations queue behind them, and have a timeout.
+const PROPOSALS_AT_ONCE: usize = 256;
+
+/// What a pass has found.
+struct Due {
+    /// The services whose open decision has lost its reason.
+    withdrawable: Vec<ServiceName>,
+    intents: Vec<Intent>,
+    others: Vec<Action>,
+}
+
+impl Due {
+    fn find(state: &State) -> Self {
+        let services = || state.services().values();
+        let mut intents = state.due();
+        if Sabotage::OneByOne.active() {
+            intents.truncate(usize::from(
+                services().all(|service| service.open().is_none()),
+            ));
+        }
+        let withdrawals = services().filter_map(|service| state.withdrawal(service));
+        Self {
+            withdrawable: withdrawals.map(|intent| intent.service).collect(),
+            intents,
+            others: due_entries(state),
+        }
+    }
+}
+
+impl<L: Log> Leader<L> {
+    /// Runs until a proposal fails.
+    pub(super) async fn keep_proposing(&self) {
+        let mut applied = self.log.applied();
+        applied.mark_changed();
+        while applied.changed().await.is_ok() {
+            let services = self.log.with_state(|state| state.services().len());
+            let next_pass = Instant::now() + time_between_passes(services);
+            let due = if services <= FEW_SERVICES {
+                self.log.with_state(Due::find)
+            } else {
+                let state = self.log.with_state(State::clone);
+                aside_now(move || Due::find(&state)).await
+            };
+            if self.propose_due(due).await.is_err() {
+                return;
+            }
+            if Instant::now() < next_pass {
+                sleep_until(next_pass).await;
+            }
+        }
+    }
+
+    /// Proposes many entries at once, so that they share commits: many services may leave a region together.
+    async fn propose_due(&self, mut due: Due) -> Result<(), LeadershipLost> {
+        due.others.retain(|action| {
+            !matches!(action, Action::BeginLeaseWait { service, .. } if self.reports_after_rush(service))
+        });
+
+        // Only the leader knows whether a write was sent, so a withdrawal must not wait between that check and its proposal.
+        let mut intents = vec![];
+        let mut withdrawn = BTreeSet::new();
+        for name in due.withdrawable {
+            let withdrawal = self.with_service(&name, |state, service| {
+                self.unsent_withdrawal(state, service)
+            });
+            if let Some(withdrawal) = withdrawal.flatten() {
+                intents.push(withdrawal);
+                withdrawn.insert(name);
+            }
+        }
+        due.intents
+            .retain(|intent| !withdrawn.contains(&intent.service));
+        intents.append(&mut due.intents);
+
+        let at_once = PROPOSALS_AT_ONCE.max(withdrawn.len());
+        let decisions = propose_each(intents, at_once, |intent| self.propose_decision(intent));
+        let others = propose_each(due.others, PROPOSALS_AT_ONCE, |action| self.propose(action));
+        let (decisions, others) = tokio::join!(decisions, others);
+        decisions.and(others)
+    }
+
+    /// The withdrawal of a decision whose reason is gone, if this leader made it and has sent nothing (invariant 14).
+    pub(super) fn unsent_withdrawal(
+        &self,
+        state: &State,
+        service: &ServiceState,
+    ) -> Option<Intent> {
+        let withdrawal = state.withdrawal(service)?;
+        let open = service.open()?;
+        let outcomes = self.tenure.writes(&withdrawal.service, open.epoch);
+        (self.tenure.has_authorised(open) && outcomes.nothing_sent()).then_some(withdrawal)
+    }
+
+    pub(super) async fn propose_decision(
+        &self,
+        intent: Intent,
+    ) -> Result<Response, LeadershipLost> {
+        let Intent {
+            service, epoch, to, ..
+        } = &intent;
+        let response = self.propose(Action::Authorise(intent.clone())).await?;
+        if let Response::Refused(why) = &response {
+            warn!(%service, %epoch, "no switch to {to}: {why}");
+        }
+
+        // Delivery logs a switch that is to be written, no matter who proposed it.
+        self.with_service(service, |_, state| {
+            if let Some(last) = state.history().back()
+                && last.simulated
+                && last.epoch == *epoch
+            {
+                warn!(%service, %epoch, "{}", last.describe(service));
+            }
+        });
+        Ok(response)
+    }
+}
+
+/// Proposes the entries in their order, and stops at the first failure.
+fn propose_each<'a, Entry: Send + 'a, Proposal>(
+    entries: Vec<Entry>,
+    at_once: usize,
+    propose: impl Fn(Entry) -> Proposal + Send + 'a,
+) -> BoxFuture<'a, Result<(), LeadershipLost>>
+where
+    Proposal: Future<Output = Result<Response, LeadershipLost>> + Send + 'a,
+{
+    let responses = stream::iter(entries).map(propose).buffer_unordered(at_once);
+    // Without the box, the compiler cannot prove that the caller is `Send`.
+    responses.map_ok(drop).try_collect().boxed()
+}
+
+/// The entries that are due beside the decisions.
+fn due_entries(state: &State) -> Vec<Action> {
+    let mut entries = vec![];
+    for (service, epoch) in state.unbegun_lease_waits() {
+        entries.push(Action::BeginLeaseWait { service, epoch });
+    }
+    for (service, revision) in state.shortened_leases() {
+        entries.push(Action::LeaseShortened { service, revision });
+    }
+    for service in state.finished_rollouts() {
+        info!(%service, "the rollout is complete");
+        entries.push(Action::Rollout {
+            service,
+            change: RolloutChange::Complete,
+        });
+    }
+    entries
+}

@@ -1,0 +1,248 @@
+//! When many services switch at once, their writes come before everything that users do not wait for.
+//!
+//! ```text
+//!   the first few   read ─┬▶ write ─▶ read back
+//!   all others            └▶ write ─▶ wait for the other writes ─▶ read back, a few at a time
+//! ```
+//! The others need no read before the write, because the log says what their records held. The provider refuses the write if that
+//! is no longer true. Either way the usual delivery follows, and only that reports to the log.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::delivery::Assignment;
+use super::plan::WriteDecision;
+use super::write::{Attempt, Interruption, Order};
+use super::{Leader, Log};
+use quorate_core::{Fence, Progress, ProviderName, Record, ServiceName, ServiceState};
+use quorate_providers::{Configured, FenceReading, Providers, Reading};
+
+/// So many switches in quick succession are delivered as usual. More are a rush.
+pub(super) const FIRST_FEW: usize = 16;
+/// A rush is over when no switch has begun for this long, and no write is under way.
+const QUIET_TIME: Duration = Duration::from_millis(500);
+/// How long the others wait for the provider to answer one of the first few.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(1);
+/// The longest that a read waits for the end of a rush.
+pub(super) const LONGEST_READ_DELAY: Duration = Duration::from_secs(3);
+/// The longest that a rush puts off the wait for a job lease.
+const LONGEST_LEASE_DELAY: Duration = Duration::from_secs(5);
+/// How many reads that can wait run at a time. More would only spend their timeout in the provider's queue.
+const READS_AT_ONCE: usize = 64;
+
+/// The rush at each provider that can write without a read.
+pub(super) struct Rushes(BTreeMap<ProviderName, Rush>);
+
+struct Rush {
+    streak: Mutex<Streak>,
+    /// Whether the provider has answered a read during the streak. It has a receiver for each place that is being written.
+    has_answered: watch::Sender<bool>,
+    read_turns: Semaphore,
+}
+
+/// Switches that began in quick succession.
+struct Streak {
+    switches: usize,
+    ends: Instant,
+}
+
+impl Rushes {
+    pub(super) fn new(providers: &Providers) -> Self {
+        let can_rush = |name: &&ProviderName| {
+            let provider = providers.get(name);
+            provider.is_some_and(|provider| provider.writes_without_read())
+        };
+        let names = providers.names().filter(can_rush);
+        Self(names.map(|name| (name.clone(), Rush::new())).collect())
+    }
+
+    fn at(&self, record: &Record) -> Option<&Rush> {
+        self.0.get(&record.provider)
+    }
+
+    /// Notes that the provider has answered a read of this record.
+    pub(super) fn note_answer(&self, record: &Record) {
+        if let Some(rush) = self.at(record) {
+            let set = |has_answered: &mut bool| !std::mem::replace(has_answered, true);
+            rush.has_answered.send_if_modified(set);
+        }
+    }
+
+    /// Returns when a read may begin for which no user waits. The caller keeps the permit while it reads.
+    pub(super) async fn read_turn(&self, record: &Record) -> Option<SemaphorePermit<'_>> {
+        let rush = self.at(record)?;
+        let deadline = Instant::now() + LONGEST_READ_DELAY;
+        let turn = rush.read_turns.acquire().await.ok();
+        while rush.is_on() && Instant::now() < deadline {
+            sleep_until(deadline.min(Instant::now() + QUIET_TIME / 5)).await;
+        }
+        turn
+    }
+}
+
+impl Rush {
+    fn new() -> Self {
+        Self {
+            streak: Mutex::new(Streak {
+                switches: 0,
+                ends: Instant::now(),
+            }),
+            has_answered: watch::Sender::new(false),
+            read_turns: Semaphore::new(READS_AT_ONCE),
+        }
+    }
+
+    fn streak(&self) -> MutexGuard<'_, Streak> {
+        self.streak.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_writing(&self) -> bool {
+        self.has_answered.receiver_count() > 0
+    }
+
+    fn is_on(&self) -> bool {
+        let streak = self.streak();
+        streak.switches > FIRST_FEW && (Instant::now() < streak.ends || self.is_writing())
+    }
+
+    /// Counts a switch. Returns whether it comes after the first few.
+    fn join(&self) -> bool {
+        let now = Instant::now();
+        let mut streak = self.streak();
+        if now >= streak.ends && !self.is_writing() {
+            streak.switches = 0;
+            self.has_answered.send_replace(false);
+        }
+        streak.switches += 1;
+        streak.ends = now + QUIET_TIME;
+        streak.switches > FIRST_FEW
+    }
+}
+
+impl<L: Log> Leader<L> {
+    /// Counts a new decision for a place. Returns whether it belongs to a rush.
+    pub(super) fn join_rush(&self, assignment: &Assignment<'_>) -> bool {
+        let first = assignment.unwritten().next();
+        let rush = first.and_then(|first| self.rushes.at(&first.record));
+        assignment.is_urgent
+            && self.service_is(assignment.service, |service| self.may_rush(service))
+            && rush.is_some_and(Rush::join)
+    }
+
+    /// Steps wait for the read-back. And an earlier leader may have written without telling the log.
+    fn may_rush(&self, service: &ServiceState) -> bool {
+        let open = service.open();
+        !service.config().has_steps() && open.is_some_and(|open| self.tenure.has_authorised(open))
+    }
+
+    /// Whether a rush delays the first report of a switch. That report begins the wait for the job lease, which saves an entry.
+    pub(super) fn reports_after_rush(&self, name: &ServiceName) -> bool {
+        self.service_is(name, |service| {
+            let records = service.config().records.iter();
+            self.may_rush(service)
+                && self.tenure.now().since(service.recent().last()) < LONGEST_LEASE_DELAY
+                && records
+                    .filter_map(|record| self.rushes.at(record))
+                    .any(|rush| rush.is_on() || rush.read_turns.available_permits() == 0)
+        })
+    }
+
+    /// Writes a place without reading it, and returns the turn to read it back. Returns `None` at once if a record is left to write.
+    pub(super) async fn write_in_rush(
+        &self,
+        assignment: &Assignment<'_>,
+    ) -> Result<Option<SemaphorePermit<'_>>, Interruption> {
+        let record = &assignment.records[0].record;
+        let work = async {
+            if Box::pin(self.write_unread(assignment)).await? {
+                Ok(self.rushes.read_turn(record).await)
+            } else {
+                Ok(None)
+            }
+        };
+        self.unless_superseded(assignment.service, assignment.fence.epoch, work)
+            .await?
+    }
+
+    /// Whether the provider has accepted a write of each record.
+    async fn write_unread(&self, assignment: &Assignment<'_>) -> Result<bool, Interruption> {
+        let record = &assignment.records[0].record;
+        let Some(rush) = self.rushes.at(record) else {
+            return Ok(false);
+        };
+        // A reload can give the name to another type of provider.
+        let provider = self.provider(assignment.service, record).ok();
+        let Some(provider) = provider.filter(|provider| provider.writes_without_read()) else {
+            return Ok(false);
+        };
+
+        // A write to a provider that hangs would keep the decision from being withdrawn (invariant 14).
+        let mut writing = rush.has_answered.subscribe();
+        let answered = writing.wait_for(|has_answered| *has_answered);
+        if timeout(ANSWER_PATIENCE, answered).await.is_err() {
+            return Ok(false);
+        }
+
+        let writes = Box::pin(self.send_unread(&provider, assignment));
+        self.under_lease(writes).await?
+    }
+
+    async fn send_unread(
+        &self,
+        provider: &Configured,
+        assignment: &Assignment<'_>,
+    ) -> Result<bool, Interruption> {
+        let outcomes = &assignment.outcomes;
+        for (i, assigned) in assignment.unwritten().enumerate() {
+            let order = assignment.order(assigned);
+            let logged =
+                self.with_service(order.service, |_, service| logged_reading(service, order));
+            let Some(mut expected) = logged
+                .flatten()
+                .filter(|_| outcomes.is_unsent(order.record))
+            else {
+                return Ok(false);
+            };
+            // The records of a place share their fence.
+            if i > 0 {
+                expected.fence = FenceReading::Present(order.fence.clone());
+            }
+
+            let WriteDecision::Write(change) = self.plan_write(provider, order, expected, false)
+            else {
+                return Ok(false);
+            };
+            Box::pin(self.prepare_to_send(order, outcomes)).await?;
+            let sent = self.send(provider, order.service, &change, outcomes).await;
+            if !matches!(sent, Attempt::Written) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// What the log says that the provider holds, if nothing puts that in doubt.
+fn logged_reading(service: &ServiceState, order: Order<'_>) -> Option<Reading> {
+    let known = service.delivery().record(order.record)?;
+    let epoch = known.held_epoch()?;
+    let is_in_doubt = epoch.next() != order.fence.epoch
+        || known.progress() != Progress::Pending
+        || known.change().is_some()
+        || known.error().is_some();
+    if is_in_doubt {
+        return None;
+    }
+    let rrset = known
+        .held_placement()?
+        .answer(service.config(), order.record)?;
+    let cluster = order.fence.cluster.clone();
+    Some(Reading {
+        rrset: Some(rrset),
+        fence: FenceReading::Present(Fence { cluster, epoch }),
+    })
+}
