@@ -21,8 +21,6 @@ use super::{Leader, Log};
 use quorate_core::{Fence, Progress, ProviderName, Record, ServiceName, ServiceState};
 use quorate_providers::{Configured, FenceReading, Providers, Reading};
 
-/// So many switches in quick succession are delivered as usual. More are a rush.
-pub(super) const FIRST_FEW: usize = 16;
 /// A rush is over when no switch has begun for this long, and no write is under way.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// How long the others wait for the provider to answer one of the first few.
@@ -38,6 +36,8 @@ const READS_AT_ONCE: usize = 64;
 pub(super) struct Rushes(BTreeMap<ProviderName, Rush>);
 
 struct Rush {
+    /// So many switches in quick succession are delivered as usual. More are a rush.
+    first_few: usize,
     streak: Mutex<Streak>,
     /// Whether the provider has answered a read during the streak. It has a receiver for each place that is being written.
     has_answered: watch::Sender<bool>,
@@ -52,12 +52,11 @@ struct Streak {
 
 impl Rushes {
     pub(super) fn new(providers: &Providers) -> Self {
-        let can_rush = |name: &&ProviderName| {
-            let provider = providers.get(name);
-            provider.is_some_and(|provider| provider.writes_without_read())
+        let rush = |name: &ProviderName| {
+            let provider = providers.get(name).filter(|it| it.writes_without_read())?;
+            Some((name.clone(), Rush::new(provider.reads_before_rush())))
         };
-        let names = providers.names().filter(can_rush);
-        Self(names.map(|name| (name.clone(), Rush::new())).collect())
+        Self(providers.names().filter_map(rush).collect())
     }
 
     fn at(&self, record: &Record) -> Option<&Rush> {
@@ -85,8 +84,9 @@ impl Rushes {
 }
 
 impl Rush {
-    fn new() -> Self {
+    fn new(first_few: usize) -> Self {
         Self {
+            first_few,
             streak: Mutex::new(Streak {
                 switches: 0,
                 ends: Instant::now(),
@@ -106,7 +106,7 @@ impl Rush {
 
     fn is_on(&self) -> bool {
         let streak = self.streak();
-        streak.switches > FIRST_FEW && (Instant::now() < streak.ends || self.is_writing())
+        streak.switches > self.first_few && (Instant::now() < streak.ends || self.is_writing())
     }
 
     /// Counts a switch. Returns whether it comes after the first few.
@@ -119,7 +119,7 @@ impl Rush {
         }
         streak.switches += 1;
         streak.ends = now + QUIET_TIME;
-        streak.switches > FIRST_FEW
+        streak.switches > self.first_few
     }
 }
 

@@ -80,6 +80,11 @@ pub trait Provider: Send + Sync + fmt::Debug {
         false
     }
 
+    /// How many switches in quick succession still read before they write.
+    fn reads_before_rush(&self) -> usize {
+        16
+    }
+
     /// The values and TTL that the provider will publish for `wanted`: some raise a TTL. Readings and the nameservers'
     /// answers are compared with this.
     fn normalize(&self, wanted: &RrSet) -> RrSet {

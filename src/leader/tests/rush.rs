@@ -1,8 +1,11 @@
 //! Many services switch at a provider that can write without a read.
 
 use super::*;
-use crate::rush::{FIRST_FEW, LONGEST_READ_DELAY};
+use crate::rush::LONGEST_READ_DELAY;
 use quorate_core::{DomainName, RecordType, Service};
+
+/// The default of `Provider::reads_before_rush`.
+const FIRST_FEW: usize = 16;
 
 const SERVICES: usize = 100;
 const CALL_TIME: Duration = Duration::from_millis(20);

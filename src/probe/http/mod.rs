@@ -40,16 +40,16 @@ impl KeptRequest {
         step: &Step,
         route: &Route,
     ) -> Result<Cow<'_, [u8]>, Failure> {
-        let anew = || request::build(check, step, route, None).map(|it| http1::encode(&it));
+        let rebuilt = || request::build(check, step, route, None).map(|it| http1::encode(&it));
         // A reload may replace a secret.
         if step.redirects > 0 || !route.secrets.is_empty() {
-            return anew().map(Cow::Owned);
+            return rebuilt().map(Cow::Owned);
         }
         if let Some(kept) = self.0.get() {
-            debug_assert_eq!(**kept, *anew()?);
+            debug_assert_eq!(**kept, *rebuilt()?);
             return Ok(Cow::Borrowed(kept));
         }
-        let first = anew()?;
+        let first = rebuilt()?;
         Ok(Cow::Borrowed(
             self.0.get_or_init(|| first.as_slice().into()),
         ))

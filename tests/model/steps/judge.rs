@@ -226,9 +226,7 @@ impl Judge {
         )?;
 
         if phase == StepPhase::Promote && duty.to != self.writer {
-            let loss = service
-                .pending()
-                .and_then(|it| it.evidence.lost_writes());
+            let loss = service.pending().and_then(|it| it.evidence.lost_writes());
             let loss = loss.ok_or("20: the evidence is silent about lost writes")?;
             self.stated_loss = loss.bound.map(|bound| (duty.from, bound));
             self.writer = duty.to;

@@ -279,6 +279,15 @@ impl providers::Provider for Client {
         self.budget.as_ref()
     }
 
+    fn writes_without_read(&self) -> bool {
+        self.grade() == Grade::A && self.budget.is_none()
+    }
+
+    /// A world has few services, so its second switch already belongs to a rush.
+    fn reads_before_rush(&self) -> usize {
+        1
+    }
+
     fn supports_weights(&self, _: &Record) -> bool {
         true
     }
