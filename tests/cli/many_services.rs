@@ -77,13 +77,13 @@ async fn a_directory_shares_its_connection_and_shows_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_ends_the_command_after_its_batch() {
-    for (is_metered, lost, sent) in [(false, 3, 4), (false, 26, 32), (true, 26, 27)] {
+async fn no_file_is_applied_after_a_failure() {
+    for (is_metered, lost) in [(false, 3), (false, 26), (true, 26)] {
         let world = World::new().await;
         world.fake.is_metered.store(is_metered, Relaxed);
         *world.fake.lost_file.lock().unwrap() = Some(fleet::name(lost));
         let (said, _) = apply(&world).await;
-        assert_created(&world, &said, (0..sent).filter(|i| *i != lost));
+        assert_created(&world, &said, 0..lost);
         said.complains(&format!("{lost:02}.toml: the leader changed"));
     }
 }

@@ -1,4 +1,4 @@
-//! `quoratectl service apply`: shows what all files would change, then changes the services in the order of the files.
+//! `quoratectl service apply`: shows what all files would change, then changes one service after the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -400,11 +400,9 @@ impl Run<'_> {
 
     /// Stops at the first refusal. Removals come late, so that a refusal leaves as much protected as it can.
     async fn carry_out(&self, plan: Plan<'_>, screen: &mut Screen<'_>) -> Result<(), Failure> {
-        let mut batches = Batches::new(plan.files, "applied");
-        while let Some(batch) = batches.next(screen, |(source, file)| {
-            is_independent(source, &file.preview)
-        })? {
-            self.apply(batch, screen).await?;
+        let mut files = Batches::new(plan.files, "applied");
+        while let Some((source, file)) = files.next_file(screen)? {
+            self.apply(source, file, screen).await?;
         }
         let mut removals = plan.removals;
         for (source, successor) in plan.successors {
@@ -416,7 +414,7 @@ impl Run<'_> {
                 if self.must_confirm(&file) {
                     ask(screen)?;
                 }
-                self.apply(vec![(source, file)], screen).await
+                self.apply(source, file, screen).await
             };
             take_over.await.map_err(|failure| {
                 let old = successor.replaces.join(" and ");
@@ -429,44 +427,12 @@ impl Run<'_> {
         self.remove(removals, screen).await
     }
 
-    /// Sends the files together. Each outcome is reported, also after a failure.
     async fn apply(
         &self,
-        batch: Vec<(&Source, Applied)>,
+        source: &Source,
+        mut file: Applied,
         screen: &mut Screen<'_>,
     ) -> Result<(), Failure> {
-        let mut failures = vec![];
-        for outcome in join_all(
-            batch
-                .into_iter()
-                .map(|(source, file)| self.send(source, file)),
-        )
-        .await
-        {
-            match outcome {
-                Ok((file, news)) => screen.event(&file, |Applied { preview, .. }| {
-                    format!(
-                        "{}: {}\n{news}",
-                        printable(&preview.service),
-                        preview.result()
-                    )
-                })?,
-                Err(failure) => failures.push(failure),
-            }
-        }
-
-        // The exit code of a refusal must not hide that another file may have been applied.
-        failures.sort_by_key(|failure| failure.exit != Exit::OutcomeUnknown);
-        let mut failures = failures.into_iter();
-        let first = failures.next();
-        for further in failures {
-            screen.warn(further.message);
-        }
-        first.map_or(Ok(()), Err)
-    }
-
-    /// Also returns the consequences that the preview lacked, in words.
-    async fn send(&self, source: &Source, mut file: Applied) -> Result<(Applied, String), Failure> {
         let mut news = String::new();
         // A pipeline applies its directory at every commit, and must not fill the audit log with files that did not change.
         if !(source.is_found && file.preview.result() == ApplyResult::Unchanged) {
@@ -480,7 +446,14 @@ impl Run<'_> {
             news = consequences::update(&mut file.preview.consequences, answer.consequences);
         }
         file.applied = true;
-        Ok((file, news))
+        let line = |file: &Applied| {
+            format!(
+                "{}: {}\n{news}",
+                printable(&file.preview.service),
+                file.preview.result()
+            )
+        };
+        Ok(screen.event(&file, line)?)
     }
 
     async fn remove(&self, removals: Vec<Removal>, screen: &mut Screen<'_>) -> Result<(), Failure> {
@@ -498,14 +471,6 @@ fn providers(service: &Service) -> BTreeSet<&ProviderName> {
         .iter()
         .map(|record| &record.provider)
         .collect()
-}
-
-/// Whether the file does no harm if the one before it is refused. Named files have an order that somebody chose.
-fn is_independent(source: &Source, preview: &PreviewServiceResponse) -> bool {
-    source.is_found
-        && preview.allows_batches
-        && preview.effect.is_empty()
-        && preview.consequences.is_none()
 }
 
 fn in_file(source: &Source, mut failure: Failure) -> Failure {

@@ -1,4 +1,4 @@
-//! Divides the files of `service apply` into those that are sent together, and reports how many are done.
+//! Divides the files of `service apply` into those that are previewed together, and reports how many are done.
 
 use std::io;
 use std::iter::Peekable;
@@ -6,9 +6,9 @@ use std::vec;
 
 use crate::output::Screen;
 
-/// How many files are sent at a time.
+/// How many files are previewed at a time.
 const BATCH: usize = 8;
-/// So many files go one by one first. So a small directory stops exactly at its first refusal.
+/// So many files go one by one first: a small directory is quick without a burst of provider calls.
 const SINGLE_FILES: usize = 24;
 /// After so many files a person learns how far the command is.
 const PROGRESS_EVERY: usize = 25;
@@ -32,14 +32,9 @@ impl<T> Batches<T> {
         }
     }
 
-    /// The next files, in their order. One that `shares` rejects comes alone.
-    pub fn next(
-        &mut self,
-        screen: &mut Screen<'_>,
-        shares: impl Fn(&T) -> bool,
-    ) -> io::Result<Option<Vec<T>>> {
+    pub fn next_file(&mut self, screen: &mut Screen<'_>) -> io::Result<Option<T>> {
         let done = self.total - self.files.len();
-        let Some(first) = self.files.next() else {
+        let Some(file) = self.files.next() else {
             return Ok(None);
         };
         if done >= self.reported + PROGRESS_EVERY {
@@ -49,7 +44,19 @@ impl<T> Batches<T> {
                 self.reported, self.total, self.verb
             ))?;
         }
+        Ok(Some(file))
+    }
 
+    /// The next files, in their order. One that `shares` rejects comes alone.
+    pub fn next(
+        &mut self,
+        screen: &mut Screen<'_>,
+        shares: impl Fn(&T) -> bool,
+    ) -> io::Result<Option<Vec<T>>> {
+        let done = self.total - self.files.len();
+        let Some(first) = self.next_file(screen)? else {
+            return Ok(None);
+        };
         let size = if done >= SINGLE_FILES && shares(&first) {
             BATCH
         } else {
