@@ -49,9 +49,19 @@ pub(super) fn note_progress(service: &ServiceState, position: Position) {
             count(service.config(), switch, Some(written.at));
         }
         if switch.observed.as_ref().is_some_and(is_now) {
-            let nameservers = switch.evidence.get().answers.len();
+            let nameservers = count_answers(service, switch);
             info!(service = %name, %epoch, nameservers, agreeing = nameservers, "switch complete: traffic goes to {}", switch.placement());
         }
+    }
+}
+
+/// The evidence of an ended switch is packed. The records have the same answers until their next delivery begins.
+fn count_answers(service: &ServiceState, switch: &Switch) -> usize {
+    let records = service.delivery().records();
+    if switch.epoch == service.epoch() && records.iter().all(|it| !it.answers().is_empty()) {
+        records.iter().map(|it| it.answers().len()).sum()
+    } else {
+        switch.evidence.get().answers.len()
     }
 }
 
