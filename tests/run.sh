@@ -262,6 +262,8 @@ mkdir -p "$logs"
 rm -f "$logs"/*.row "$logs"/*.times
 # Whatever a test leaves behind lies here or carries this mark.
 scratch=$(mktemp -d /tmp/quorate-tests.XXXXXX)
+# Some tests act as another user, who must reach their files.
+chmod 711 "$scratch"
 export TMPDIR=$scratch QUORATE_TEST_RUN=$scratch
 lanes=()
 
