@@ -177,18 +177,10 @@ impl Watch {
         shutdown: CancellationToken,
         _permit: OwnedSemaphorePermit,
     ) {
-        let stopping = || {
-            status(
-                Code::Unavailable,
-                "SHUTTING_DOWN",
-                "the node is shutting down",
-                [],
-            )
-        };
         let applied = self.cluster.applied();
         let why = tokio::select! {
             why = self.follow(applied) => why,
-            () = shutdown.cancelled() => Some(stopping()),
+            () = shutdown.cancelled() => Some(shutting_down()),
         };
         // A client that has disconnected needs no reason.
         let _ = why.map(|why| end.send(Box::new(why)));
@@ -230,12 +222,17 @@ impl Watch {
             tokio::select! {
                 () = standing_changes => {}
                 changed = applied.changed() => if changed.is_err() {
-                    return Some(status(Code::Unavailable, "SHUTTING_DOWN", "the node is shutting down", []));
+                    return Some(shutting_down());
                 },
                 () = self.to.closed() => return None,
             }
         }
     }
+}
+
+fn shutting_down() -> Status {
+    let why = "the node is shutting down";
+    status(Code::Unavailable, "SHUTTING_DOWN", why, [])
 }
 
 fn too_slow() -> Status {
