@@ -196,15 +196,9 @@ struct PendingReport {
 
 impl PendingReport {
     /// Notes how long the report waited: a leader that was cut off must not log old observations as fresh ones.
-    fn stamp(self) -> (Report, oneshot::Sender<ReportReply>) {
-        let waited = millis(self.received.elapsed());
-        (
-            Report {
-                waited,
-                ..self.report
-            },
-            self.reply,
-        )
+    fn stamp(mut self) -> (Report, oneshot::Sender<ReportReply>) {
+        self.report.waited += millis(self.received.elapsed());
+        (self.report, self.reply)
     }
 }
 

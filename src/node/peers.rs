@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tracing::{debug, warn};
 
 use super::channels::ChannelId;
 use super::{Node, RaftLog};
 use quorate_api::grpc::ClusterError;
-use quorate_core::{Action, NodeId, Position, Report, Response};
+use quorate_core::{Action, NodeId, Position, Report, Response, millis};
 use quorate_leader::{Leader, LeadershipLost, ReportReply};
 use quorate_probe::RecentCheck;
 use quorate_proto::raft as pb;
@@ -70,9 +70,10 @@ impl Node {
 
     /// Sends a report to the leader.
     pub(super) async fn send_report(&self, report: Report) -> Result<ReportReply, String> {
+        let received = Instant::now();
         if let Some(leader) = self.local_leader().await {
             return self
-                .log_report(&leader, report)
+                .log_report(&leader, report, received)
                 .await
                 .map_err(|lost| lost.to_string());
         }
@@ -97,7 +98,10 @@ impl Node {
         &self,
         leader: &Leader<RaftLog>,
         mut report: Report,
+        received: Instant,
     ) -> Result<ReportReply, LeadershipLost> {
+        // The wait for a confirmed leader makes a report older, too.
+        report.waited = millis(received.elapsed());
         report.store = self.raft.known_store(report.node);
         leader.report(report).await
     }
@@ -170,9 +174,10 @@ impl Node {
 #[async_trait]
 impl PeerHandler for Node {
     async fn report(&self, _: NodeId, report: Report) -> Result<ReportAnswer, Status> {
+        let received = Instant::now();
         let leader = self.local_leader().await.ok_or_else(not_leading)?;
         let reply = self
-            .log_report(&leader, report)
+            .log_report(&leader, report, received)
             .await
             .map_err(|LeadershipLost| not_leading())?;
         Ok(ReportAnswer {
