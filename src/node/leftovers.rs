@@ -68,6 +68,10 @@ impl Node {
         if sweep.not_before > Some(Instant::now()) || self.raft.confirm().await.is_err() {
             return;
         }
+        // The alert's own end may have been logged during the confirmation. It says more, so it goes first.
+        if self.first_pending(id).is_some() {
+            return;
+        }
 
         let end = Message::end_of_alert(self.raft.cluster(), key);
         let is_done = self

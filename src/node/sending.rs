@@ -135,7 +135,7 @@ impl Node {
         channel
     }
 
-    fn first_pending(&self, channel: &ChannelId) -> Option<u64> {
+    pub(super) fn first_pending(&self, channel: &ChannelId) -> Option<u64> {
         if channel.is_heartbeat {
             return None;
         }
