@@ -361,9 +361,11 @@ impl Judge<'_> {
                     == Opinion::Up
             })
         };
-        // Steps and a spread choose the servers by more than these votes.
+        // Steps and a spread choose the servers by more than these votes. And a server that has traffic stays while it is undecided.
         let may_differ = self.places_targets()
-            && (self.switch.procedure.is_some() || self.service.policy.spreads_overload);
+            && (self.switch.procedure.is_some()
+                || self.service.policy.spreads_overload
+                || self.placement_before().has(name));
         let tested = self
             .service
             .region(name)
