@@ -9,6 +9,7 @@ use quorate::proto::v1 as pb;
 
 use super::case::Case;
 use super::court::{Court, Excuse, unless};
+use super::quorum::unnoticed_blindness;
 use super::scene::RECONNECTION;
 use crate::simulation::clients::seen::News;
 use crate::simulation::clock::time_of;
@@ -162,7 +163,9 @@ fn judge_times(
                     && (impact.ended_at.is_none() || at <= time_of(impact.ended_at))
             });
             court.judge("incidents/complete", verdict(is_covered, at), || {
-                format!("{region} was dead at {at} ms, and no incident has that time")
+                let starts = impacts.iter().map(|it| time_of(it.first_failure_at));
+                let starts: Vec<_> = starts.collect();
+                format!("{region} was dead at {at} ms, outside the incidents since {starts:?}")
             });
         }
     }
@@ -408,6 +411,13 @@ fn doubts_of_health(case: &Case<'_>, region: Region) -> Doubts {
                 ));
             }
         }
+    }
+    for blind in (0..Seat::COUNT).flat_map(|seat| unnoticed_blindness(case, Seat(seat))) {
+        let until = blind
+            .end
+            .saturating_add(CONTROLS_DELAY + time_to_notice(case));
+        let why = "a site could not notice that it was blind";
+        doubts.0.push((blind.start..until, why));
     }
     if let Some(restored) = case.world.restored_at {
         let until = logged_by(case, restored).unwrap_or(case.now) + time_to_notice(case);

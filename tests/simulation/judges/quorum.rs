@@ -103,19 +103,20 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
     }
 }
 
-/// A site whose controls have failed first cannot notice that it reaches nothing else either. Invariant 4 lets it count.
 fn is_blind_unawares(case: &Case<'_>, seat: Seat, span: &Range<u64>) -> bool {
+    let mut spells = unnoticed_blindness(case, seat).into_iter();
+    spells.any(|blind| blind.start <= span.end && span.start <= blind.end)
+}
+
+/// A site whose controls have failed first cannot notice that it reaches nothing else either. Invariant 4 lets it count.
+pub(super) fn unnoticed_blindness(case: &Case<'_>, seat: Seat) -> Vec<Range<u64>> {
     let faults = &case.world.faults;
+    let follows_controls = |blind: &&Range<u64>| {
+        let mut earlier = faults.times(|fault| *fault == Fault::NoControls(seat));
+        earlier.any(|it| (it.start..it.end.saturating_add(REPORT_DELAY)).contains(&blind.start))
+    };
     let spells = faults.times(|fault| *fault == Fault::Blind(seat));
-    spells
-        .filter(|blind| blind.start <= span.end && span.start <= blind.end)
-        .any(|blind| {
-            faults
-                .times(|fault| *fault == Fault::NoControls(seat))
-                .any(|earlier| {
-                    (earlier.start..earlier.end.saturating_add(REPORT_DELAY)).contains(&blind.start)
-                })
-        })
+    spells.filter(follows_controls).cloned().collect()
 }
 
 /// For how long a probe's result may count.
