@@ -184,15 +184,19 @@ impl LogStore {
 
         if wanted.start < border {
             let mut added = Ok(true);
-            self.0.engine.scan(wanted.start, |index, record| {
+            let scanned = self.0.engine.scan(wanted.start, |index, record| {
                 if index >= border {
                     return false;
                 }
                 added =
                     Self::decode(index, &record).map(|(entry, _)| batch.add(entry, record.len()));
                 matches!(added, Ok(true)) && index + 1 < border
-            })?;
-            added?;
+            });
+            match scanned.and(added) {
+                // A purge has overtaken the scan, and taken a part of a record.
+                Err(_) if self.indexes().start > wanted.start => return Ok(batch.entries),
+                read => read?,
+            };
         }
         for (entry, bytes) in newer {
             if !batch.add(entry, bytes) {
@@ -216,14 +220,18 @@ impl LogStore {
     }
 
     /// The id and hash of the entry at `index`.
-    fn at(&self, index: u64) -> io::Result<Option<(LogId, Hash)>> {
+    async fn at(&self, index: u64) -> io::Result<Option<(LogId, Hash)>> {
         if let Some(recent) = self.recent().get(index) {
             return Ok(Some((recent.entry.log_id, recent.hash)));
         }
-        let Some(record) = self.0.engine.get(index)? else {
-            return Ok(None);
-        };
-        Self::decode(index, &record).map(|(entry, hash)| Some((entry.log_id, hash)))
+        let store = self.clone();
+        aside_now(move || {
+            let Some(record) = store.0.engine.get(index)? else {
+                return Ok(None);
+            };
+            Self::decode(index, &record).map(|(entry, hash)| Some((entry.log_id, hash)))
+        })
+        .await
     }
 }
 
@@ -463,7 +471,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                         format!("entry {} is missing", id.index()),
                     )
                 };
-                let (found, hash) = self.at(id.index())?.ok_or_else(missing)?;
+                let (found, hash) = self.at(id.index()).await?.ok_or_else(missing)?;
                 (Some(found), hash)
             }
             _ => (purged, if purged.is_some() { base } else { NO_HASH }),
@@ -496,7 +504,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let is_in_log = end >= Some(log_id);
         let base = if is_in_log {
-            match self.at(log_id.index())? {
+            match self.at(log_id.index()).await? {
                 Some((_, hash)) => hash,
                 // The log begins later. The hash before its first entry does not change.
                 None => base,
@@ -505,6 +513,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // The snapshot is newer than the log. A new chain of hashes begins at its last entry.
             format::chain(&NO_HASH, &wire::log_id_to_proto(log_id).encode_to_vec())
         };
+        // Readers learn of the purge before the first entry is removed.
+        {
+            let mut tail = self.tail();
+            (tail.purged, tail.base_hash) = (Some(log_id), base);
+        }
         let change = Change::Purged {
             purged: log_id,
             base,
@@ -514,10 +527,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.0.writer.change_later(change)?;
         } else {
             self.0.writer.change(change).await?;
-        }
-        {
-            let mut tail = self.tail();
-            (tail.purged, tail.base_hash) = (Some(log_id), base);
         }
         self.recent().keep(log_id.index() + 1..u64::MAX);
         Ok(())

@@ -21,14 +21,15 @@ use nix::{dir::Dir, fcntl::OFlag, sys::stat::Mode};
 
 use super::files;
 
-/// The longest value given to sled, in bytes.
-const PIECE: usize = 8 * 1024;
+/// The longest value given to sled, in bytes. Longer ones are read too. However small its cache, sled keeps a few leaves in each of
+/// 256 shards, so this is what bounds its memory.
+const PIECE: usize = 1024;
 /// sled's page cache, in bytes. It is small, because the log is rarely read, and then near its end.
 const CACHE: u64 = 1024 * 1024;
 /// How long a closed database may stay locked.
 const RELEASE: Duration = Duration::from_secs(5);
-/// How many removals go into one batch.
-const BATCH: usize = 512;
+/// About how many pieces are removed in one batch.
+const BATCH: usize = 1024;
 
 /// A sled database with a second descriptor for syncing.
 ///
@@ -183,8 +184,13 @@ impl Engine {
             Some(until) => self.db().range(key(from, 0)..key(until, 0)),
             None => self.db().range(key(from, 0)..),
         };
-        for item in range.take(BATCH) {
-            batch.remove(item.map_err(to_io)?.0);
+        for (count, item) in range.enumerate() {
+            let (key, _) = item.map_err(to_io)?;
+            // After a crash between two batches, the rest of a record would look like damage.
+            if count >= BATCH && parse_key(&key)?.1 == 0 {
+                break;
+            }
+            batch.remove(key);
             has_any = true;
         }
         if has_any {
@@ -289,5 +295,27 @@ fn to_io(error: sled::Error) -> io::Error {
             io::Error::new(io::ErrorKind::InvalidData, error.to_string())
         }
         other => io::Error::other(other.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removal_that_stops_early_leaves_whole_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Engine::open_any(dir.path()).unwrap();
+        let record = |index| (index, vec![7; PIECE * (BATCH / 2 + 1)]);
+        engine.insert(&[0, 1, 2, 3].map(record)).unwrap();
+        assert!(engine.remove_some(1, None).unwrap());
+
+        let mut left = vec![];
+        let keep = |index, bytes| {
+            left.push((index, bytes));
+            true
+        };
+        engine.scan(0, keep).unwrap();
+        assert!(left == [0, 3].map(record));
     }
 }
