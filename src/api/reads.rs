@@ -12,6 +12,8 @@ use quorate_base::runtime::aside;
 static THREADS: Semaphore = Semaphore::const_new(2);
 /// Long reads take turns, so that clients cannot fill the queue in which snapshots wait too.
 static TURN: Semaphore = Semaphore::const_new(1);
+/// A backup or a hash can take seconds, and watchers must not wait for it.
+static ENCODING_TURN: Semaphore = Semaphore::const_new(1);
 
 /// Computes a short answer while the runtime's other tasks continue on another thread.
 pub async fn compute<T>(answer: impl FnOnce() -> T) -> T {
@@ -28,10 +30,23 @@ pub async fn survey<C: Send + 'static, T: Send + 'static>(
     copy: impl FnOnce() -> C,
     work: impl FnOnce(C) -> T + Send + 'static,
 ) -> T {
+    in_turn(&TURN, copy, work).await
+}
+
+/// Does work aside that encodes the whole state, with all its evidence.
+pub async fn encode_state<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    in_turn(&ENCODING_TURN, || (), |()| work()).await
+}
+
+async fn in_turn<C: Send + 'static, T: Send + 'static>(
+    turns: &'static Semaphore,
+    copy: impl FnOnce() -> C,
+    work: impl FnOnce(C) -> T + Send + 'static,
+) -> T {
     if has_single_thread() {
         return work(copy());
     }
-    let turn = TURN.acquire().await;
+    let turn = turns.acquire().await;
     let copy = copy();
     aside(move || {
         // The work goes on if the client hangs up.
@@ -56,5 +71,14 @@ mod tests {
     async fn a_single_thread_does_not_wait_for_the_reads_of_other_runtimes() {
         let _taken = THREADS.acquire_many(2).await;
         assert_eq!(compute(|| 7).now_or_never(), Some(7));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_survey_does_not_wait_for_a_backup() {
+        let (surveyed, result) = std::sync::mpsc::channel();
+        let patience = std::time::Duration::from_secs(60);
+        let backup = encode_state(move || result.recv_timeout(patience));
+        let read = survey(|| 7, move |seen| surveyed.send(seen));
+        assert_eq!(tokio::join!(biased; backup, read), (Ok(7), Ok(())));
     }
 }

@@ -15,7 +15,7 @@ use super::{
     audit, confirmation, consequences, convert, drill, home, preview, provider_test, providers,
     regions, servers, steps,
 };
-use crate::reads::survey;
+use crate::reads::encode_state;
 use quorate_base::settings::diagnostic::{Diagnostic, Problems};
 use quorate_base::tls::Role;
 use quorate_core::{
@@ -747,8 +747,8 @@ impl AdminService for Admin {
         &self,
         _: Request<v1::ListMembersRequest>,
     ) -> Reply<v1::ListMembersResponse> {
-        let (applied_index, state_hash) =
-            survey(|| self.cluster.clone(), |cluster| cluster.state_hash()).await;
+        let cluster = self.cluster.clone();
+        let (applied_index, state_hash) = encode_state(move || cluster.state_hash()).await;
         let membership = v1::ListMembersResponse {
             applied_index,
             state_hash,

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
 use super::{cluster::Cluster, convert, errors::status, incidents};
-use crate::reads::survey;
+use crate::reads::encode_state;
 use quorate_core::NodeId;
 use quorate_proto::v1;
 use quorate_proto::v1::history_service_server::HistoryService;
@@ -159,7 +159,7 @@ impl HistoryService for Histories {
         tokio::spawn(async move {
             let _permit = permit;
             // Clients limit the wait for the start of the stream, and a large state takes long.
-            let mut rest = survey(|| cluster, |cluster| cluster.backup()).await;
+            let mut rest = encode_state(move || cluster.backup()).await;
             while !rest.is_empty() {
                 let data = rest.split_to(rest.len().min(CHUNK));
                 let sent = tokio::select! {
