@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use super::delivery::Place;
-use super::pace::{Pace, time_between_passes};
+use super::pace::{Pace, time_between_passes, time_between_sweeps};
 use super::{Leader, Log};
 use quorate_core::{
     ActionName, GuardName, Record, RegionName, Sabotage, ServiceName, ServiceState, Services,
@@ -133,7 +133,12 @@ impl<L: Log> Leader<L> {
             .cues
             .is_given(&service.config().name, self.cue(service))
         {
-            self.start_loops(service, Instant::now(), loops);
+            // The services of a large directory meet in a slot of reads, so their adoptions share commits and writes.
+            let wait = match service.target() {
+                None => time_between_sweeps(loops.services.len()),
+                Some(_) => Duration::ZERO,
+            };
+            self.start_loops(service, Instant::now() + wait, loops);
             loops.has_outdated_budgets = true;
         }
     }

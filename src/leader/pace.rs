@@ -24,6 +24,16 @@ const READ_SLOT_MS: u128 = 250;
 const SERVICES_PER_MS_OF_REST: usize = 25;
 const LONGEST_REST_MS: usize = 100;
 
+/// A pass over so many services takes less time than handing it to another thread.
+pub(super) const FEW_SERVICES: usize = 50;
+const LONGEST_SWEEP_PAUSE_MS: usize = 1_000;
+
+/// The time between two looks at services that have not changed: a millisecond for each beyond the first few.
+pub(super) fn time_between_sweeps(services: usize) -> Duration {
+    let pause = services.saturating_sub(FEW_SERVICES);
+    Duration::from_millis(pause.min(LONGEST_SWEEP_PAUSE_MS) as u64)
+}
+
 /// The least time between two passes over so many services. With a few it is zero.
 pub(super) fn time_between_passes(services: usize) -> Duration {
     Duration::from_millis((services / SERVICES_PER_MS_OF_REST).min(LONGEST_REST_MS) as u64)

@@ -1,4 +1,7 @@
-//! Proposes what is due. Time alone can make a switch due, so each pass asks about all services.
+//! Proposes what is due.
+//!
+//! Time and reports can make a switch due without a change of its service, so a *sweep* asks about all services. With many of them,
+//! the passes between two sweeps ask only about those that have changed, as by a verdict.
 
 use std::collections::BTreeSet;
 
@@ -7,15 +10,13 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 
-use super::pace::time_between_passes;
+use super::pace::{FEW_SERVICES, time_between_passes, time_between_sweeps};
 use super::{Leader, LeadershipLost, Log};
 use quorate_base::runtime::aside_now;
 use quorate_core::{
-    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, State,
+    Action, Intent, Response, RolloutChange, Sabotage, ServiceName, ServiceState, Services, State,
 };
 
-/// A pass over so many services takes less time than handing it to another thread.
-const FEW_SERVICES: usize = 50;
 /// How many decisions wait for their commit at a time. Reports and confirmations queue behind them, and have a timeout.
 const PROPOSALS_AT_ONCE: usize = 256;
 
@@ -28,15 +29,23 @@ struct Due {
 }
 
 impl Due {
-    fn find(state: &State) -> Self {
-        let services = || state.services().values();
-        let mut intents = state.due();
+    /// Leaves out the switches of the services that are as in `unchanged`.
+    fn find(state: &State, unchanged: Option<&Services>) -> Self {
+        let all = state.services();
+        let (services, mut intents): (Vec<_>, _) = match unchanged {
+            None => (all.values().collect(), state.due()),
+            Some(earlier) => {
+                let names = all.changed_since(earlier);
+                let changed = names.iter().filter_map(|name| all.get(name));
+                let due = changed.clone().filter_map(|it| state.due_for(it));
+                (changed.collect(), due.collect())
+            }
+        };
         if Sabotage::OneByOne.active() {
-            intents.truncate(usize::from(
-                services().all(|service| service.open().is_none()),
-            ));
+            intents.truncate(usize::from(all.values().all(|it| it.open().is_none())));
         }
-        let withdrawals = services().filter_map(|service| state.withdrawal(service));
+
+        let withdrawals = services.iter().filter_map(|it| state.withdrawal(it));
         Self {
             withdrawable: withdrawals.map(|intent| intent.service).collect(),
             intents,
@@ -49,21 +58,38 @@ impl<L: Log> Leader<L> {
     /// Runs until a proposal fails.
     pub(super) async fn keep_proposing(&self) {
         let mut applied = self.log.applied();
-        applied.mark_changed();
-        while applied.changed().await.is_ok() {
-            let services = self.log.with_state(|state| state.services().len());
-            let next_pass = Instant::now() + time_between_passes(services);
-            let due = if services <= FEW_SERVICES {
-                self.log.with_state(Due::find)
+        let mut seen = Services::default();
+        let mut next_sweep = Instant::now();
+        loop {
+            applied.mark_unchanged();
+            let began = Instant::now();
+            let state = self.log.with_state(State::clone);
+            let earlier = std::mem::replace(&mut seen, state.services().clone());
+            let is_sweep = began >= next_sweep;
+            if is_sweep {
+                next_sweep = began + time_between_sweeps(seen.len());
+            }
+
+            let find = move || Due::find(&state, (!is_sweep).then_some(&earlier));
+            let due = if seen.len() <= FEW_SERVICES {
+                find()
             } else {
-                let state = self.log.with_state(State::clone);
-                aside_now(move || Due::find(&state)).await
+                aside_now(find).await
             };
             if self.propose_due(due).await.is_err() {
                 return;
             }
+
+            let next_pass = began + time_between_passes(seen.len());
             if Instant::now() < next_pass {
                 sleep_until(next_pass).await;
+            }
+            tokio::select! {
+                biased;
+                changed = applied.changed() => if changed.is_err() {
+                    return;
+                },
+                () = sleep_until(next_sweep), if !is_sweep => {}
             }
         }
     }

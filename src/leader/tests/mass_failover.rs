@@ -60,9 +60,7 @@ impl Provider for Records {
     }
 }
 
-/// The clock is paused, so the time that passes counts the rounds that follow each other, whatever the machine does.
-#[tokio::test(start_paused = true)]
-async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
+fn outage() -> Cluster {
     let services: Vec<_> = (0..SERVICES)
         .map(|i| service(&format!("app-{i}"), &["eu", "us"]))
         .collect();
@@ -80,7 +78,13 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
         }
     }
     assert_eq!(cluster.state.due().len(), SERVICES);
+    cluster
+}
 
+/// The clock is paused, so the time that passes counts the rounds that follow each other, whatever the machine does.
+///
+/// `later` is logged just after the leader's first sweep.
+async fn rounds_to_leave(cluster: Cluster, later: Option<Action>) -> u128 {
     let world = || {
         World::new(
             Some(0),
@@ -89,9 +93,11 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
             Fault::Before,
         )
     };
-    let records = services
-        .iter()
-        .map(|service| (service.name.clone(), world().provider))
+    let records = cluster
+        .state
+        .services()
+        .keys()
+        .map(|name| (name.clone(), world().provider))
         .collect();
     let log = world().log;
     *log.state.lock().unwrap() = (cluster.state.clone(), cluster.term, cluster.index);
@@ -109,12 +115,43 @@ async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
             .serving()
             .is_some_and(|region| region.as_str() == "us")
     };
+    let moved = async {
+        if let Some(action) = later {
+            sleep(ROUND + ROUND / 10).await;
+            let command = Command::stamped(cluster.state.log_time(), 0, action);
+            log.propose(cluster.term, command).await.unwrap();
+        }
+        let all =
+            applied.wait_for(|_| log.with_state(|state| state.services().values().all(is_moved)));
+        tokio::time::timeout(ROUND * 100, all).await.is_ok()
+    };
     tokio::select! {
         () = Leader::run(slow_log, context, cluster.term, &mut tenure, local_leader, cancel) => panic!("it leads no more"),
-        _ = applied.wait_for(|_| log.with_state(|state| state.services().values().all(is_moved))) => {}
+        have_moved = moved => assert!(have_moved),
     }
+    began.elapsed().as_millis() / ROUND.as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hundred_services_leave_a_region_in_the_time_of_one() {
     // Confirm the leader, commit the intent, confirm for the write, confirm for reading it back, commit two results.
-    assert_eq!(began.elapsed().as_millis() / ROUND.as_millis(), 6);
+    assert_eq!(rounds_to_leave(outage(), None).await, 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_sweep_finds_the_switches_of_services_that_have_not_changed() {
+    let mut cluster = outage();
+    let freeze = quorate_core::Freeze {
+        by: "op".to_owned(),
+        reason: "release".into(),
+        until: None,
+    };
+    cluster.apply(Action::Freeze {
+        service: None,
+        freeze,
+    });
+    let unfreeze = Action::Unfreeze { service: None };
+    assert_eq!(rounds_to_leave(cluster, Some(unfreeze)).await, 7);
 }
 
 #[tokio::test(start_paused = true)]
