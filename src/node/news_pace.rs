@@ -14,12 +14,16 @@ use quorate_core::{Finding, FindingKind, Phase, Services, State};
 const BUSY_STEP: Duration = Duration::from_millis(25);
 /// The same for the longest pause.
 const CALM_STEP: Duration = Duration::from_millis(125);
-/// So many new switches that wait for their writes are a mass failover.
+/// The same for the longest wait for a mass failover.
+const YIELD_STEP: Duration = Duration::from_millis(100);
+/// So many switches that are due or wait for their writes are a mass failover.
 const MANY_WRITES: usize = 50;
 
 #[derive(Default)]
 pub(super) struct NewsPace {
     last: Option<Search>,
+    /// Since when a search that is due waits for a mass failover.
+    yields_since: Option<Instant>,
 }
 
 /// What a search began with.
@@ -39,33 +43,36 @@ impl NewsPace {
             last_notice: state.notices().last_index(),
             own: own.iter().map(|it| (it.kind, it.subject.clone())).collect(),
         };
-        let is_due = self
-            .last
-            .as_ref()
-            .is_none_or(|last| search.is_due_after(last, steps_of_rest(state)));
+        let is_due = self.is_due(&search, state);
         if is_due {
             self.last = Some(search);
+            self.yields_since = None;
         }
         is_due
     }
-}
 
-impl Search {
-    fn is_due_after(&self, last: &Self, steps: u32) -> bool {
-        let rested = self.at - last.at;
+    fn is_due(&mut self, search: &Search, state: &State) -> bool {
+        let steps = steps_of_rest(state);
+        let Some(last) = &self.last else {
+            return true;
+        };
+        let rested = search.at - last.at;
         if rested < BUSY_STEP * steps {
             return false;
         }
-        if rested >= CALM_STEP * steps {
-            return true;
-        }
 
-        let changed = self.services.changed_since(&last.services);
-        let services = changed.iter().filter_map(|name| self.services.get(name));
-        let writes = services.filter(|it| it.phase() == Phase::Authorised);
-        let has_changed =
-            !changed.is_empty() || self.last_notice != last.last_notice || self.own != last.own;
-        has_changed && writes.count() < MANY_WRITES
+        let changed = search.services.changed_since(&last.services);
+        let services = changed.iter().filter_map(|name| search.services.get(name));
+        let moving =
+            services.filter(|it| it.phase() == Phase::Authorised || state.due_for(it).is_some());
+        if moving.take(MANY_WRITES).count() == MANY_WRITES {
+            let since = *self.yields_since.get_or_insert(search.at);
+            return search.at - since >= YIELD_STEP * steps;
+        }
+        rested >= CALM_STEP * steps
+            || !changed.is_empty()
+            || search.last_notice != last.last_notice
+            || search.own != last.own
     }
 }
 
@@ -75,7 +82,7 @@ mod tests {
     use quorate_core::fixtures::{Cluster, service};
 
     /// The milliseconds from one search to the next, if so many services switch in between.
-    fn pause(services: usize, switches: usize) -> Option<u64> {
+    fn pause(services: usize, switches: usize, switched_at: u64) -> Option<u64> {
         let names: Vec<_> = (0..services).map(|i| format!("app-{i}")).collect();
         let files: Vec<_> = names
             .iter()
@@ -89,15 +96,16 @@ mod tests {
         for name in &names[..switches] {
             cluster.apply(cluster.manual(name, "east", &["candidate-up"]));
         }
-        (0..1_000)
+        (switched_at..1_000)
             .find(|ms| pace.begin_search(&cluster.state, &[], began + Duration::from_millis(*ms)))
     }
 
     #[test]
     fn many_services_are_searched_less_often_while_they_are_calm_or_wait_for_writes() {
-        assert_eq!(pause(5, 0), Some(0));
-        assert_eq!(pause(50, 0), Some(250));
-        assert_eq!(pause(50, 1), Some(50));
-        assert_eq!(pause(50, 50), Some(250));
+        assert_eq!(pause(5, 0, 0), Some(0));
+        assert_eq!(pause(50, 0, 0), Some(250));
+        assert_eq!(pause(50, 1, 0), Some(50));
+        assert_eq!(pause(50, 50, 0), Some(250));
+        assert_eq!(pause(50, 50, 240), Some(440));
     }
 }
