@@ -181,12 +181,14 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     // Two workers are enough for a node, and keep its memory small.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
+        .thread_keep_alive(node::THREAD_PATIENCE)
         .enable_all()
         .build();
     runtime.context("cannot start the runtime")
 }
 
 fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
+    prefer_small_heap();
     secret::protect_process().context("cannot keep credentials from other programs")?;
     let config = load(args)?;
     telemetry::init(&config.log)?;
@@ -210,10 +212,19 @@ fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// mimalloc keeps freed pages for seconds, and looks at them again only when more are freed. A calm node would keep its peak.
+/// mimalloc's defaults suit programs whose threads are all busy. Most of a node's threads rest, and would keep what others have freed.
+///
+/// A thread reads these when it starts.
+fn prefer_small_heap() {
+    use mimalloc::{option_set, sys};
+    option_set(sys::mi_option_purge_delay, 0);
+    option_set(sys::mi_option_page_full_retain, 0);
+    option_set(sys::mi_option_page_max_candidates, 16);
+    option_set(sys::mi_option_generic_collect, 200);
+}
+
+/// mimalloc looks at freed pages only when more are needed. A calm node would keep its peak.
 async fn return_free_memory() {
-    const PURGE_DELAY_MS: std::ffi::c_long = 25;
-    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         mimalloc::collect(true);

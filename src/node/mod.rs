@@ -77,6 +77,8 @@ use quorate_stored::recording::Recorder;
 
 /// The most log entries between two snapshots. A calm node writes one after half as many: about an hour at three reports a second.
 pub const SNAPSHOT_EVERY: u64 = 20_000;
+/// How long a background thread waits for more work. An idle one keeps its pages of the heap.
+pub const THREAD_PATIENCE: Duration = Duration::from_secs(1);
 /// How many inspections a node makes at a time. Providers limit how often they are asked.
 const INSPECTIONS: usize = 2;
 /// How many previews it makes besides, at providers without a limit.
@@ -185,6 +187,7 @@ async fn serve_as_configured(
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name(name)
+            .thread_keep_alive(THREAD_PATIENCE)
             .enable_all()
             .build();
         runtime.map_err(|error| RunError::Serve(error.to_string()))
