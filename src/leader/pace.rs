@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::turns::Turn;
 use super::{Leader, Log};
-use quorate_core::{Epoch, Phase, ServiceName, ServiceState, Verdict};
+use quorate_core::{Cause, Departure, Epoch, Phase, ServiceName, ServiceState, Verdict};
 use quorate_providers::Grade;
 use quorate_providers::budget::Ticket;
 
@@ -37,6 +37,27 @@ pub(super) fn time_between_sweeps(services: usize) -> Duration {
 /// The least time between two passes over so many services. With a few it is zero.
 pub(super) fn time_between_passes(services: usize) -> Duration {
     Duration::from_millis((services / SERVICES_PER_MS_OF_REST).min(LONGEST_REST_MS) as u64)
+}
+
+/// Whether a switch serves a plan and no outage. Many such switches go a few at a time, so that no failover finds a long queue.
+pub(super) fn is_planned(service: &ServiceState, cause: &Cause) -> bool {
+    let serves_plan = matches!(
+        cause,
+        Cause::Drain { .. }
+            | Cause::DrainServer { .. }
+            | Cause::Leave {
+                why: Departure::Drained,
+                ..
+            }
+            | Cause::Join { .. }
+            | Cause::Failback
+            | Cause::Practice { .. }
+            | Cause::Manual {
+                is_outage: false,
+                ..
+            }
+    );
+    serves_plan && !service.has_dead_region()
 }
 
 /// What a service's loops must know of the state. They sleep as long as it stays the same.

@@ -10,7 +10,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 
-use super::pace::{FEW_SERVICES, time_between_passes, time_between_sweeps};
+use super::pace::{FEW_SERVICES, is_planned, time_between_passes, time_between_sweeps};
 use super::{Leader, LeadershipLost, Log};
 use quorate_base::runtime::aside_now;
 use quorate_core::{
@@ -19,23 +19,31 @@ use quorate_core::{
 
 /// How many decisions wait for their commit at a time. Reports and confirmations queue behind them, and have a timeout.
 const PROPOSALS_AT_ONCE: usize = 256;
+/// How many planned switches a pass proposes. The next pass looks for failovers first.
+const PLANNED_IN_A_PASS: usize = 64;
 
 /// What a pass has found.
 struct Due {
     /// The services whose open decision has lost its reason.
     withdrawable: Vec<ServiceName>,
     intents: Vec<Intent>,
+    /// The services whose planned switch is left to a later pass.
+    postponed: Vec<ServiceName>,
     others: Vec<Action>,
 }
 
 impl Due {
-    /// Leaves out the switches of the services that are as in `unchanged`.
-    fn find(state: &State, unchanged: Option<&Services>) -> Self {
+    /// Leaves out the switches of the services that are as in `unchanged`, except the first that were `postponed`.
+    fn find(state: &State, unchanged: Option<&Services>, mut postponed: Vec<ServiceName>) -> Self {
         let all = state.services();
         let (services, mut intents): (Vec<_>, _) = match unchanged {
-            None => (all.values().collect(), state.due()),
+            None => {
+                postponed.clear();
+                (all.values().collect(), state.due())
+            }
             Some(earlier) => {
-                let names = all.changed_since(earlier);
+                let mut names = BTreeSet::from_iter(all.changed_since(earlier));
+                names.extend(postponed.drain(..postponed.len().min(PLANNED_IN_A_PASS)));
                 let changed = names.iter().filter_map(|name| all.get(name));
                 let due = changed.clone().filter_map(|it| state.due_for(it));
                 (changed.collect(), due.collect())
@@ -45,10 +53,20 @@ impl Due {
             intents.truncate(usize::from(all.values().all(|it| it.open().is_none())));
         }
 
+        let can_wait = |it: &Intent| {
+            all.get(&it.service)
+                .is_some_and(|service| is_planned(service, &it.cause))
+        };
+        let (planned, mut intents): (Vec<_>, Vec<_>) = intents.into_iter().partition(can_wait);
+        let mut planned = planned.into_iter();
+        intents.extend(planned.by_ref().take(PLANNED_IN_A_PASS));
+        postponed.extend(planned.map(|intent| intent.service));
+
         let withdrawals = services.iter().filter_map(|it| state.withdrawal(it));
         Self {
             withdrawable: withdrawals.map(|intent| intent.service).collect(),
             intents,
+            postponed,
             others: due_entries(state),
         }
     }
@@ -59,6 +77,7 @@ impl<L: Log> Leader<L> {
     pub(super) async fn keep_proposing(&self) {
         let mut applied = self.log.applied();
         let mut seen = Services::default();
+        let mut postponed = vec![];
         let mut next_sweep = Instant::now();
         loop {
             applied.mark_unchanged();
@@ -70,12 +89,13 @@ impl<L: Log> Leader<L> {
                 next_sweep = began + time_between_sweeps(seen.len());
             }
 
-            let find = move || Due::find(&state, (!is_sweep).then_some(&earlier));
-            let due = if seen.len() <= FEW_SERVICES {
+            let find = move || Due::find(&state, (!is_sweep).then_some(&earlier), postponed);
+            let mut due = if seen.len() <= FEW_SERVICES {
                 find()
             } else {
                 aside_now(find).await
             };
+            postponed = std::mem::take(&mut due.postponed);
             if self.propose_due(due).await.is_err() {
                 return;
             }

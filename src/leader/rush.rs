@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::delivery::Assignment;
+use super::pace::is_planned;
 use super::plan::WriteDecision;
 use super::write::{Attempt, Interruption, Order};
 use super::{Leader, Log};
@@ -31,6 +32,8 @@ pub(super) const LONGEST_READ_DELAY: Duration = Duration::from_secs(3);
 const LONGEST_LEASE_DELAY: Duration = Duration::from_secs(5);
 /// How many reads that can wait run at a time. More would only spend their timeout in the provider's queue.
 const READS_AT_ONCE: usize = 64;
+/// How many writes of planned switches are under way at a time. A failover's write may have to wait for these.
+pub(super) const PLANNED_WRITES_AT_ONCE: usize = 32;
 
 /// The rush at each provider that can write without a read.
 pub(super) struct Rushes(BTreeMap<ProviderName, Rush>);
@@ -42,6 +45,7 @@ struct Rush {
     /// Whether the provider has answered a read during the streak. It has a receiver for each place that is being written.
     has_answered: watch::Sender<bool>,
     read_turns: Semaphore,
+    planned_turns: Semaphore,
 }
 
 /// Switches that began in quick succession.
@@ -93,6 +97,7 @@ impl Rush {
             }),
             has_answered: watch::Sender::new(false),
             read_turns: Semaphore::new(READS_AT_ONCE),
+            planned_turns: Semaphore::new(PLANNED_WRITES_AT_ONCE),
         }
     }
 
@@ -107,6 +112,16 @@ impl Rush {
     fn is_on(&self) -> bool {
         let streak = self.streak();
         streak.switches > self.first_few && (Instant::now() < streak.ends || self.is_writing())
+    }
+
+    /// Runs the write of a planned switch in its turn. One that hangs gives the turn away, and goes on.
+    async fn in_planned_turn<T>(&self, mut write: impl Future<Output = T> + Unpin) -> T {
+        let turn = self.planned_turns.acquire().await;
+        if let Ok(result) = timeout(ANSWER_PATIENCE, &mut write).await {
+            return result;
+        }
+        drop(turn);
+        write.await
     }
 
     /// Counts a switch. Returns whether it comes after the first few.
@@ -188,7 +203,17 @@ impl<L: Log> Leader<L> {
         }
 
         let writes = Box::pin(self.send_unread(&provider, assignment));
-        self.under_lease(writes).await?
+        let can_wait = self.service_is(assignment.service, |service| {
+            service
+                .open()
+                .is_some_and(|open| is_planned(service, &open.cause))
+        });
+        if can_wait {
+            rush.in_planned_turn(Box::pin(self.under_lease(writes)))
+                .await?
+        } else {
+            self.under_lease(writes).await?
+        }
     }
 
     async fn send_unread(

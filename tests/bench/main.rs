@@ -5,6 +5,7 @@
 
 mod active;
 mod answers;
+mod busy;
 #[path = "../common/mod.rs"]
 mod common;
 mod databases;
@@ -37,7 +38,8 @@ use table::Table;
 type Part = fn(&mut Table, u32);
 
 /// `tests/run.sh` reads this list.
-const PARTS: [(&str, Part); 11] = [
+const PARTS: [(&str, Part); 12] = [
+    ("busy", busy::measure),
     ("outages", outages::measure),
     ("grey", grey::measure),
     ("active", active::measure),

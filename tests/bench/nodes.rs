@@ -24,8 +24,12 @@ pub struct Service {
     /// The address of all endpoints of `west`.
     pub west: Ipv4Addr,
     pub east: Ipv4Addr,
+    /// The port of endpoints that only this service has.
+    pub own_port: Option<u16>,
     /// Two or three.
     pub regions: usize,
+    /// The beginning of its regions' names.
+    pub region_prefix: &'static str,
     /// Probes of each region.
     pub probes: u32,
     /// Seconds between two probes of an endpoint.
@@ -42,7 +46,9 @@ impl Service {
             name: name.to_owned(),
             west,
             east: endpoints::HEALTHY,
+            own_port: None,
             regions: 2,
+            region_prefix: "",
             probes: 1,
             interval: 2,
             fall: "3",
@@ -55,12 +61,15 @@ impl Service {
             name,
             west,
             east,
+            own_port,
             regions,
+            region_prefix,
             probes,
             interval,
             fall,
             policy,
         } = self;
+        let port = own_port.unwrap_or(port);
         let mut text = format!(
             "name = '{name}'\n[[record]]\nprovider = 'main'\nzone = '{ZONE}'\nname = '{name}'\ntype = 'A'\nttl = 60\n\
              [policy]\nfall = {fall}\n{policy}\n"
@@ -73,7 +82,7 @@ impl Service {
         for (region, value, host) in &all_regions[..*regions] {
             let _ = write!(
                 text,
-                "[[region]]\nname = '{region}'\nvalues = {{ A = ['{value}'] }}\n"
+                "[[region]]\nname = '{region_prefix}{region}'\nvalues = {{ A = ['{value}'] }}\n"
             );
             for i in 0..*probes {
                 // A path of its own makes each probe another one.

@@ -1,7 +1,7 @@
 //! Many services switch at a provider that can write without a read.
 
 use super::*;
-use crate::rush::LONGEST_READ_DELAY;
+use crate::rush::{LONGEST_READ_DELAY, PLANNED_WRITES_AT_ONCE};
 use quorate_core::{DomainName, RecordType, Service};
 
 /// The default of `Provider::reads_before_rush`.
@@ -17,6 +17,9 @@ struct Zone {
     names: BTreeMap<DomainName, (Fence, BTreeMap<RecordType, RrSet>)>,
     reads: usize,
     writes: usize,
+    /// The name of each write, in the order of arrival.
+    arrivals: Vec<DomainName>,
+    longest_queue: usize,
     reads_before_last_write: usize,
     answers_no_read: bool,
     /// A write of this name never ends.
@@ -65,8 +68,10 @@ impl Provider for Server {
         if self.0.lock().unwrap().hanging.as_ref() == Some(&record.name) {
             std::future::pending::<()>().await;
         }
+        self.0.lock().unwrap().arrivals.push(record.name.clone());
         sleep(CALL_TIME).await;
         let mut zone = self.0.lock().unwrap();
+        zone.longest_queue = zone.longest_queue.max(zone.arrivals.len() - zone.writes);
         zone.writes += 1;
         zone.reads_before_last_write = zone.reads;
         if !change.condition_holds(&zone.reading(record)) {
@@ -104,17 +109,29 @@ struct Aftermath {
     entries: u64,
 }
 
-/// Leads for a while after eu has died.
-async fn lead_through_outage(time: Duration, prepare: impl FnOnce(&mut Zone)) -> Aftermath {
+/// The region eu has died for the last so many services.
+fn cluster_with_outage(victims: usize) -> Cluster {
     let services: Vec<_> = (0..SERVICES).map(dual_stack).collect();
     let mut cluster = Cluster::serving(&services);
     cluster.pass_time(Duration::from_mins(10));
-    for endpoint in &cluster.state.catalogue().endpoints {
-        for node in (1..=3).filter(|_| endpoint.region.as_str() == "eu") {
+    let catalogue = cluster.state.catalogue();
+    let in_eu = catalogue
+        .endpoints
+        .iter()
+        .filter(|it| it.region.as_str() == "eu");
+    for endpoint in in_eu.skip(SERVICES - victims) {
+        for node in 1..=3 {
             cluster.sees(node, endpoint.id.0, Outcome::Fail, 3);
         }
     }
+    cluster
+}
 
+async fn lead_through_outage(time: Duration, prepare: impl FnOnce(&mut Zone)) -> Aftermath {
+    lead(cluster_with_outage(SERVICES), time, prepare).await
+}
+
+async fn lead(cluster: Cluster, time: Duration, prepare: impl FnOnce(&mut Zone)) -> Aftermath {
     let mut zone = Zone::default();
     for (record, rrset) in cluster
         .state
@@ -195,4 +212,26 @@ async fn a_write_that_hangs_costs_the_others_a_delay_and_no_entry() {
 async fn a_provider_that_answers_no_read_gets_no_write() {
     let after = lead_through_outage(SECOND * 3, |zone| zone.answers_no_read = true).await;
     assert_eq!(after.zone.writes, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_does_not_queue_behind_a_drain() {
+    let mut cluster = cluster_with_outage(1);
+    cluster.apply(Action::Drain {
+        region: "eu".parse().unwrap(),
+        by: "operator".into(),
+        reason: "new routers".into(),
+        lasts: None,
+    });
+    let after = lead(cluster, SECOND * 2, |_| {}).await;
+    assert_eq!(after.complete_switches, SERVICES);
+
+    let allowed = FIRST_FEW + PLANNED_WRITES_AT_ONCE + 1;
+    let Zone {
+        arrivals,
+        longest_queue,
+        ..
+    } = after.zone;
+    assert!(longest_queue <= allowed, "{longest_queue}");
+    assert!(arrivals[..allowed].contains(&last_name()), "{arrivals:?}");
 }

@@ -12,6 +12,8 @@ pub enum Chore {
     Export,
     Status,
     Preview,
+    /// Of this region.
+    Drain(&'static str),
 }
 
 impl Chore {
@@ -22,6 +24,7 @@ impl Chore {
             Self::Export => "history export",
             Self::Status => "status",
             Self::Preview => "region drain --dry-run",
+            Self::Drain(_) => "region drain",
         }
     }
 
@@ -39,6 +42,7 @@ impl Chore {
             Self::Backup => &["backup", file],
             Self::Export => &["history", "export", "--out", file],
             Self::Status => &["status"],
+            Self::Drain(region) => &["region", "drain", region, "--reason", "benchmark"],
             Self::Preview => &[
                 "region",
                 "drain",

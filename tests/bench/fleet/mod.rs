@@ -35,7 +35,7 @@ pub struct Fleet<'a> {
     stores: Vec<Watcher>,
     first_term: u64,
     endpoints: Endpoints,
-    bind: DnsServer,
+    pub bind: DnsServer,
 }
 
 /// Times since the region died.
