@@ -10,13 +10,16 @@
             [quorate.checkers.live :as live]
             [quorate.checkers.observations :as observations]
             [quorate.checkers.outages :as outages]
+            [quorate.checkers.placement :as placement]
             [quorate.checkers.quorum :as quorum]
             [quorate.checkers.record :as record]
             [quorate.checkers.resume :as resume]
             [quorate.checkers.silence :as silence]
+            [quorate.checkers.stalls :as stalls]
             [quorate.checkers.states :as states]
             [quorate.checkers.success :as success]
             [quorate.checkers.superseded :as superseded]
+            [quorate.checkers.writer :as writer]
             [quorate.checkers.writes :as writes]))
 
 (def all
@@ -36,6 +39,9 @@
    [16 "delivery" delivery/check "Each record converges to the decision while its own provider works."]
    [17 "success" success/check "Nothing reports success that did not happen, and a late nameserver raises an alarm."]
    [18 "lease" lease/check "No two regions hold the lease at once."]
+   [20 "writer" writer/check "One database accepts writes at a time, and no more is lost than the evidence says."]
+   [24 "placement" placement/check "A record of several servers has those that live and are not drained."]
+   [25 "stalls" stalls/check "With vouching, no loss of nodes stops writes."]
    [:aborts "aborts" aborts/check "A second abort changes nothing."]
    [:linearizability "linear" linear/check "Reads and switches of a service are linearizable."]
    [:observations "observations" observations/check "Acknowledged reports are never lost."]])

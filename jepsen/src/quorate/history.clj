@@ -30,6 +30,11 @@
   [history service values]
   (some (fn [[region own]] (when (= (set own) (set values)) region)) (get-in (services history) [service :values])))
 
+(defn values-of
+  "The values that a switch gives the record: those of its active regions, without the addresses that it drops."
+  [history service {:keys [to active dropped]}]
+  (set (remove (set dropped) (mapcat #(get-in (services history) [service :values %]) (cons to active)))))
+
 (defn ms->ns [ms] (* 1000000 (or ms 0)))
 
 (defn ms "Nanoseconds in milliseconds, whole ones." [ns] (quot ns 1000000))
@@ -39,6 +44,8 @@
 (defn oks [history f] (filter #(and (= :ok (:type %)) (= f (:f %))) history))
 
 (defn infos [history process f] (filter #(and (= process (:process %)) (= f (:f %))) history))
+
+(defn of-service [history process f service] (filter #(= service (get-in % [:value :service])) (infos history process f)))
 
 (defn evidence "The evidence that was read, each switch's once." [history] (distinct (map :value (oks history :evidence))))
 
@@ -78,6 +85,13 @@
                        (dissoc open (:process op))
                        (if begun (conj done (assoc begun :completed op)) done))))
       (sort-by :index (concat done (map #(assoc % :completed nil) (vals open)))))))
+
+(defn appends
+  "By service: the writes that a database acknowledged, in order. Each was committed between :from and :to."
+  [history]
+  (group-by :service (for [{:keys [f time completed]} (pairs history)
+                           :when (and (= :append f) (= :ok (:type completed)))]
+                       (assoc (:value completed) :from time :to (:time completed)))))
 
 ;; --- Witness -----------------------------------------------------------------------------------------------------------
 
@@ -209,6 +223,19 @@
 
 (defn overlap "How much of [from to] these merged spans cover." [merged from to]
   (reduce + 0 (map (fn [[a b]] (max 0 (- (min b to) (max a from)))) merged)))
+
+(defn excused "When no deadline runs for a service, merged: while it is hindered, and for :grace-ms after that." [history service]
+  (merged (prolonged (mapcat #(hindered history service %) (keys (records history service))) (:grace-ms (setup history)))))
+
+(defn unexcused "How much of [from to] lies outside these merged spans." [excuses from to]
+  (- to from (overlap excuses from to)))
+
+(defn common "The spans that lie in one of these and in one of those." [these those]
+  (for [[a b] these, [c d] those :when (< (max a c) (min b d))]
+    [(max a c) (min b d)]))
+
+(defn gaps "The parts of [from to] that no span covers." [covered from to]
+  (common [[from to]] (partition 2 (concat [from] (flatten (merged covered)) [to]))))
 
 (defn covers? "Whether one span covers all of [from to]." [spans from to]
   (boolean (some (fn [[a b]] (and (<= a from) (>= b to))) spans)))

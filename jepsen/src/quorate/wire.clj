@@ -44,6 +44,11 @@
   (let [[_ id number] (re-matches #"v=1 cluster=(\S+) epoch=(\d+)" (or text ""))]
     (when (= id cluster) (Long/parseLong number))))
 
+(defn check?
+  "Whether an UPDATE only tests a permission. Its prerequisite is then a random name, `quorate-` and 32 digits, so it cannot succeed."
+  [message]
+  (boolean (re-find #"\x28quorate-[0-9a-f]{32}" (String. (byte-array message) "ISO-8859-1"))))
+
 (defn changes
   "What an UPDATE adds, by service: [{:service :epoch :values}]. Records of class IN are added (RFC 2136 §2.5.1). nil for
   what is no UPDATE."

@@ -1,13 +1,12 @@
 (ns jepsen.quorate.checker
   "Adapters between Jepsen and `quorate.checkers`: they join Jepsen's history with what nemesis and witness logged."
   (:require [clojure.java.io :as io]
+            [clojure.string :as str]
             [jepsen.checker :as checker]
+            [jepsen.quorate.summary :as summary]
             [jepsen.quorate.world :as world]
             [jepsen.store :as store]
-            [quorate.checkers :as pure]
-            [quorate.checkers.bound :as bound]
-            [quorate.checkers.quorum :as quorum]
-            [quorate.history :as h]))
+            [quorate.checkers :as pure]))
 
 (defn- on-clock
   "An entry of the log on Jepsen's clock."
@@ -35,36 +34,28 @@
         setup {:time 0 :process :nemesis :type :info :f :setup :value (world/setup test)}]
     (vec (map-indexed #(assoc %2 :index %1) (cons setup (sort-by :time (concat clients truths)))))))
 
-(defn invariant
-  "One pure checker as a Jepsen checker."
-  [check]
+(defn- as-checker [f]
   (reify checker/Checker
-    (check [_ test jepsen-history _opts]
-      (check (history test jepsen-history)))))
+    (check [_ _test _history _opts] (f))))
 
-(def summary
-  "Writes the history for `run-checkers`, and counts what happened in it: a run without faults proves nothing."
-  (reify checker/Checker
-    (check [_ test jepsen-history _opts]
-      (let [history (history test jepsen-history)
-            outages (bound/outages history)]
-        (with-open [out (io/writer (store/path! test "quorate.edn"))]
-          (binding [*out* out] (run! prn history)))
-        {:valid? true
-         :seed (:seed test)
-         :faults (frequencies (for [{:keys [value]} (h/infos history :nemesis :fault) :when (= :start (:phase value))] (:kind value)))
-         :regions (frequencies (for [{:keys [value]} (h/infos history :nemesis :region)] (:kind value)))
-         :writes (frequencies (for [{:keys [value]} (h/writes history)] (:outcome value)))
-         :switches (into {} (for [[service _] (h/services history)]
-                              [service (frequencies (map :cause (vals (h/switches history service))))]))
-         :members (frequencies (for [{:keys [value completed]} (h/pairs history) :when (:change value)]
-                                 [(:change value) (:type completed)]))
-         :outages (count outages)
-         :switched (count (filter :switched outages))
-         :false-switches (count (quorum/false-switches history))}))))
+(defn- judges [test joined jepsen-history]
+  (checker/compose (into {:summary (as-checker #(summary/check test joined jepsen-history))
+                          :stats (checker/stats)
+                          :exceptions (checker/unhandled-exceptions)}
+                         (for [[_ name check] pure/all] [(keyword name) (as-checker #(check joined))]))))
 
 (defn all
-  "Every invariant, linearizability and the set of observations; and that each kind of operation succeeded at least once."
+  "Every checker, and that each kind of operation succeeded at least once. It keeps the history for `run-checkers`.
+
+  A control is valid if the checker that it :must-fail has found a violation with the words that it :must-say."
   []
-  (checker/compose (into {:summary summary :stats (checker/stats) :exceptions (checker/unhandled-exceptions)}
-                         (for [[_ name check] pure/all] [(keyword name) (invariant check)]))))
+  (reify checker/Checker
+    (check [_ test jepsen-history opts]
+      (let [joined (history test jepsen-history)
+            results (checker/check (judges test joined jepsen-history) test jepsen-history opts)]
+        (with-open [out (io/writer (store/path! test "quorate.edn"))]
+          (binding [*out* out] (run! prn joined)))
+        (println "RESULT:" (summary/sentence test results))
+        (if-let [expected (:must-fail test)]
+          (assoc results :valid? (boolean (some #(str/includes? (:why %) (:must-say test)) (:violations (get results expected)))))
+          results)))))

@@ -1,22 +1,41 @@
 (ns jepsen.quorate.client
   "A client of one node, over `quoratectl`. A timed-out operation is :info and never :fail."
   (:require [jepsen.client :as client]
-            [jepsen.control :as c]
+            [jepsen.generator :as gen]
             [jepsen.quorate.ctl :as ctl]
-            [jepsen.quorate.db :as quorate]
             [jepsen.quorate.fleet :as fleet]
             [jepsen.quorate.lease :as lease]
-            [jepsen.quorate.workload.observations :as observations]
+            [jepsen.quorate.services :as services]
             [jepsen.quorate.world :as world]
+            [jepsen.random :as rand]
             [jepsen.util :as util]))
+
+(defn- about-service [test f more] {:f f :value (assoc more :service (:name (:service test)))})
+
+(defn asking "An endless generator of one question about the service." [f]
+  (fn [test _context] (about-service test f {})))
+
+(defn surely "Asks until there is an answer, for a minute at most." [f]
+  (gen/time-limit 60 (gen/on-threads #{0} (gen/until-ok (gen/delay 1 (asking f))))))
+
+(defn recent-evidence
+  "Reads the evidence of the record's epoch, or of one of the two before it: those may never have been written."
+  [test _context]
+  (about-service test :evidence {:epoch (max 1 (- (:epoch (world/record test)) (rand/long 3)))}))
+
+(defn any-lease [test _context]
+  (about-service test :lease {:region (rand/nth (services/regions (:service test)))}))
+
+(defn call [test node & words] (apply ctl/call test [node] "--timeout" "3s" words))
 
 (defn- one-switch [of]
   {:epoch (:epoch of) :from (:from of) :to (:to of) :cause (keyword (:cause of)) :status (keyword (:status of))
+   :active (:active_regions of) :dropped (:dropped_addresses of)
    :authorised-ms (:authorised_log_ms of) :observed-ms (:observed_log_ms of) :term (:term of) :log-index (:index of)})
 
 (defn- evidence [service {:keys [switch evidence]}]
   {:service service :epoch (:epoch switch) :cause (keyword (:cause switch)) :term (:term switch)
-   :from (:from switch) :to (:to switch)
+   :from (:from switch) :to (:to switch) :lost-ms (get-in evidence [:lost_writes :bound_ms])
    :electorate (into {} (for [[node site] (:electorate evidence)] [(Long/parseLong (name node)) site]))
    :regions (vec (for [{:keys [region votes]} (:regions evidence)]
                    {:region region
@@ -24,37 +43,20 @@
                                   {:node node :site site :opinion (keyword opinion)
                                    :runs (mapv #(select-keys % [:probe :term]) runs)}))}))})
 
-(defn- final-record! [test service]
-  (let [{:keys [values epoch]} (world/record @(:world test) service)]
-    (swap! (:log @(:world test)) conj {:nanos (System/nanoTime) :process :witness :type :info :f :final-record
-                                       :value {:service service :values values :epoch epoch}})))
-
 (defn- perform [test node {:keys [f value] :as op}]
-  (let [{:keys [service expected to epoch]} value
-        call (fn [& words] (apply ctl/call test [node] "--timeout" "3s" words))]
+  (let [{:keys [service epoch]} value
+        ask (partial call test node)]
     (case f
-      :read (ctl/complete op (call "verdict" "get" service)
-                          (fn [json] (assoc value :epoch (get-in json [:verdict :epoch])
-                                            :region (get-in json [:verdict :active_region]))))
-      :switch (ctl/complete op (call "switch" "start" service "--to" to "--expected-epoch" (str expected)
-                                     "--override" "candidate-up")
-                            (fn [json] (assoc value :epoch (:epoch json))))
-      :switches (ctl/complete op (call "switch" "list" service "--limit" "60")
+      :switches (ctl/complete op (ask "switch" "list" service "--limit" "60")
                               (fn [json] (assoc value :switches (mapv one-switch (:switches json)))))
-      :evidence (ctl/complete op (call "switch" "show" service (str epoch)) #(evidence service %))
+      :evidence (ctl/complete op (ask "switch" "show" service (str epoch)) #(evidence service %))
       :lease (lease/ask test node op)
-      :hash (ctl/complete op (call "member" "list")
+      :hash (ctl/complete op (ask "member" "list")
                           (fn [json] {:node (:answered_by json) :applied (:applied_index json) :hash (:state_hash json)}))
       :members (ctl/complete op (ctl/call test (fleet/nodes test) "--timeout" "3s" "member" "list")
                              (fn [json] {:voters (mapv :id (filter #(= "voter" (:role %)) (:members json)))}))
-      ;; One operation reads a node's whole log; jepsen.quorate.checker makes an :add of each report.
-      :acknowledged (let [log (get (c/on-nodes test [node] (fn [_ node] (c/exec :cat (quorate/log-file node)))) node)]
-                      (assoc op :type :ok :value (vec (observations/acknowledged (fleet/number test node) log))))
-      :reports (if-let [recorded (observations/recorded test node (fleet/number test node))]
-                 (assoc op :type :ok :value recorded)
-                 (assoc op :type :fail :error "the recording could not be exported"))
-      :status (do (final-record! test service)
-                  (ctl/complete op (call "verdict" "get" service)
+      :status (do (world/witnessed! test (System/nanoTime) :final-record (select-keys (world/record test) [:values :epoch]))
+                  (ctl/complete op (ask "verdict" "get" service)
                                 (fn [{:keys [verdict]}]
                                   (assoc value :phase (keyword (:phase verdict)) :region (:active_region verdict)
                                          :epoch (:epoch verdict) :stalled (:stalled verdict))))))))
@@ -65,7 +67,8 @@
   (setup! [_ test]
     (reset! (:origin @(:world test)) util/*relative-time-origin*))
   (invoke! [_ test op]
-    (perform test node op))
+    (let [member (if (fleet/number test node) node (rand/nth (fleet/nodes test)))]
+      ((get-in test [:parts :operations (:f op)] perform) test member op)))
   (teardown! [_ _test])
   (close! [_ _test])
 

@@ -1,137 +1,120 @@
 (ns jepsen.quorate.core
-  "`lein run test …`: see README.md for the commands."
+  "The command line. README.md has the commands."
   (:require [clojure.string :as str]
             [clojure.tools.logging :refer [info]]
             [jepsen.cli :as cli]
-            [jepsen.client :as client]
             [jepsen.control :as c]
-            [jepsen.db :as db]
             [jepsen.generator :as gen]
             [jepsen.quorate.checker :as checker]
-            [jepsen.quorate.client :as quorate-client]
-            [jepsen.quorate.db :as quorate-db]
+            [jepsen.quorate.client :as client]
+            [jepsen.quorate.db :as db]
             [jepsen.quorate.fleet :as fleet]
             [jepsen.quorate.nemesis :as nemesis]
             [jepsen.quorate.net :as net]
             [jepsen.quorate.remote :as remote]
+            [jepsen.quorate.services :as services]
+            [jepsen.quorate.workload.database :as database]
             [jepsen.quorate.workload.failover :as failover]
-            [jepsen.quorate.workload.membership :as membership]
-            [jepsen.quorate.workload.observations :as observations]
+            [jepsen.quorate.workload.lease :as lease]
             [jepsen.quorate.workload.register :as register]
-            [jepsen.quorate.world :as world]
+            [jepsen.quorate.workload.sets :as sets]
             [jepsen.random :as rand]
             [jepsen.tests :as tests]))
 
-(def workloads {:register register/workload :failover failover/workload :observations observations/workload
-                :membership membership/workload})
+(def workloads
+  "By name: a function that makes the parts of a workload.
 
-(def default-nemeses {:register [:partition :kill :pause :provider]
-                      :failover [:region :region :region :kill :pause :partition :provider]
-                      :observations [:partition :kill :pause]
-                      :membership [:membership :membership :kill :partition]})
+    :service                        see jepsen.quorate.services
+    :generator, :final-generator    what clients do
+    :operations                     by :f, how a client does what jepsen.quorate.client does not know
+    :troubles                       what happens to the service: a package as in jepsen.quorate.nemesis
+    :control                        a :rule to break, the :checker that must object with certain :words, and the :nemeses and :troubles
+    :before-cluster, :after-service, :node-tables
+                                    its share of the set-up
+    :stop-host                      with this, each region has a host
+    :needs-version-1?               it cannot begin with the programs of 0.2.0"
+  {"register" register/workload "failover" failover/workload "sets" sets/workload "lease" lease/workload "database" database/workload})
 
 (defn- names "The names in a list with commas." [list]
-  (map keyword (remove str/blank? (str/split (or list "") #","))))
+  (mapv keyword (remove str/blank? (str/split list #","))))
 
-(defn- remembering
-  "A client that notes the newest epoch, for the register's generator."
-  [inner]
-  (reify client/Client
-    (open! [_ test node] (remembering (client/open! inner test node)))
-    (setup! [_ test] (client/setup! inner test))
-    (invoke! [_ test op]
-      (let [done (client/invoke! inner test op)
-            epoch (get-in done [:value :epoch])]
-        (when (and (= :ok (:type done)) (= "reg" (get-in done [:value :service])) epoch)
-          (swap! (:newest test) max epoch))
-        done))
-    (teardown! [_ test] (client/teardown! inner test))
-    (close! [_ test] (client/close! inner test))
-    client/Reusable
-    (reusable? [_ _test] true)))
+(defn- with-control
+  "The options of a run against the workload's broken rule."
+  [opts]
+  (let [{:keys [rule checker words nemeses troubles]} (get-in opts [:parts :control])]
+    (cond-> (assoc opts :sabotage rule :must-fail checker :must-say words :nemeses nemeses)
+      troubles (assoc-in [:parts :troubles :faults] troubles))))
 
-(defn- with-world
-  "The DB together with its witness and regions."
-  [inner opts]
-  (let [nodes (:nodes opts)
-        first-node (first nodes)
-        begin! (fn [test]
-                 (locking (:world test)
-                   (when-not @(:world test)
-                     (reset! (:world test)
-                             (world/start! {:ip (world/gateway-of test) :dir (str (:pki test) "/named")
-                                            :node-of (fn [address]
-                                                       (some #(when (= address (net/address test %)) (fleet/number test %)) nodes))})))))]
-    (reify
-      db/DB
-      (setup! [_ test node] (begin! test) (db/setup! inner test node))
-      (teardown! [_ test node]
-        (db/teardown! inner test node)
-        (when (= node first-node)
-          (locking (:world test)
-            (when-let [world @(:world test)]
-              (world/stop! world)
-              ;; The checkers still need its log.
-              (when-not @(:origin world) (reset! (:world test) nil))))))
-      db/Kill
-      (kill! [_ test node] (db/kill! inner test node))
-      (start! [_ test node] (db/start! inner test node))
-      db/Pause
-      (pause! [_ test node] (db/pause! inner test node))
-      (resume! [_ test node] (db/resume! inner test node))
-      db/LogFiles
-      (log-files [_ test node] (db/log-files inner test node)))))
+(defn- with-machines
+  "Jepsen's :nodes are the :sites, which can run a node, and the :hosts of the regions."
+  [{:keys [netns? voters parts] :as opts}]
+  (let [sites (if netns? (mapv #(str "n" (inc %)) (range (inc voters))) (vec (:nodes opts)))
+        hosts (when (:stop-host parts) (services/regions (:service parts)))
+        machines (into sites hosts)]
+    (assoc opts :sites sites :hosts hosts :nodes machines :concurrency (count machines)
+           :addresses (when netns? (zipmap machines (map remote/address (iterate inc 1)))))))
 
-(defn quorate-test [opts]
-  (let [netns? (= "netns" (:remote-kind opts))
-        nodes (vec (:nodes opts))
-        workload-name (keyword (:workload opts))
-        nemeses (or (seq (names (:nemesis opts))) (get default-nemeses workload-name))
-        addresses (if netns? (into {} (map-indexed (fn [i node] [node (remote/address (inc i))]) nodes)) {})
-        base {:nodes nodes :addresses addresses}
-        workload ((get workloads workload-name) (merge opts base))]
-    ;; The same seed gives the same choices, as far as the threads make them in the same order.
-    (info "seed" (:seed opts))
-    (alter-var-root #'rand/rng (constantly (rand/thread-local-random (:seed opts))))
+(defn- mistake [{:keys [netns? hosts sites voters nemeses old-binaries parts]}]
+  (let [has? (set nemeses)]
+    (cond
+      (and hosts (not netns?)) "this workload needs --remote-kind netns"
+      (< (count sites) (if (has? :membership) (inc voters) voters)) "too few nodes: one for each voter, and a spare for membership"
+      (and (has? :upgrade) (not old-binaries)) "the nemesis upgrade needs --old-binaries"
+      (and (has? :upgrade) (:needs-version-1? parts)) "this workload needs cluster version 1, so it cannot have the nemesis upgrade")))
+
+(defn- generator [{:keys [parts] :as opts}]
+  ;; Clients go on until the last trouble has ended, so that its switch is judged too.
+  (gen/phases (gen/nemesis [(gen/time-limit (:time-limit opts) (nemesis/schedule opts)) (nemesis/finish opts)]
+                           (nemesis/until-finished (:generator parts)))
+              (gen/sleep nemesis/settling-seconds)
+              (gen/clients (:final-generator parts))
+              (gen/clients (apply gen/phases (map client/surely [:switches :status :members])))))
+
+(defn quorate-test [given]
+  ;; The same seed gives the same choices, as far as the threads make them in the same order.
+  (info "seed" (:seed given))
+  (alter-var-root #'rand/rng (constantly (rand/thread-local-random (:seed given))))
+  (let [chosen (assoc given :parts ((get workloads (:workload given))) :nemeses (:nemesis given) :netns? (= "netns" (:remote-kind given)))
+        {:keys [netns? nodes parts] :as opts} (with-machines (if (:control chosen) (with-control chosen) chosen))]
+    (when-let [why (mistake opts)]
+      (binding [*out* *err*] (println why))
+      (System/exit 254))
     (when netns?
       (remote/up! nodes)
       (when-not (:leave-db-running? opts)
         (.addShutdownHook (Runtime/getRuntime) (Thread. ^Runnable #(remote/down! nodes)))))
     (merge tests/noop-test
            opts
-           base
-           {:name (str "quorate-" (name workload-name))
+           {:name (str "quorate-" (:workload opts))
+            :service (:service parts)
             :remote (if netns? remote/netns c/ssh)
             :net (net/nftables)
-            :db (with-world (quorate-db/->Quorate) {:nodes nodes})
-            :client (remembering (quorate-client/client))
-            :nemesis (nemesis/nemesis (distinct nemeses))
+            :db (db/->Quorate)
+            :client (client/client)
+            :nemesis (nemesis/nemesis opts)
             :checker (checker/all)
-            :pki (str "/tmp/quorate-jepsen-" (System/currentTimeMillis))
+            :generator (generator opts)
+            :pki (str (or (System/getenv "TMPDIR") "/tmp") "/quorate-jepsen-" (System/currentTimeMillis))
             :world (atom nil)
-            :fleet (fleet/fleet nodes)
-            :newest (atom 1)
-            :nonserializable-keys [:world :fleet :newest]
-            :generator (gen/phases
-                        (->> (:generator workload)
-                             (gen/nemesis (nemesis/schedule (vec nemeses)))
-                             (gen/time-limit (:time-limit opts)))
-                        (gen/nemesis (nemesis/finish (distinct nemeses)))
-                        (gen/sleep 30)
-                        (gen/clients (:final-generator workload)))})))
+            :finished (promise)
+            :fleet (fleet/fleet (take (:voters opts) (:sites opts)))
+            :nonserializable-keys [:world :finished :fleet :parts]})))
 
 (def options
-  [[nil "--workload NAME" "register, failover, observations or membership"
-    :default "register" :validate [#(contains? workloads (keyword %)) "no such workload"]]
-   [nil "--nemesis NAMES" "Any of partition, kill, pause, clock, provider, region, membership; the default depends on the workload"
-    :validate [#(every? nemesis/packages (names %)) "no such nemesis"]]
+  [[nil "--workload NAME" (str/join ", " (keys workloads)) :default "failover" :validate [workloads "no such workload"]]
+   [nil "--voters NUMBER" "The size of the cluster" :default 3 :parse-fn parse-long :validate [#{3 5} "3 or 5"]]
+   [nil "--nemesis NAMES" (str "With commas, any of " (str/join ", " (map name (keys nemesis/packages))))
+    :default [:partition :kill :pause :provider :late-write :membership] :default-desc "all but clock and upgrade"
+    :parse-fn names :validate [#(every? nemesis/packages %) "no such nemesis"]]
    [nil "--seed NUMBER" "Repeats the random choices of the run with this seed; a new one by default"
     :default (rem (System/currentTimeMillis) 1000000) :parse-fn parse-long :validate [some? "a number"]]
-   [nil "--sabotage RULE" "Makes a quorated with the feature testing break this rule; the run must find it"]
+   [nil "--sabotage RULE" "Makes a quorated with the feature testing break this rule"]
+   [nil "--control" "Breaks the workload's own rule, and succeeds only if its checker notices"]
    [nil "--remote-kind KIND" "ssh, or netns for namespaces of this machine" :default "ssh"
     :validate [#{"ssh" "netns"} "ssh or netns"]]
    [nil "--control-address IP" "The address at which nodes reach this machine; needed with ssh"]
-   [nil "--binaries DIR" "The directory of quorated and quoratectl" :default "../target/debug"]])
+   [nil "--binaries DIR" "The directory of quorated and quoratectl" :default "../target/debug"]
+   [nil "--old-binaries DIR" "The programs with which the nodes begin, for the nemesis upgrade"]])
 
 (defn -main [& args]
   (cli/run! (merge (cli/single-test-cmd {:test-fn quorate-test :opt-spec options}) (cli/serve-cmd)) args))

@@ -6,11 +6,16 @@
 
 (defn endpoint [test node] (str (net/address test node) ":7701"))
 
+(defn- request ^HttpURLConnection [url]
+  (doto (.openConnection (.toURL (URI. url)) Proxy/NO_PROXY) (.setConnectTimeout 2000) (.setReadTimeout 3000)))
+
 (defn- get-json [url]
-  (let [^HttpURLConnection connection (.openConnection (.toURL (URI. url)) Proxy/NO_PROXY)]
-    (doto connection (.setConnectTimeout 2000) (.setReadTimeout 3000))
-    (let [body (if (= 200 (.getResponseCode connection)) (.getInputStream connection) (.getErrorStream connection))]
-      (json/read-str (if body (slurp body) "{}") :key-fn keyword))))
+  (let [connection (request url)
+        body (if (= 200 (.getResponseCode connection)) (.getInputStream connection) (.getErrorStream connection))]
+    (json/read-str (if body (slurp body) "{}") :key-fn keyword)))
+
+(defn date-ms "The time of day in a node's answer; 0 without one." [test node]
+  (.getDate (request (str "http://" (endpoint test node) "/"))))
 
 (defn ask
   "Completes a :lease. A certain refusal is :ok, too, and has no :expires-ms. A worker without an answer holds nothing: that is :fail."

@@ -14,12 +14,21 @@
   (nft! :add :chain :inet table :input (c/lit "'{ type filter hook input priority 0; }'"))
   (nft! :add :chain :inet table :output (c/lit "'{ type filter hook output priority 0; }'")))
 
+(defn- drop-matching! [table chain field addresses]
+  (when (seq addresses)
+    (table! table)
+    (nft! :add :rule :inet table chain :ip field (c/lit (str "'{ " (str/join ", " addresses) " }'")) :drop)))
+
 (defn snub!
   "Drops everything that the current node receives from these addresses."
   [addresses]
-  (when (seq addresses)
-    (table! :jepsen)
-    (nft! :add :rule :inet :jepsen :input :ip :saddr (c/lit (str "'{ " (str/join ", " addresses) " }'")) :drop)))
+  (drop-matching! :jepsen :input :saddr addresses))
+
+(defn cut-off!
+  "Drops everything between the current machine and these addresses."
+  [addresses]
+  (drop-matching! :jepsen-regions :input :saddr addresses)
+  (drop-matching! :jepsen-regions :output :daddr addresses))
 
 (defn cut-port!
   "Drops everything that the current node sends to a port of an address."
@@ -31,7 +40,7 @@
   (table! table)
   (nft! :delete :table :inet table))
 
-(defn mend-ports! "Undoes every `cut-port!` of the current node." []
+(defn mend-cuts! "Undoes every `cut-port!` and `cut-off!` of the current machine." []
   (clear! :jepsen-regions))
 
 (defn nftables

@@ -33,21 +33,27 @@
               voters (voters-at history time)
               dead (count (filter (set dead-for) voters))]
         :when (> dead (quot (count voters) 2))]
-    {:service service :region region :from time :to ended
+    {:service service :region region :from time :to ended :seen-by (filter (set dead-for) voters) :majority (inc (quot (count voters) 2))
      :switched (when (and left (<= (:time left) (+ ended (h/ms->ns (get-in (h/services history) [service :bound-ms])))))
                  (:time left))}))
 
-(defn- excluded "The spans that do not count for a service, merged." [history service]
-  (let [spans (mapcat #(h/hindered history service %) (keys (h/records history service)))]
-    (h/merged (h/prolonged spans (:grace-ms (h/setup history))))))
+(defn- without-quorum
+  "When so many of the nodes that see an outage were stopped that the rest were no majority."
+  [truths {:keys [seen-by majority]}]
+  (let [stops (mapv #(h/node-spans truths % [:dead :paused]) seen-by)]
+    (h/prolonged (for [[from to] (partition 2 1 (sort (distinct (flatten stops))))
+                       :when (< (count (remove #(h/covers? % from to) stops)) majority)]
+                   [from to])
+                 (:grace-ms (h/setup truths)))))
 
 (defn check [history]
-  (let [excluded-for (memoize #(excluded history %))]
+  (let [excluded-for (memoize #(h/excused history %))
+        truths (h/truths history)]
     (h/verdict
-     9 (for [{:keys [service region from to switched]} (outages history)
+     9 (for [{:keys [service region from to switched] :as outage} (outages history)
              :let [bound (h/ms->ns (get-in (h/services history) [service :bound-ms]))
                    until (or switched to)
-                   took (- until from (h/overlap (excluded-for service) from until))]
+                   took (h/unexcused (h/merged (concat (excluded-for service) (without-quorum truths outage))) from until)]
              :when (> took bound)]
          (str service ": " region " died at " (h/ms from) " ms, and the record "
               (if switched "left it only after " "had not left it after ") (h/ms took) " ms without a fault; the bound is "

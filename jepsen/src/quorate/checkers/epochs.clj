@@ -17,7 +17,7 @@
 
 (defn- changed [service all]
   (for [[epoch versions] (group-by :epoch (apply concat all))
-        :let [kinds (distinct (map #(select-keys % [:from :to :cause :term :log-index]) versions))]
+        :let [kinds (distinct (map #(select-keys % [:from :to :active :dropped :cause :term :log-index]) versions))]
         :when (> (count kinds) 1)]
     (str service ": epoch " epoch " was listed in " (count kinds) " versions: " (vec kinds))))
 

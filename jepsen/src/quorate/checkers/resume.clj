@@ -17,8 +17,9 @@
 (defn- wrong-record [history service status provider]
   (let [record (last (filter #(and (= service (:service %)) (= provider (:provider %)))
                              (map :value (h/infos history :witness :final-record))))
+        wanted (h/values-of history service (assoc (get (h/switches history service) (:epoch status 0)) :to (:region status)))
         named (h/record-name service provider)]
-    [(when (and record (not= (h/region-with history service (:values record)) (:region status)))
+    [(when (and record (not= wanted (set (:values record))))
        (str named ": at the end it serves " (:region status) ", but the record is " (vec (:values record))))
      (when (and record (not= (:epoch record) (:epoch status)))
        (str named ": at the end its epoch is " (:epoch status) ", but the fence has " (:epoch record)))]))

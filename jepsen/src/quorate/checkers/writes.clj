@@ -10,7 +10,7 @@
   (let [{:keys [cluster]} (h/setup history)
         switches (switches-of service)
         switch (get switches epoch)
-        wanted (set (get-in (h/services history) [service :values (:to switch)]))]
+        wanted (h/values-of history service switch)]
     (cond
       (empty? switches) []
       ;; The values are published first, while the fence is the old one or missing.

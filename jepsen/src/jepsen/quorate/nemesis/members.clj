@@ -6,26 +6,13 @@
   reads the members."
   (:require [clojure.tools.logging :refer [info]]
             [jepsen.control :as c]
-            [jepsen.nemesis :as nemesis]
             [jepsen.quorate.ctl :as ctl]
-            [jepsen.quorate.db :as db]
             [jepsen.quorate.fleet :as fleet]
+            [jepsen.quorate.node :as node]
             [jepsen.quorate.truths :refer [fault! state! truth!]]
+            [jepsen.quorate.wait :refer [until!]]
             [jepsen.quorate.world :as world]
             [jepsen.random :as rand]))
-
-(def most "The most voters." 4)
-(def fewest "The fewest voters." 3)
-
-(defn- until
-  "Calls `f` every second until it returns something true, at most for so many seconds."
-  [seconds f]
-  (let [deadline (+ (System/nanoTime) (* seconds 1000000000))]
-    (loop []
-      (or (f)
-          (when (< (System/nanoTime) deadline)
-            (Thread/sleep 1000)
-            (recur))))))
 
 (defn- members
   "By number, whether a member votes, as a confirmed leader says; nil without an answer."
@@ -38,24 +25,24 @@
 (defn- change!
   "Asks for a change until it succeeds, or until the members show that it did."
   [test value words done?]
-  (until 60
-         (fn []
-           (let [world @(:world test)
-                 answer (do (world/member! world :invoke value)
-                            (apply ctl/call test (fleet/nodes test) "--timeout" "30s" "member" words))]
-             (world/member! world (ctl/outcome (:exit answer)) value)
-             (when-not (zero? (:exit answer))
-               (info "member" words "exit" (:exit answer) (:err answer)))
-             (or (zero? (:exit answer)) (some-> (members test) done?))))))
+  (until! (str "member " (first words))
+          (fn []
+            (let [world @(:world test)
+                  answer (do (world/member! world :invoke value)
+                             (apply ctl/call test (fleet/nodes test) "--timeout" "30s" "member" words))]
+              (world/member! world (ctl/outcome (:exit answer)) value)
+              (when-not (zero? (:exit answer))
+                (info "member" words "exit" (:exit answer) (:err answer)))
+              (or (zero? (:exit answer)) (some-> (members test) done?))))))
 
 (defn- promote! [test number]
   (change! test {:change :promote :node number} ["promote" (str number)] #(get % number)))
 
 (defn- add-voter! "Makes a spare node a voter." [test]
   (when-let [node (first (rand/shuffle (fleet/spares test)))]
-    (c/on-nodes test [node] db/create-node!)
+    (c/on-nodes test [node] node/create!)
     (let [number (fleet/number test node)]
-      (and (change! test {:change :add :node number} ["add" (db/member test node)] #(contains? % number))
+      (and (change! test {:change :add :node number} ["add" (node/member test node)] #(contains? % number))
            (promote! test number)))))
 
 (defn- remove-voter! "Removes a voter." [test node]
@@ -64,15 +51,15 @@
 
 (defn- retire! "Stops nodes and deletes their stores, but not their logs." [test nodes]
   (state! test nodes :dead true)
-  (c/on-nodes test nodes db/destroy-node!))
+  (c/on-nodes test nodes node/destroy!))
 
 (defn- replace! [test]
   (let [node (rand/nth (fleet/voters test))
         old (fleet/number test node)]
     (retire! test [node])
-    (c/on-nodes test [node] db/create-node!)
+    (c/on-nodes test [node] node/create!)
     (let [number (fleet/number test node)]
-      (change! test {:change :replace :node number :old old} ["replace" (str old) (db/member test node)]
+      (change! test {:change :replace :node number :old old} ["replace" (str old) (node/member test node)]
                #(and (get % number) (not (contains? % old))))
       ;; After an unknown outcome the old node may be gone while the new one is still a learner.
       (when-let [now (members test)]
@@ -83,7 +70,7 @@
 (defn- sync-members!
   "Takes over the members that the leader names, and stops all other nodes."
   [test]
-  (let [now (or (until 90 #(members test)) (throw (IllegalStateException. "timed out; expected: the leader names the members")))
+  (let [now (until! "the leader names the members" #(members test))
         gone (filterv #(not (contains? now (fleet/number test %))) (fleet/nodes test))]
     (when (seq gone)
       (retire! test gone))
@@ -92,26 +79,20 @@
     (sort now)))
 
 (defn- add! [test]
-  (when (>= (count (fleet/voters test)) most)
+  (when (> (count (fleet/voters test)) (:voters test))
     (remove-voter! test (rand/nth (fleet/voters test)))
     (sync-members! test))
   (add-voter! test))
 
 (defn- remove! [test]
-  (when (or (> (count (fleet/voters test)) fewest) (add-voter! test))
+  (when (or (> (count (fleet/voters test)) (:voters test)) (add-voter! test))
     (remove-voter! test (rand/nth (fleet/voters test)))))
 
-(defrecord Members []
-  nemesis/Nemesis
-  (setup! [this _test] this)
-  (invoke! [_ test op]
-    (if (= :member-settle (:f op))
-      (assoc op :value (sync-members! test))
-      (do (fault! test (:f op) :start)
-          (try
-            (let [done (case (:f op) :member-add (add! test) :member-remove (remove! test) :member-replace (replace! test))]
-              (assoc op :value [done (sync-members! test)]))
-            (finally (fault! test (:f op) :stop))))))
-  (teardown! [_ _test])
-  nemesis/Reflection
-  (fs [_] #{:member-add :member-remove :member-replace :member-settle}))
+(defn- begin! [test kind]
+  (fault! test kind :start)
+  (case kind :member-add (add! test) :member-remove (remove! test) :member-replace (replace! test))
+  (sync-members! test)
+  (fault! test kind :stop)
+  nil)
+
+(def package {:faults [:member-add :member-remove :member-replace] :begin! begin!})

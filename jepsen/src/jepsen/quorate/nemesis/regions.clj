@@ -1,108 +1,92 @@
 (ns jepsen.quorate.nemesis.regions
-  "Faults of the regions of the service `app`. Each begins at the region that has the traffic."
+  "Troubles of whole regions. Each begins at the region that has the traffic, and returns a function that ends it."
   (:require [jepsen.control :as c]
-            [jepsen.nemesis :as nemesis]
             [jepsen.quorate.ctl :as ctl]
             [jepsen.quorate.fleet :as fleet]
+            [jepsen.quorate.machine :as machine]
+            [jepsen.quorate.nemesis.provider :as provider]
             [jepsen.quorate.net :as net]
-            [jepsen.quorate.truths :refer [fault! truth!]]
+            [jepsen.quorate.services :as services]
+            [jepsen.quorate.truths :refer [truth!]]
+            [jepsen.quorate.wait :as wait]
             [jepsen.quorate.world :as world]
             [jepsen.random :as rand]
-            [quorate.regions :as regions]
-            [quorate.witness :as witness]))
+            [quorate.regions :as regions]))
 
-(def ^:private service "app")
 (def ^:private everybody "All nodes, also later ones." (range 1 100))
 
-(def faults
-  [:region-dies :region-hangs :region-flaps :region-half-reachable :region-mostly-unreachable
-   :second-dies-unwritten :second-dies-unconfirmed :second-dies-first-returns])
+(defn- server [test region] (world/server @(:world test) (first (services/addresses (:service test) region))))
 
-(defn- server [test region] (get-in @(:world test) [:regions [service region]]))
+(defn in-record [test] (services/region-with (:service test) (:values (world/record test))))
 
-(defn- in-record [test]
-  (some->> (world/record @(:world test) service) :values (world/region-of service)))
+(defn all-of "One function that ends several troubles." [& endings]
+  (fn [] (doseq [end! endings :when end!] (end!))))
 
-(defn- note! [test region dead-for outage? kind]
-  (truth! test :region {:service service :region region :dead-for (vec dead-for) :outage outage? :kind kind}))
+(defn- note! [test region dead-for outage?]
+  (truth! test :region {:service (:name (:service test)) :region region :dead-for (vec dead-for) :outage outage?}))
 
-(defn- kill! [test sick region health kind]
-  (swap! sick assoc region [])
-  (note! test region everybody true kind)
-  (regions/set-health! (server test region) health))
+(defn- fail! [test region health outage?]
+  (note! test region everybody outage?)
+  (regions/set-health! (server test region) health)
+  (fn []
+    (regions/set-health! (server test region) :up)
+    (note! test region [] false)))
 
-(defn- cut-off! [test sick region nodes outage? kind]
-  (swap! sick assoc region nodes)
-  (note! test region (map #(fleet/number test %) nodes) outage? kind)
-  (c/on-nodes test nodes (fn [_ _] (net/cut-port! (:ip @(:world test)) (:port (server test region))))))
+(defn kill! [test region] (fail! test region :closed true))
 
-(defn- heal! [test sick region]
-  (regions/set-health! (server test region) :up)
-  (when-let [nodes (seq (get @sick region))]
-    (c/on-nodes test nodes (fn [_ _] (net/mend-ports!))))
-  (note! test region [] false :region-heal)
-  (swap! sick dissoc region))
+(defn cut-host! "The region's host no longer reaches these machines." [test region machines]
+  (machine/on test region (fn [_ _] (net/cut-off! (map #(net/address test %) machines))))
+  #(machine/on test region (fn [_ _] (net/mend-cuts!))))
 
-(defn- flap! [test sick region]
+(defn isolate! "The region lives on, but only its clients reach it." [test region]
+  (all-of (cut-host! test region (remove #{region} (:nodes test))) (kill! test region)))
+
+(defn hide-server! "These nodes no longer reach a health check." [test {:keys [port]} nodes]
+  (c/on-nodes test nodes (fn [_ _] (net/cut-port! (:ip @(:world test)) port)))
+  #(c/on-nodes test nodes (fn [_ _] (net/mend-cuts!))))
+
+(defn- hide! [test region nodes outage?]
+  (note! test region (map #(fleet/number test %) nodes) outage?)
+  (all-of (hide-server! test (server test region) nodes) #(note! test region [] false)))
+
+(defn- flap! [test region]
   (dotimes [_ 4]
-    (note! test region everybody false :region-flaps)
-    (regions/set-health! (server test region) :closed)
-    (Thread/sleep 1200)
-    (heal! test sick region)
-    (Thread/sleep 1500)))
+    (let [end! (fail! test region :closed false)]
+      (Thread/sleep 1200)
+      (end!)
+      (Thread/sleep 1500))))
 
 (defn- decided-after
   "Waits until the cluster has decided for another region, and returns that. nil after 20 seconds: the checkers judge that."
   [test region]
-  (let [deadline (+ (System/nanoTime) 20000000000)]
-    (loop []
-      (let [answer (ctl/call test (fleet/nodes test) "--timeout" "2s" "verdict" "get" service)
-            active (get-in answer [:json :verdict :active_region])]
-        (cond (and active (not= region active)) active
-              (< (System/nanoTime) deadline) (do (Thread/sleep 300) (recur)))))))
+  (wait/until 20 #(let [active (:active_region (ctl/verdict test))] (when (not= region active) active))))
 
 (defn- second-dies!
   "The first region dies, and then the one that the cluster chose instead. A fault of the provider keeps that switch open."
-  [test sick region kind]
-  (let [{:keys [witness]} @(:world test)
-        provider-fault (case kind
-                         :second-dies-unwritten :error
-                         ;; The write lands, and the leader does not hear of it.
-                         :second-dies-unconfirmed :fall-silent
-                         :second-dies-first-returns (rand/nth [:error :fall-silent]))]
-    (fault! test :provider-holds-switch :start)
-    (witness/set-fault! witness {:kind provider-fault})
-    (kill! test sick region :closed kind)
-    (when-let [chosen (decided-after test region)]
-      (kill! test sick chosen :closed kind)
-      (when (= :second-dies-first-returns kind)
-        (heal! test sick region))
-      (decided-after test chosen))
-    (witness/set-fault! witness {:kind :none})
-    (fault! test :provider-holds-switch :stop)))
+  [test region provider-fault first-returns?]
+  (let [mend-provider! (provider/misbehave! test :provider-holds-switch {:kind provider-fault})
+        revive-first! (kill! test region)
+        chosen (decided-after test region)
+        revive-second! (when chosen (kill! test chosen))]
+    (when first-returns? (revive-first!))
+    (decided-after test chosen)
+    (mend-provider!)
+    (all-of revive-first! revive-second!)))
 
-(defn- begin! [test sick region kind]
-  (let [voters (rand/shuffle (fleet/voters test))]
+(defn- begin! [test kind]
+  (let [region (in-record test)
+        voters (rand/shuffle (fleet/voters test))
+        [majority minority] (split-at (inc (quot (count voters) 2)) voters)]
     (case kind
-      :region-dies (kill! test sick region :closed kind)
-      :region-hangs (kill! test sick region :hang kind)
-      :region-flaps (flap! test sick region)
-      :region-half-reachable (cut-off! test sick region (take 1 voters) false kind)
-      :region-mostly-unreachable (cut-off! test sick region (take (inc (quot (count voters) 2)) voters) true kind)
-      (:second-dies-unwritten :second-dies-unconfirmed :second-dies-first-returns) (second-dies! test sick region kind))))
+      :region-dies (kill! test region)
+      :region-hangs (fail! test region :hang true)
+      :region-flaps (flap! test region)
+      :region-isolated (isolate! test region)
+      :region-half-reachable (hide! test region minority false)
+      :region-mostly-unreachable (hide! test region majority true)
+      :second-dies-unwritten (second-dies! test region :error false)
+      ;; The write lands, and the leader does not hear of it.
+      :second-dies-unconfirmed (second-dies! test region :fall-silent false)
+      :second-dies-first-returns (second-dies! test region (rand/nth [:error :fall-silent]) true))))
 
-;; `sick` has the regions that are not well, each with the nodes that are cut off from it.
-(defrecord Regions [sick]
-  nemesis/Nemesis
-  (setup! [this _test] this)
-  (invoke! [_ test op]
-    (if (= :region-heal (:f op))
-      (run! #(heal! test sick %) (keys @sick))
-      (when-let [region (in-record test)]
-        (begin! test sick region (:f op))))
-    (assoc op :value @sick))
-  (teardown! [_ _test])
-  nemesis/Reflection
-  (fs [_] (set (conj faults :region-heal))))
-
-(defn nemesis [] (->Regions (atom {})))
+(defn package [faults] {:faults faults :begin! begin!})

@@ -1,23 +1,14 @@
 (ns jepsen.quorate.workload.failover
-  "The nemesis makes regions die, hang, flap or become half-reachable. The clients read the switches and their
-  evidence, and ask for the lease of each region."
+  "Regions die, hang, flap or become half-reachable. The clients read the switches and their evidence."
   (:require [jepsen.generator :as gen]
-            [jepsen.quorate.world :as world]
-            [jepsen.random :as rand]))
+            [jepsen.quorate.client :as client]
+            [jepsen.quorate.nemesis.regions :as regions]))
 
-(defn- look-op [_test _context] {:type :invoke :f :switches :value {:service "app"}})
-(defn- hash-op [_test _context] {:type :invoke :f :hash :value {}})
+(def service {:name "app" :regions [["west" ["192.0.2.10"]] ["east" ["192.0.2.20"]] ["far" ["192.0.2.30"]]]})
 
-(defn- evidence-op
-  "Reads the evidence of the record's epoch, or of one of the two before it: those may never have been written."
-  [test _context]
-  (let [newest (or (:epoch (world/record @(:world test) "app")) 1)]
-    {:type :invoke :f :evidence :value {:service "app" :epoch (max 1 (- newest (rand/long 3)))}}))
-
-(defn- lease-op [_test _context]
-  {:type :invoke :f :lease :value {:service "app" :region (first (rand/nth (get world/services "app")))}})
-
-(defn workload [_opts]
-  {:generator (gen/stagger 1/4 (gen/mix [look-op evidence-op hash-op lease-op lease-op lease-op]))
-   :final-generator (gen/each-thread [{:type :invoke :f :switches :value {:service "app"}}
-                                      {:type :invoke :f :status :value {:service "app"}}])})
+(defn workload []
+  {:service service
+   :generator (gen/stagger 1/3 (gen/mix [(client/asking :switches) (client/asking :hash) client/recent-evidence]))
+   :troubles (regions/package [:region-dies :region-hangs :region-flaps :region-half-reachable :region-mostly-unreachable
+                               :second-dies-unwritten :second-dies-unconfirmed :second-dies-first-returns])
+   :control {:rule "no-fence" :checker :superseded :words "landed over" :nemeses [:late-write] :troubles [:region-dies]}})

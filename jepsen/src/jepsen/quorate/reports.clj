@@ -1,10 +1,13 @@
-(ns jepsen.quorate.workload.observations
+(ns jepsen.quorate.reports
   "Acknowledged reports are never lost. At the end each node's log names the reports that the leader accepted, and its recording
   (`quoratectl history export`) has those in the cluster's log."
   (:require [clojure.java.io :as io]
             [clojure.string :as str]
-            [jepsen.generator :as gen]
+            [jepsen.control :as c]
             [jepsen.quorate.ctl :as ctl]
+            [jepsen.quorate.fleet :as fleet]
+            [jepsen.quorate.machine :as machine]
+            [jepsen.quorate.node :as node]
             [quorate.recording :as recording])
   (:import (java.nio.file Files)))
 
@@ -28,7 +31,13 @@
           (assoc (recording/reports (Files/readAllBytes (.toPath (io/file path)))) :node number)))
       (finally (.delete (io/file path))))))
 
-(defn workload [_opts]
-  {:generator (gen/stagger 1 (gen/repeat {:type :invoke :f :hash :value {}}))
-   :final-generator (gen/each-thread [(gen/once {:type :invoke :f :acknowledged :value {}})
-                                      (gen/once {:type :invoke :f :reports :value {}})])})
+(defn read-log
+  "Completes an :acknowledged. jepsen.quorate.checker makes an :add of each report."
+  [test site op]
+  (let [log (machine/on test site (fn [_ _] (c/exec :cat (machine/log-file site node/daemon))))]
+    (assoc op :type :ok :value (vec (acknowledged (fleet/number test site) log)))))
+
+(defn read-recording [test site op]
+  (if-let [reports (recorded test site (fleet/number test site))]
+    (assoc op :type :ok :value reports)
+    (assoc op :type :fail :error "the recording could not be exported")))
