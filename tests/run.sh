@@ -38,9 +38,10 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   TORTURE_SECONDS, TORTURE_SEED     how long the torture lasts, and which faults it brings
   FUZZ_SECONDS, FUZZ_SEED           how long the decoders are fuzzed, and with which inputs
   BENCH_ROUNDS                      how often each benchmark is repeated (default 5)
-  BENCH_SERVICES, BENCH_OUTAGES     the size of the benchmarks mass, growth and wear
+  BENCH_SERVICES, BENCH_OUTAGES     the size of the benchmarks busy, mass, growth and wear
   QUORATE_PROGRAMS                  a directory with the programs to measure (default: deploy/compile builds them)
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
+  QUORATE_EXCEPT                    leaves out the tests that have one of these words in their name
   QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage or a mistake in a script, 130 interrupted.
@@ -396,7 +397,7 @@ test_times() {
 }
 
 run_part() {
-    local part=$1 whole=${1%%:*} log=$logs/$1.log start=$SECONDS status=0 passed failed skipped options=(--show-output)
+    local part=$1 whole=${1%%:*} log=$logs/$1.log start=$SECONDS status=0 passed failed skipped word options=(--show-output)
     [[ $whole == doc ]] || options+=(-Zunstable-options --report-time)
     case $whole in
         unit | doc) ;;
@@ -411,6 +412,7 @@ run_part() {
         options+=("${deferred[@]/#/--skip=}")
         [[ $slow == no ]] || ! contains "$whole" suite $(folders_of suite) || options+=(--include-ignored)
     fi
+    for word in ${QUORATE_EXCEPT:-}; do options+=("--skip=$word"); done
     logged "$log" "${cargo_test[@]}" "${timed[@]}" --no-fail-fast $(select_part "$part") "${options[@]}" || status=$?
     test_times "$log" > "$logs/$part.times"
     passed=$(sum "$log" passed) failed=$(sum "$log" failed)

@@ -1,0 +1,76 @@
+"""`.ci/release` in a repository of its own, with parts that take no time."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+PARTS = """
+good = { shows = "one", run = "echo good >> target/calls; echo 'RESULT: a | b'" }
+picky = { shows = "two", run = "echo picky >> target/calls; . target/behaviour" }
+"""
+
+
+class Proof(unittest.TestCase):
+    def setUp(self):
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name in [".ci", "tests", "target"]:
+            (self.root / name).mkdir()
+        shutil.copy(Path(__file__).parents[2] / ".ci/release", self.root / ".ci")
+        self.write(".ci/release.toml", PARTS)
+        self.write(".gitignore", "target")
+        self.write("target/behaviour", "true")
+        self.git("init")
+        self.commit("code")
+
+    def write(self, name, text):
+        (self.root / name).write_text(text)
+
+    def git(self, *words):
+        subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=test@example.test", *words],
+                       cwd=self.root, check=True, capture_output=True)
+
+    def commit(self, name):
+        self.write(name, "new")
+        self.git("add", ".")
+        self.git("commit", "-m", name)
+
+    def release(self, *parts):
+        """The exit code, and the parts that ran."""
+        self.write("target/calls", "")
+        ran = subprocess.run([self.root / ".ci/release", *parts], env=os.environ | {"CARGO_TARGET_DIR": "target"},
+                             capture_output=True, check=False)
+        return ran.returncode, (self.root / "target/calls").read_text().split()
+
+    def page(self):
+        return (self.root / "tests/PROOF.md").read_text()
+
+    def test_it_continues_with_what_has_failed(self):
+        self.write("target/behaviour", "false")
+        self.assertEqual(self.release(), (1, ["good", "picky"]))
+        self.assertIn("incomplete:** 1 of 2", self.page())
+        self.assertIn("**FAILED**", self.page())
+        self.write("target/behaviour", "true")
+        self.assertEqual(self.release(), (0, ["picky"]))
+        self.assertIn("is complete:** 2 of 2", self.page())
+        self.assertIn("| passed: a / b |", self.page())
+
+    def test_a_result_outlasts_only_changes_of_documents(self):
+        self.release()
+        self.commit("manual.md")
+        self.assertEqual(self.release(), (0, []))
+        self.commit("mend")
+        self.assertEqual(self.release("good"), (0, ["good"]))
+        self.assertIn("incomplete:** 1 of 2", self.page())
+        self.assertIn("Code has changed since", self.page())
+        self.assertEqual(self.release(), (0, ["picky"]))
+
+    def test_code_outside_the_commit_proves_nothing(self):
+        self.write("target/behaviour", "echo edit >> code")
+        self.assertEqual(self.release("picky"), (1, ["picky"]))
+        self.assertEqual(self.release(), (2, []))
+
+    def test_an_unknown_part_runs_nothing(self):
+        self.assertEqual(self.release("good", "god"), (2, []))
