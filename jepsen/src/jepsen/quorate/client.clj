@@ -53,7 +53,7 @@
       :lease (lease/ask test node op)
       :hash (ctl/complete op (ask "member" "list")
                           (fn [json] {:node (:answered_by json) :applied (:applied_index json) :hash (:state_hash json)}))
-      :members (ctl/complete op (ctl/call test (fleet/nodes test) "--timeout" "3s" "member" "list")
+      :members (ctl/complete op (ctl/call-any test "--timeout" "3s" "member" "list")
                              (fn [json] {:voters (mapv :id (filter #(= "voter" (:role %)) (:members json)))}))
       :status (do (world/witnessed! test (System/nanoTime) :final-record (select-keys (world/record test) [:values :epoch]))
                   (ctl/complete op (ask "verdict" "get" service)

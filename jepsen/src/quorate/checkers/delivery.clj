@@ -14,7 +14,7 @@
     (for [[epoch decided] (h/first-seen history service)
           :let [arrived (:time (first (filter #(>= (or (get-in % [:value :epoch]) 0) epoch) accepted)))
                 until (max decided (or arrived end))]]
-      {:epoch epoch :took (- until decided (h/overlap excluded decided until)) :arrived? (some? arrived)})))
+      {:epoch epoch :took (h/unexcused excluded decided until) :arrived? (some? arrived)})))
 
 (defn check [history]
   (let [all (for [[service {:keys [delivery-ms]}] (h/services history)

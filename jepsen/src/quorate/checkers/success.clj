@@ -54,7 +54,7 @@
           :let [{:keys [epoch region] of :service} (:value completed)
                 decided (get seen (or epoch 0))]
           :when (and (= :verdict f) (= :ok (:type completed)) (= service of) decided)
-          :when (> (- asked decided (h/overlap excluded decided asked)) alarm)
+          :when (> (h/unexcused excluded decided asked) alarm)
           :when (behind? history service answers region (unseen epoch) (:time completed))]
       completed)))
 

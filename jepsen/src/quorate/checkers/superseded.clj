@@ -45,7 +45,7 @@
                                                  (consistent? history service))
           :let [from (:time write)
                 to (if undone (:time undone) (h/end history))
-                lasted (- to from (h/overlap faults from to))]
+                lasted (h/unexcused faults from to)]
           :when (> lasted allowed)]
       (str (landed (h/record-name service provider) step) " and lasted " (h/ms lasted) " ms without a fault, but at most "
            (h/ms allowed) " ms are allowed"))))

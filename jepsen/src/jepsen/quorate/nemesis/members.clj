@@ -29,7 +29,7 @@
           (fn []
             (let [world @(:world test)
                   answer (do (world/member! world :invoke value)
-                             (apply ctl/call test (fleet/nodes test) "--timeout" "30s" "member" words))]
+                             (apply ctl/call-any test "--timeout" "30s" "member" words))]
               (world/member! world (ctl/outcome (:exit answer)) value)
               (when-not (zero? (:exit answer))
                 (info "member" words "exit" (:exit answer) (:err answer)))
