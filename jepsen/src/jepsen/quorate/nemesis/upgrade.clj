@@ -20,7 +20,7 @@
     (fault! test kind :stop))
   (fn []
     (when (empty? (fleet/outdated test))
-      (ctl/insist! test "cluster" "version" "--take")
+      (ctl/insist! test "cluster" "version" "--take" "--yes")
       (truth! test :upgraded {}))))
 
 (def package {:faults [:upgrade] :begin! begin!})
