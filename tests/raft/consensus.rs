@@ -271,10 +271,11 @@ async fn a_new_node_gets_a_snapshot_votes_and_replaces_another() {
         .wait_applied(last, LIMIT)
         .await
         .unwrap();
-    assert!(
-        cluster.nodes[&4].raft.status().snapshot.is_some(),
-        "it got a snapshot"
-    );
+    // openraft's metrics name the snapshot a moment after the state has it.
+    eventually("the new node's snapshot", LIMIT, || {
+        cluster.nodes[&4].raft.status().snapshot.is_some()
+    })
+    .await;
     assert_eq!(
         raft.with_state(|s| s.voters().len()),
         3,
