@@ -62,6 +62,7 @@
 //! | When is a node stale, removed or superseded, and what does it answer then? | `node/standing.rs` and `node/fences.rs` find out; `api/grpc/standing.rs` |
 //! | What does the cluster tell people, and how does nothing get lost? | `core/status/news.rs`, `node/notices.rs`; who sends: `node/sending.rs`; a refused message: `notify/queue.rs` |
 //! | How does others' text stay text? | `core/model/printable.rs` at each place of output; chats: `notify/text.rs` |
+//! | What keeps thousands of switches from crowding out reports and commands? | `leader/admission.rs`; their writes: `leader/rush.rs` |
 //! | What keeps clients from exhausting a node? | `api/connections.rs`, `api/grpc/open_calls.rs` and `api/reads.rs` |
 //! | When does a leader hand over? | `core/state/handover.rs` decides, `node/record_checks` and `node/table_checks.rs` check, `node/handover.rs` executes |
 //! | How far is a replica behind, also after an election? | `aws/dynamodb/lag_monitor.rs` measures, `core/health/heartbeat_trail.rs` dates a predecessor's heartbeats, `core/decision/gates.rs` decides |

@@ -11,6 +11,7 @@
 //! (invariant 2). A node that loses leadership drops its work. Its successor finds the intent in the state and continues under
 //! the same epoch (invariant 10).
 
+mod admission;
 pub mod adopt;
 mod adopt_choice;
 mod changes;
@@ -181,6 +182,7 @@ pub struct Leader<L> {
     context: LeaderContext,
     tenure: Arc<Tenure>,
     reports: mpsc::Sender<PendingReport>,
+    admission: admission::Admission,
     lease: lease::SharedLease,
     cues: pace::Cues,
     changes: changes::Changes,
@@ -241,6 +243,7 @@ impl<L: Log> Leader<L> {
             context,
             tenure,
             reports,
+            admission: admission::Admission::default(),
             lease: lease::SharedLease::expired(),
             cues: pace::Cues::default(),
             changes: changes::Changes::default(),
@@ -272,6 +275,7 @@ impl<L: Log> Leader<L> {
 
     /// Commits and applies an action, and returns its place in the log too.
     pub async fn commit(&self, action: Action) -> Result<(Position, Response), LeadershipLost> {
+        let _turn = self.admission.turn(&action).await;
         let wall = millis(self.context.wall.now());
         let deciding = telemetry::service_to_decide(&action);
         // The end of its last step ends a switch.

@@ -5,6 +5,7 @@ mod idle;
 mod long_reports;
 mod mass_failover;
 mod no_tables;
+mod overload;
 mod partial_writes;
 mod provider;
 mod rollout;
