@@ -311,6 +311,10 @@ async fn a_broken_version_of_a_laravel_application_returns() {
 
     // The mended version is deployed to the colour without traffic.
     deploy("green", "'green'");
+    // PHP's cache of compiled files serves the broken version for a moment longer.
+    until("the mended version answers", SOON, || {
+        get(green.address, "/")
+    });
     until("the errors are forgotten", Duration::from_secs(90), || {
         let figures: Value = serde_json::from_str(&get(green.address, "/rollout")?).ok()?;
         (figures["errors_percent"] == 0).then_some(())
