@@ -67,6 +67,25 @@ class Proof(unittest.TestCase):
         self.assertIn("Code has changed since", self.page())
         self.assertEqual(self.release(), (0, ["picky"]))
 
+    def test_a_result_is_kept_for_one_mend_with_its_reason(self):
+        self.release()
+        self.commit("mend")
+        self.assertEqual(self.release("--keep", "It changes only picky.", "good"), (0, []))
+        self.assertEqual(self.release(), (0, ["picky"]))
+        self.assertIn("is complete:** 2 of 2", self.page())
+        self.assertIn("for `good`: It changes only picky.", self.page())
+        self.commit("another mend")
+        self.assertEqual(self.release(), (0, ["good", "picky"]))
+        self.assertNotIn("Kept", self.page())
+
+    def test_only_a_pass_can_be_kept_and_only_with_a_reason(self):
+        self.write("target/behaviour", "false")
+        self.release()
+        self.commit("mend")
+        for words in [("why", "good", "picky"), (" ", "good"), ("good",), ()]:
+            self.assertEqual(self.release("--keep", *words), (2, []))
+        self.assertNotIn("Kept", self.page())
+
     def test_code_outside_the_commit_proves_nothing(self):
         self.write("target/behaviour", "echo edit >> code")
         self.assertEqual(self.release("picky"), (1, ["picky"]))
