@@ -260,7 +260,8 @@ impl Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         let db = self.db.take();
-        if self.failed.load(Ordering::Acquire) {
+        // The disk may have died since the last write, and sled's `drop` panics if it cannot sync.
+        if self.failed.load(Ordering::Acquire) || self.file.sync_all().is_err() {
             mem::forget(db);
         }
     }
@@ -317,5 +318,20 @@ mod tests {
         };
         engine.scan(0, keep).unwrap();
         assert!(left == [0, 3].map(record));
+    }
+
+    #[test]
+    fn sled_is_closed_only_while_its_disk_can_sync() {
+        let stays_open = |can_sync: bool| {
+            let dir = tempfile::tempdir().unwrap();
+            let mut engine = Engine::open_any(dir.path()).unwrap();
+            if !can_sync {
+                engine.file = File::open("/dev/null").unwrap();
+            }
+            drop(engine);
+            Engine::open(dir.path()).is_err_and(|e| e.kind() == io::ErrorKind::WouldBlock)
+        };
+        assert!(!stays_open(true));
+        assert!(stays_open(false));
     }
 }
