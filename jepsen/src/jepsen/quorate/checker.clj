@@ -3,10 +3,12 @@
   (:require [clojure.java.io :as io]
             [clojure.string :as str]
             [jepsen.checker :as checker]
+            [jepsen.quorate.node :as node]
             [jepsen.quorate.summary :as summary]
             [jepsen.quorate.world :as world]
             [jepsen.store :as store]
-            [quorate.checkers :as pure]))
+            [quorate.checkers :as pure]
+            [quorate.history :as h]))
 
 (defn- on-clock
   "An entry of the log on Jepsen's clock."
@@ -38,8 +40,17 @@
   (reify checker/Checker
     (check [_ _test _history _opts] (f))))
 
+(defn- panics
+  "The others go on without a node that has panicked, so only its log shows it."
+  [test]
+  (h/verdict :panics (for [^java.io.File file (file-seq (store/path test))
+                           :when (str/starts-with? (.getName file) node/daemon)
+                           line (re-seq #"panic at .*" (slurp file))]
+                       (str (.getName (.getParentFile file)) ": " line))))
+
 (defn- judges [test joined jepsen-history]
   (checker/compose (into {:summary (as-checker #(summary/check test joined jepsen-history))
+                          :panics (as-checker #(panics test))
                           :stats (checker/stats)
                           :exceptions (checker/unhandled-exceptions)}
                          (for [[_ name check] pure/all] [(keyword name) (as-checker #(check joined))]))))

@@ -67,12 +67,11 @@
     :info (assoc op :type :info :error (str/trim err))))
 
 (defn leader
-  "The leader, confirmed by a linearizable read; nil if there is none."
+  "The leader, confirmed by a linearizable read; nil if there is none. A removed or isolated node knows none, so each is asked in turn."
   [test nodes]
-  (let [id (get-in (call test nodes "--timeout" "2s" "member" "list") [:json :leader])
-        node (fleet/node-of test id)]
-    (when (and node (zero? (:exit (call test [node] "--timeout" "2s" "verdict" "list"))))
-      node)))
+  (let [named-by #(fleet/node-of test (get-in (call test [%] "--timeout" "2s" "member" "list") [:json :leader]))
+        confirmed #(when (and % (zero? (:exit (call test [%] "--timeout" "2s" "verdict" "list")))) %)]
+    (some (comp confirmed named-by) nodes)))
 
 (defn leader-first "The voters in random order, after the leader." [test]
   (let [voters (fleet/voters test)]
