@@ -42,6 +42,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   QUORATE_PROGRAMS                  a directory with the programs to measure (default: deploy/compile builds them)
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_EXCEPT                    leaves out the tests that have one of these words in their name
+  QUORATE_TEST_LOGS                 the directory for logs (default target/test-logs); runs side by side each need their own
   QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage or a mistake in a script, 130 interrupted.
@@ -258,7 +259,7 @@ prepare() {
 # --- Running tests. -------------------------------------------------------------------------------------------------------
 
 target=${CARGO_TARGET_DIR:-$PWD/target}
-logs=$target/test-logs
+logs=${QUORATE_TEST_LOGS:-$target/test-logs}
 mkdir -p "$logs"
 rm -f "$logs"/*.row "$logs"/*.times
 # Whatever a test leaves behind lies here or carries this mark.
