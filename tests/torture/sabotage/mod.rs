@@ -13,6 +13,7 @@ use crate::common::netns::Cut;
 use crate::torture::clients::{Client, Observer};
 use crate::torture::edn::{key, map, vector};
 use crate::torture::fleet::TIMING;
+use crate::torture::members::Members;
 use crate::torture::services::{APP, REG};
 use crate::torture::witness::Fault;
 use crate::torture::world::World;
@@ -121,6 +122,18 @@ fn switch(world: &World, client: &mut Client, node: u64, expected: u64, to: &str
     });
 }
 
+/// Switches the register to epoch 2, and returns when the provider has the write. That waits for `release_update`.
+fn begin_switch_and_hold_its_write(world: &World, client: &mut Client, node: u64) {
+    world.witness.set(Fault::Hold);
+    until("the intent is committed", LONG, || {
+        client.switch(world, node, 1, "south")
+    });
+    let caught = tokio::time::timeout(LONG, world.witness.update_held());
+    Handle::current()
+        .block_on(caught)
+        .expect("the leader sends its update");
+}
+
 /// A leader is isolated, the others go on, and a client reads from the old leader.
 fn a_cut_off_leader_is_read(world: &World) {
     let (mut writer, mut reader) = (Client::new(&world.history), Client::new(&world.history));
@@ -148,9 +161,12 @@ async fn stale_reads_are_noticed() {
 
 /// A leader is about to write and waits for the provider's answer about the record. It is isolated, its lease ends, and the answer
 /// comes. Only the lease keeps it from writing then.
+///
+/// It must have inherited the switch. With its own, it would log that nothing was sent, and then need a commit to send.
 fn a_cut_off_leader_has_an_intent(world: &World) {
-    let mut client = Client::new(&world.history);
-    let old = leader(world);
+    let author = leader(world);
+    begin_switch_and_hold_its_write(world, &mut Client::new(&world.history), author);
+    let old = other(world, author);
     // The others cannot reach the provider, so that only the old leader could write.
     let others: Vec<u8> = world
         .voters()
@@ -172,8 +188,9 @@ fn a_cut_off_leader_has_an_intent(world: &World) {
     };
     let before = step_downs();
     world.witness.set(Fault::HoldQuestions);
-    until("the intent is committed", LONG, || {
-        client.switch(world, old, 1, "south")
+    until("the leadership is handed over", LONG, || {
+        let transfer = ["member", "lead", &old.to_string(), "--force"];
+        (world.fleet.any(&transfer).exit == 0).then_some(())
     });
     until("the leader asks for the record", LONG, || {
         world.witness.holds_question_of(old, REG.name).then_some(())
@@ -212,16 +229,21 @@ async fn writes_without_a_quorum_are_noticed() {
     .await;
 }
 
-/// Two sites are blind, and only the third does not reach the active region.
-fn one_site_of_three_reports(world: &World) {
-    let [dissenter, blind @ ..] = world.voters().try_into().unwrap_or([1, 2, 3]);
-    let net = &world.fleet.net;
-    for node in blind {
-        world.history.node(node, "blind", true);
-        for control in &world.controls {
-            net.cut_to_as(Cut::Controls, world.fleet.slot(node), control.address());
-        }
-    }
+/// One of four sites is silent, and two of the others do not reach the active region: a majority only of those that report.
+fn two_sites_of_four_report_an_outage(world: &World) {
+    Members::new(world).add();
+    // After an election, the reports of the old leader no longer count.
+    let silent = leader(world);
+    world.fleet.kill_node(silent);
+    world.history.node(silent, "dead", true);
+    leader(world);
+
+    let dissenters: Vec<u64> = world
+        .voters()
+        .into_iter()
+        .filter(|node| *node != silent)
+        .take(2)
+        .collect();
     let region = |dead_for: &[u64]| {
         map([
             ("service", APP.name.into()),
@@ -231,16 +253,18 @@ fn one_site_of_three_reports(world: &World) {
             ("kind", key("region-half-reachable")),
         ])
     };
-    world.history.nemesis("region", region(&[dissenter]));
-    let slot = world.fleet.slot(dissenter);
-    net.cut_to_as(Cut::Region(0), slot, world.regions[APP.name][0].address());
-    std::thread::sleep(Duration::from_secs(12));
-    net.heal(slot, Cut::Region(0));
-    world.history.nemesis("region", region(&[]));
-    for node in blind {
-        net.heal(world.fleet.slot(node), Cut::Controls);
-        world.history.node(node, "blind", false);
+    let (net, active) = (&world.fleet.net, world.regions[APP.name][0].address());
+    world.history.nemesis("region", region(&dissenters));
+    for node in &dissenters {
+        net.cut_to_as(Cut::Region(0), world.fleet.slot(*node), active);
     }
+    std::thread::sleep(Duration::from_secs(12));
+    for node in dissenters {
+        net.heal(world.fleet.slot(node), Cut::Region(0));
+    }
+    world.history.nemesis("region", region(&[]));
+    world.history.node(silent, "dead", false);
+    world.fleet.start_node(silent);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -249,7 +273,7 @@ async fn a_quorum_of_those_that_report_is_noticed() {
     detects(
         Sabotage::QuorumOfReachable,
         TIMING,
-        one_site_of_three_reports,
+        two_sites_of_four_report_an_outage,
         &["3"],
     )
     .await;
@@ -259,14 +283,7 @@ async fn a_quorum_of_those_that_report_is_noticed() {
 fn a_write_arrives_late(world: &World) {
     let mut client = Client::new(&world.history);
     let old = leader(world);
-    world.witness.set(Fault::Hold);
-    until("the intent is committed", LONG, || {
-        client.switch(world, old, 1, "south")
-    });
-    let caught = tokio::time::timeout(LONG, world.witness.update_held());
-    Handle::current()
-        .block_on(caught)
-        .expect("the leader sends its update");
+    begin_switch_and_hold_its_write(world, &mut client, old);
     world.history.node(old, "paused", true);
     world.fleet.signal(old, Signal::SIGSTOP);
     until("a successor finishes epoch 2", LONG, || {
