@@ -21,7 +21,7 @@ makes a short script of one that fails. A WORLD is a seed, the name of a script,
 
 Options:
   --slow        also the slow tests with servers and clusters, as the CI does
-  --deferred    only the tests that CI leaves to a release: tests/deferred.txt
+  --deferred    only the tests that CI leaves to a release: tests/deferred.txt, or its lines that begin with a PART
   --long        everything at full length: 2,000 simulated worlds, 10 minutes of torture, 10 minutes of fuzzing
   --no-skip     a test that lacks a program fails instead of being skipped
   --no-install  installs nothing
@@ -125,7 +125,10 @@ if [[ ${chosen[0]:-} == changed ]]; then
     ! contains everything "${chosen[@]}" || chosen=()
     echo "the changes since $since affect: ${chosen[*]:-everything}"
 fi
-[[ $mode != deferred ]] || ((${#chosen[@]} == 0)) || wrong_usage '--deferred takes no parts'
+if [[ $mode == deferred ]] && ((${#chosen[@]})); then
+    mapfile -t deferred < <(for part in "${chosen[@]}"; do grep "^$part::" tests/deferred.txt || true; done)
+    ((${#deferred[@]})) || wrong_usage "no line of tests/deferred.txt begins with ${chosen[0]}::"
+fi
 if [[ $mode == bench ]]; then known=("${all_benches[@]}"); else known=("${all_parts[@]}" "${binaries[@]}"); fi
 for part in ${chosen[@]+"${chosen[@]}"}; do
     contains "${part%%:*}" "${known[@]}" || wrong_usage "no $mode is called $part; there are: ${known[*]}"
