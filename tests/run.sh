@@ -286,18 +286,17 @@ marked_processes() {
 # The mounts that were made under the run's directory, the innermost first.
 marked_mounts() { awk -v dir="$scratch/" 'index($2, dir) == 1 { print $2 }' /proc/self/mounts | sort -r; }
 
-# The network namespaces and bridges of tests whose process is gone. Their names are qn or qb, the process id in hex, and one
-# or two digits more (tests/common/netns.rs).
+# The network namespaces and bridges of tests whose process is gone. Their names are qn or qb, the process id in hex, and two
+# digits more (tests/common/netns.rs).
 orphaned_networks() {
-    local path name tag process owner owned
+    local path name tag process owned
     for path in /run/netns/qn* /sys/class/net/qb*; do
         [[ -e $path ]] || continue
         name=${path##*/} owned=no
-        tag=${name:2} tag=${tag%-*}
+        tag=${name:2} tag=${tag%-*} tag=${tag%??}
         [[ $tag =~ ^[0-9a-f]+$ ]] || continue
         for process in /proc/[0-9]*; do
-            printf -v owner %x $((${process##*/} % 0x100000))
-            [[ $tag != "$owner"? && $tag != "$owner"?? ]] || owned=yes
+            ((${process##*/} % 0x100000 != 16#$tag)) || owned=yes
         done
         [[ $owned == yes ]] || printf '%s\n' "$name"
     done

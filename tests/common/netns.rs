@@ -63,7 +63,7 @@ impl Net {
         let number = NETS.fetch_add(1, Ordering::Relaxed);
         let pid = std::process::id();
         // Interface names hold 15 characters; two test processes at once get other numbers and other addresses.
-        let tag = format!("{:x}{number:x}", pid % 0x10_0000);
+        let tag = format!("{:x}{number:02x}", pid % 0x10_0000);
         let [low, high, ..] = pid.to_le_bytes();
         let mut net = Self {
             bridge: format!("qb{tag}"),
