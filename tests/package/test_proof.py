@@ -86,6 +86,14 @@ class Proof(unittest.TestCase):
             self.assertEqual(self.release("--keep", *words), (2, []))
         self.assertNotIn("Kept", self.page())
 
+    def test_seeds_are_fresh_only_after_a_pass(self):
+        seeds = []
+        for ending in ["false", "false", "true", "true"]:
+            self.write("target/behaviour", f"echo RESULT: seeds from $FIRST_SEED; echo $FIRST_SEED >> target/calls; {ending}")
+            _, (_, seed) = self.release("picky")
+            seeds.append(seed)
+        self.assertEqual([seed == seeds[0] for seed in seeds], [True, True, True, False])
+
     def test_code_outside_the_commit_proves_nothing(self):
         self.write("target/behaviour", "echo edit >> code")
         self.assertEqual(self.release("picky"), (1, ["picky"]))
