@@ -126,8 +126,11 @@ if [[ ${chosen[0]:-} == changed ]]; then
     echo "the changes since $since affect: ${chosen[*]:-everything}"
 fi
 if [[ $mode == deferred ]] && ((${#chosen[@]})); then
-    mapfile -t deferred < <(for part in "${chosen[@]}"; do grep "^$part::" tests/deferred.txt || true; done)
-    ((${#deferred[@]})) || wrong_usage "no line of tests/deferred.txt begins with ${chosen[0]}::"
+    deferred=()
+    for part in "${chosen[@]}"; do
+        lines=$(grep "^$part::" tests/deferred.txt) || wrong_usage "no line of tests/deferred.txt begins with $part::"
+        mapfile -t -O "${#deferred[@]}" deferred <<< "$lines"
+    done
 fi
 if [[ $mode == bench ]]; then known=("${all_benches[@]}"); else known=("${all_parts[@]}" "${binaries[@]}"); fi
 for part in ${chosen[@]+"${chosen[@]}"}; do
@@ -412,6 +415,8 @@ run_part() {
     esac
     if [[ $long == yes && $whole != doc || $whole == deferred ]]; then
         options+=(--include-ignored)
+        # A run of everything has a part for them.
+        [[ ${#chosen[@]} != 0 || $whole == unit || $whole == deferred ]] || options+=("${deferred[@]/#/--skip=}")
     elif [[ $whole != unit && $whole != doc ]]; then
         options+=("${deferred[@]/#/--skip=}")
         [[ $slow == no ]] || ! contains "$whole" suite $(folders_of suite) || options+=(--include-ignored)
@@ -486,6 +491,7 @@ run_everything() {
     lane 19 protocol fuzz doc
     wait "${lanes[@]}" || true
     lanes=()
+    [[ $long == no ]] || run_part deferred
 }
 
 # The programs are those of the packages. The harness only drives them, so it shares the build of the tests.
