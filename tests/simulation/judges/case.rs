@@ -177,6 +177,19 @@ impl<'a> Case<'a> {
         )
     }
 
+    /// The files that can have been in force in this life. No read shows one that the next replaced at once.
+    pub fn possible_files(&self) -> impl Iterator<Item = ServiceFile> {
+        let read = self.service.files.iter().map(|(_, file)| file.clone());
+        let sent = self
+            .calls_since(self.service.born_at)
+            .filter_map(|call| match &call.command {
+                Command::Apply(_, change) | Command::ApplyUnconfirmed(_, change) => Some(change),
+                _ => None,
+            })
+            .map(|change| ServiceFile::new(self.app, self.deployment.file.settings.with(change)));
+        read.chain(sent)
+    }
+
     /// Whether somebody else has changed a record or its fence since then.
     pub fn was_edited(&self, then: u64) -> bool {
         self.records().any(|(_, record)| {

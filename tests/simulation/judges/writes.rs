@@ -23,12 +23,7 @@ impl Intents {
                 format!("no decision allows {write:?}")
             });
 
-            let known: Servers = case
-                .service
-                .files
-                .iter()
-                .map(|(_, file)| file.servers)
-                .collect();
+            let known: Servers = case.possible_files().map(|file| file.servers).collect();
             let traffic = write.traffic;
             let is_all = !traffic.is_divided() || traffic.shares.iter().sum::<u32>() == 100;
             let is_of_regions = !traffic.servers.is_empty()
