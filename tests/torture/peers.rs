@@ -53,7 +53,8 @@ async fn attack(length: Duration) {
     });
     let regions = futures::future::join_all(regions).await;
     let place = Place {
-        timing: "",
+        // A node that has missed its leader for 4.5 round trips believes the attacker. No stall of the machine may last that long.
+        timing: "[timing]\nround_trip = '1s'",
         ..Place::local(rfc2136(server.address(), server.address()))
     };
     let mut cluster = Cluster::start(vec![place; 3]);
