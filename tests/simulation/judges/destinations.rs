@@ -129,7 +129,14 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
             .as_ref()
             .is_some_and(|rollout| rollout.status() == quorate::proto::v1::RolloutStatus::Ended)
     {
+        // After another switch to its new region, the API shows a rollout as running until DNS has followed.
+        let earlier = case.service.switches.range(..decision.switch.epoch);
+        let was_overtaken = earlier
+            .map(|(_, switch)| switch)
+            .rfind(|switch| switch.cause != "addresses")
+            .is_some_and(|switch| switch.cause != "rollout" && switch.to == new.name());
         let returns = unless(case.was_commanded(since), "a command is under way")
+            .and(unless(was_overtaken, "a switch has ended the rollout"))
             .map(|()| decision.switch.to == old.name());
         court.judge("15/rollout-returns", returns, || {
             format!("the rollout came from {old}: {summary}")
