@@ -245,7 +245,7 @@ impl dyn Cluster {
         copy.expect("`with_state` calls its argument")
     }
 
-    /// As [`Self::read`], for work that grows with the services. It runs aside, on a copy.
+    /// As `read`, for work that grows with the services. It runs aside, on a copy.
     pub async fn read_all<T: Send + 'static>(
         &self,
         consistency: Consistency,

@@ -56,7 +56,7 @@ impl Services {
         self.by_name.remove(name);
     }
 
-    /// Those that were added, removed or borrowed mutably since the last [`Self::compact`]. Nodes may differ in this.
+    /// Those that were added, removed or borrowed mutably since the last `compact`. Nodes may differ in this.
     pub fn touched(&self) -> &BTreeSet<ServiceName> {
         &self.touched
     }
