@@ -484,6 +484,8 @@ fn with_fence(description: &str, fence: &str) -> String {
             &description[at.end..]
         ),
         None if description.trim().is_empty() => mark,
+        // A space would turn the last word into the beginning of a second fence.
+        None if description.ends_with(OPEN.trim_end()) => format!("{description}{mark}"),
         None => format!("{description} {mark}"),
     }
 }
@@ -514,6 +516,16 @@ mod tests {
         ] {
             assert_eq!(with_fence(before, &fence.to_string()), after);
             assert_eq!(with_fence(after, &fence.to_string()), after);
+        }
+    }
+
+    #[test]
+    fn no_end_of_a_description_becomes_a_part_of_the_fence() {
+        for length in 0..OPEN.len() {
+            let words = format!("the shop {}", &OPEN[..length]);
+            let written = with_fence(&with_fence(&words, "old"), "new");
+            assert!(written.starts_with(&words), "{written}");
+            assert!(matches!(marks(&written)[..], [(_, "new")]), "{written}");
         }
     }
 
