@@ -15,6 +15,8 @@ use quorate_core::is_unprintable;
 pub const MAX_BYTES: usize = 256 * 1024;
 /// How deep tables and lists may be nested. Whatever walks them uses the stack.
 const MAX_DEPTH: usize = 32;
+/// With more tokens, the parser reports only its first error. Each token can cause an error, which takes hundreds of bytes.
+const MAX_RECOVERED_TOKENS: usize = 20_000;
 
 /// Why a text is not TOML. It quotes nothing of the text.
 #[derive(Debug)]
@@ -40,15 +42,16 @@ pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Vec<Mistake>> {
         let message = format!("the text is longer than {MAX_BYTES} bytes");
         return Err(vec![Mistake::new(0..0, message, None)]);
     }
-    let tokens: Vec<Token> = Source::new(text).lex().collect();
+    let tokens = Source::new(text).lex().into_vec();
     if let Some(token) = too_deep(&tokens) {
         let message = format!("tables and lists are nested more than {MAX_DEPTH} deep");
         return Err(vec![Mistake::new(span(token), message, None)]);
     }
-    let (root, errors) = DeTable::parse_recoverable(text);
-    if errors.is_empty() {
-        return Ok(root);
-    }
+    let errors = match DeTable::parse(text) {
+        Ok(root) => return Ok(root),
+        Err(first) if tokens.len() > MAX_RECOVERED_TOKENS => vec![first],
+        Err(_) => DeTable::parse_recoverable(text).1,
+    };
     if let Some(mistake) = other_format(text) {
         return Err(vec![mistake]);
     }
@@ -275,6 +278,14 @@ mod tests {
             );
         }
         assert!(parse("a = '“quoted”'  # \u{a0}–").is_ok());
+    }
+
+    #[test]
+    fn a_long_text_shows_only_its_first_mistake() {
+        assert_eq!(mistakes(&"\"\n".repeat(100)).len(), 100);
+        let found = mistakes(&format!("a = 1\n{}", "\"\n".repeat(50_000)));
+        assert!(matches!(&found[..], [(2, _)]), "{} mistakes", found.len());
+        assert!(parse(&format!("a = [{}]", "'b',".repeat(50_000))).is_ok());
     }
 
     #[test]
