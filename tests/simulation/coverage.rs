@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 
 use quorate::service_file::schema::SCHEMA;
 use serde_json::Value;
@@ -13,6 +14,9 @@ use super::script::{Command, Deed, Event, Fault, Script};
 /// These say how one check is made. A decision sees only its result, and `tests/probe` has them against real servers.
 const KEYS_OF_ONE_CHECK: &str = "tcp dns grpc dynamodb family host method request_body request_headers secrets proxy http2 redirects status \
     headers body sni ca client_certificate min_cert_validity insecure send expect query service";
+
+/// A pair that so many worlds lack is a gap in the generator.
+const LONGEST_SEARCH: usize = 50_000;
 
 /// In how many worlds each pair of features met. Two settings of a service must meet in one service.
 pub struct Pairs(BTreeMap<[&'static str; 2], u64>);
@@ -33,6 +37,56 @@ fn pairs_of(features: &BTreeSet<&'static str>) -> Vec<[&'static str; 2]> {
         .collect()
 }
 
+fn pairs_in(script: &Script) -> BTreeSet<[&'static str; 2]> {
+    let events = script.lines.iter().filter_map(|line| match &line.event {
+        Event::Fault(fault, _) => Some(fault.word()),
+        Event::Command(command) => Some(command.word()),
+        Event::Deed(deed) => Some(deed.word()),
+        _ => None,
+    });
+    // The feature `voters` is five of them.
+    let has = |name: &&str| {
+        script
+            .cluster
+            .get(name)
+            .is_some_and(|value| *name != "voters" || value == "5")
+    };
+    let of_world: Vec<_> = CLUSTER_KEYS
+        .iter()
+        .map(|key| key.name)
+        .filter(has)
+        .chain(events)
+        .collect();
+    let met = script.services.iter().flat_map(|file| {
+        pairs_of(
+            &services::keys()
+                .map(|key| key.name)
+                .filter(|name| file.has(name))
+                .chain(of_world.clone())
+                .collect(),
+        )
+    });
+    met.collect()
+}
+
+/// The next seeds whose worlds have the pairs that chance has left out of these.
+pub fn seeds_for_missing_pairs(seeds: Range<u64>) -> Vec<u64> {
+    let scripts: Vec<_> = seeds.clone().map(generate).collect();
+    let mut missing = Pairs::count(scripts.iter()).missing();
+    let mut found = vec![];
+    for seed in (seeds.end..).take(LONGEST_SEARCH) {
+        if missing.is_empty() {
+            break;
+        }
+        let met = pairs_in(&generate(seed));
+        if missing.iter().any(|pair| met.contains(pair)) {
+            missing.retain(|pair| !met.contains(pair));
+            found.push(seed);
+        }
+    }
+    found
+}
+
 impl Pairs {
     pub fn count<'a>(scripts: impl Iterator<Item = &'a Script>) -> Self {
         let key = |name| services::keys().find(|key| key.name == name);
@@ -51,38 +105,8 @@ impl Pairs {
             .map(|pair| (pair, 0))
             .collect();
 
-        for script in scripts {
-            let events = script.lines.iter().filter_map(|line| match &line.event {
-                Event::Fault(fault, _) => Some(fault.word()),
-                Event::Command(command) => Some(command.word()),
-                Event::Deed(deed) => Some(deed.word()),
-                _ => None,
-            });
-            // The feature `voters` is five of them.
-            let has = |name: &&str| {
-                script
-                    .cluster
-                    .get(name)
-                    .is_some_and(|value| *name != "voters" || value == "5")
-            };
-            let of_world: Vec<_> = CLUSTER_KEYS
-                .iter()
-                .map(|key| key.name)
-                .filter(has)
-                .chain(events)
-                .collect();
-            let met = script.services.iter().flat_map(|file| {
-                pairs_of(
-                    &services::keys()
-                        .map(|key| key.name)
-                        .filter(|name| file.has(name))
-                        .chain(of_world.clone())
-                        .collect(),
-                )
-            });
-            for pair in met.collect::<BTreeSet<_>>() {
-                *counts.entry(pair).or_default() += 1;
-            }
+        for pair in scripts.flat_map(pairs_in) {
+            *counts.entry(pair).or_default() += 1;
         }
         Self(counts)
     }
@@ -190,7 +214,11 @@ fn the_generator_plays_every_event_and_its_text_reads_back() {
 /// A full run demands the same, and takes an hour to say so.
 #[test]
 #[ignore = "takes minutes: tests/run.sh --long runs it"]
-fn every_pair_meets_in_the_worlds_of_a_release() {
-    let scripts: Vec<_> = (1..=super::FULL_RUN as u64).map(generate).collect();
-    assert_eq!(Pairs::count(scripts.iter()).missing(), [[""; 2]; 0]);
+fn every_pair_meets_with_the_added_seeds() {
+    let missing = |added: Vec<u64>| {
+        let scripts: Vec<_> = (1..200).chain(added).map(generate).collect();
+        Pairs::count(scripts.iter()).missing()
+    };
+    assert!(!missing(vec![]).is_empty());
+    assert_eq!(missing(seeds_for_missing_pairs(1..200)), [[""; 2]; 0]);
 }

@@ -24,8 +24,8 @@ fn say_now(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Fails if a world has a violation that is no known fault. It shrinks one world for each of the first `shrunk` checks that fail.
-pub fn explore(seeds: impl Iterator<Item = u64> + Send, shrunk: usize) -> Report {
+/// Names each violation as soon as it occurs, and saves the report.
+pub fn explore(seeds: impl Iterator<Item = u64> + Send) -> Report {
     let worlds = side_by_side(seeds.enumerate(), |(number, seed)| {
         if number > 0 && number.is_multiple_of(PROGRESS_EVERY) {
             say_now(&format!("{number} worlds"));
@@ -47,7 +47,11 @@ pub fn explore(seeds: impl Iterator<Item = u64> + Send, shrunk: usize) -> Report
         "TABLE: pairs of features: {}",
         save("pairs.csv", &report.pairs.to_string()).display()
     );
+    report
+}
 
+/// Fails if a world has a violation that is no known fault. It shrinks one world for each of the first `shrunk` checks that fail.
+pub fn require_no_surprise(report: &Report, shrunk: usize) {
     let failed: Vec<_> = report
         .worlds
         .iter()
@@ -80,5 +84,4 @@ pub fn explore(seeds: impl Iterator<Item = u64> + Send, shrunk: usize) -> Report
         failures.len(),
         failures.join("\n")
     );
-    report
 }

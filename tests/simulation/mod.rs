@@ -46,7 +46,7 @@ use self::judges::known::KNOWN_FAULTS;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// So many worlds must have every pair of features, and work for every judge.
-const FULL_RUN: usize = 2_000;
+const FULL_RUN: u64 = 2_000;
 
 fn number(variable: &str) -> Option<u64> {
     let text = env::var(variable).ok()?;
@@ -74,7 +74,11 @@ fn random_worlds_have_only_known_faults() {
     let end = number("SIM_MINUTES").map(|minutes| Instant::now() + Duration::from_mins(minutes));
     let count = number("SIM_WORLDS").unwrap_or(if end.is_some() { u64::MAX } else { 1 });
     let wanted = env::var("SIM_WITH").ok();
-    let seeds = (first..first.saturating_add(count))
+    let chosen = first..first.saturating_add(count);
+    let is_full = count >= FULL_RUN && end.is_none() && wanted.is_none();
+    let added = is_full.then(|| coverage::seeds_for_missing_pairs(chosen.clone()));
+    let seeds = chosen
+        .chain(added.unwrap_or_default())
         .take_while(|_| end.is_none_or(|end| Instant::now() < end))
         .filter(|seed| {
             wanted
@@ -82,9 +86,8 @@ fn random_worlds_have_only_known_faults() {
                 .is_none_or(|text| generator::generate(*seed).to_string().contains(text))
         });
     println!("worlds from seed {first} on");
-    // Shrinking takes too long for a build that is not optimised.
-    let report = explore::explore(seeds, if cfg!(debug_assertions) { 0 } else { 4 });
-    if report.worlds.len() >= FULL_RUN {
+    let report = explore::explore(seeds);
+    if is_full {
         assert_eq!(
             report.pairs.missing(),
             [[""; 2]; 0],
@@ -96,6 +99,8 @@ fn random_worlds_have_only_known_faults() {
             "it was never judged"
         );
     }
+    // Shrinking takes too long for a build that is not optimised.
+    explore::require_no_surprise(&report, if cfg!(debug_assertions) { 0 } else { 4 });
 }
 
 #[test]

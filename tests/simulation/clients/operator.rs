@@ -14,7 +14,7 @@ use super::seen::{Answer, News};
 use super::{Clients, Reply, pause, within};
 use crate::simulation::clock::now;
 use crate::simulation::node;
-use crate::simulation::script::{App, Command, Region, Scope, Servers, ServiceFile, Settings};
+use crate::simulation::script::{App, Command, Region, Scope, Servers, Settings};
 
 const COMMAND_TIMEOUT: u64 = 20_000;
 const ATTEMPTS: usize = 6;
@@ -285,18 +285,14 @@ impl Attempt<'_> {
     }
 
     async fn apply(mut self, app: App, change: &Settings, confirms: bool) -> Reply<Answer> {
-        let settings = self
+        let toml = self
             .clients
             .world
             .lock()
             .deployments
             .get(&app)
-            .map(|deployment| deployment.file.settings.with(change));
-        let toml = ServiceFile::new(
-            app,
-            settings.ok_or_else(|| Status::not_found("the script has no such service"))?,
-        )
-        .text();
+            .map(|deployment| deployment.file.with(change).text())
+            .ok_or_else(|| Status::not_found("the script has no such service"))?;
         let request = pb::PreviewServiceRequest {
             toml: toml.clone(),
             ..Default::default()

@@ -186,7 +186,7 @@ impl<'a> Case<'a> {
                 Command::Apply(_, change) | Command::ApplyUnconfirmed(_, change) => Some(change),
                 _ => None,
             })
-            .map(|change| ServiceFile::new(self.app, self.deployment.file.settings.with(change)));
+            .map(|change| self.deployment.file.with(change));
         read.chain(sent)
     }
 

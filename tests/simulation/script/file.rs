@@ -113,6 +113,11 @@ impl ServiceFile {
         }
     }
 
+    /// The file that the command `apply` sends.
+    pub fn with(&self, change: &Settings) -> Self {
+        Self::new(self.app, self.settings.with(change))
+    }
+
     /// Reads the comment with which [`Self::text`] begins.
     pub fn of_text(app: App, text: &str) -> Self {
         let comment = text.lines().next().and_then(|line| line.strip_prefix("# "));

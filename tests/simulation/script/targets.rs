@@ -179,7 +179,7 @@ impl Script {
                     command
                     && *app == file.app
                 {
-                    files.push(ServiceFile::new(*app, file.settings.with(change)));
+                    files.push(file.with(change));
                 }
             }
         }
