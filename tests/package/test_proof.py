@@ -1,5 +1,6 @@
 """`.ci/release` in a repository of its own, with parts that take no time."""
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -70,10 +71,12 @@ class Proof(unittest.TestCase):
     def test_a_result_is_kept_for_one_mend_with_its_reason(self):
         self.release()
         self.commit("mend")
+        self.assertEqual(self.release("--keep", "A slip.", "good"), (0, []))
         self.assertEqual(self.release("--keep", "It changes only picky.", "good"), (0, []))
         self.assertEqual(self.release(), (0, ["picky"]))
         self.assertIn("is complete:** 2 of 2", self.page())
         self.assertIn("for `good`: It changes only picky.", self.page())
+        self.assertNotIn("A slip.", self.page())
         self.commit("another mend")
         self.assertEqual(self.release(), (0, ["good", "picky"]))
         self.assertNotIn("Kept", self.page())
@@ -82,7 +85,7 @@ class Proof(unittest.TestCase):
         self.write("target/behaviour", "false")
         self.release()
         self.commit("mend")
-        for words in [("why", "good", "picky"), (" ", "good"), ("good",), ()]:
+        for words in [("why", "good", "picky"), (" ", "good"), ("good",), ("picky", "good"), ()]:
             self.assertEqual(self.release("--keep", *words), (2, []))
         self.assertNotIn("Kept", self.page())
 
@@ -98,6 +101,14 @@ class Proof(unittest.TestCase):
         self.write("target/behaviour", "echo edit >> code")
         self.assertEqual(self.release("picky"), (1, ["picky"]))
         self.assertEqual(self.release(), (2, []))
+
+    def test_a_part_that_outlives_the_runner_keeps_the_lock(self):
+        os.mkfifo(self.root / "target/end")
+        self.write("target/behaviour", "kill $PPID; cat target/end")
+        self.release("picky")
+        self.addCleanup(self.write, "target/end", "")
+        with (self.root / "target/proof/lock").open() as lock, self.assertRaises(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
     def test_an_unknown_part_runs_nothing(self):
         self.assertEqual(self.release("good", "god"), (2, []))
