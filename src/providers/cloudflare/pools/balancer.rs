@@ -460,7 +460,8 @@ fn is_empty(value: &Value) -> bool {
 /// The places of fences in a description, and the texts between their brackets. A fence without its closing bracket may
 /// have lost a part of its epoch. It keeps its opening bracket here, so that it cannot be read as a fence.
 fn marks(description: &str) -> Vec<(Range<usize>, &str)> {
-    let begins = description.match_indices(OPEN);
+    // Two are unreadable already, and each further one may span the whole text again.
+    let begins = description.match_indices(OPEN).take(2);
     let mark = |(begin, open): (usize, &str)| {
         let inner = begin + open.len();
         match description[inner..].find(CLOSE) {
