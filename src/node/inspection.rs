@@ -13,6 +13,7 @@ use quorate_inspect::{InspectedServices, InspectionRequest, NodeAnswer, NodeFind
 use quorate_providers::budget::Plan;
 use quorate_providers::inspect::{Finding, subject};
 use quorate_raft::MemberStatus;
+use quorate_stored::bounded::read_cbor;
 
 impl Node {
     /// Makes an inspection from this node.
@@ -122,7 +123,7 @@ impl Node {
                 .inspect(member.id, &member.member, encoded, request.time_limit())
                 .await
             {
-                Ok(answer) => ciborium::from_reader(&*answer)
+                Ok(answer) => read_cbor(&answer)
                     .inspect(|found: &NodeFindings| {
                         book_calls(&self.inspect_context.providers, &found.calls)
                     })
@@ -210,7 +211,7 @@ impl Node {
 
     /// Makes the inspection that a peer requests.
     pub(super) async fn inspect_for_peer(&self, request: Bytes) -> Result<Bytes, Status> {
-        let request = ciborium::from_reader(&*request)
+        let request = read_cbor(&request)
             .map_err(|error| Status::invalid_argument(format!("unreadable request: {error}")))?;
         let findings = self
             .inspect_here(&request)

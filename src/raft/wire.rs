@@ -18,6 +18,7 @@ use super::types::{
 };
 use quorate_core::{Command, StoreMark};
 use quorate_proto::raft as pb;
+use quorate_stored::bounded::read_cbor;
 use quorate_stored::upgrade::{NewerFormat, is_earlier_command};
 
 /// openraft's answer to one `AppendEntries` request of a stream.
@@ -98,7 +99,7 @@ pub(crate) fn from_cbor<T: DeserializeOwned>(
     field: &'static str,
     bytes: &[u8],
 ) -> Result<T, WireError> {
-    ciborium::from_reader(bytes).map_err(|e| invalid(field, e))
+    read_cbor(bytes).map_err(|e| invalid(field, e))
 }
 
 pub(crate) fn log_id_to_proto(id: LogId) -> pb::LogId {

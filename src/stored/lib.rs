@@ -1,5 +1,6 @@
 //! What lasts beyond a release: the formats and names of earlier ones ([`upgrade`]), and the [`recording`] of the log.
 
+pub mod bounded;
 pub mod checksummed;
 pub mod recording;
 pub mod upgrade;

@@ -11,6 +11,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use serde::Deserialize;
 
 use super::record::{Record, SegmentHeader};
+use crate::bounded::read_cbor;
 use crate::checksummed::{Written, write_cbor};
 use crate::upgrade::{EARLIER_FORMAT, EarlierSegment, FORMAT, NewerFormat};
 use quorate_core::Position;
@@ -292,7 +293,7 @@ fn header_version(body: &[u8]) -> Option<u32> {
 }
 
 fn parse_record(body: &[u8]) -> Result<Record, String> {
-    let record = ciborium::from_reader(body)
+    let record = read_cbor(body)
         .map_err(|error| format!("the checksum is right, but not the record: {error}"))?;
     // Readers rely on what a node's own state guarantees.
     if let Record::State { state, .. } | Record::Decided { state, .. } = &record {

@@ -3,6 +3,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::UpgradeError;
+use crate::bounded::read_cbor;
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -16,7 +17,7 @@ pub(super) fn decode<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],
 ) -> Result<T, UpgradeError> {
-    ciborium::from_reader(bytes).map_err(|error| UpgradeError::Unknown {
+    read_cbor(bytes).map_err(|error| UpgradeError::Unknown {
         what,
         why: error.to_string(),
     })
@@ -24,6 +25,6 @@ pub(super) fn decode<T: DeserializeOwned>(
 
 /// The value, if `bytes` are exactly its encoding: a type that lacks a field, or has one more, does not fit.
 pub(super) fn decode_exactly<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let value = ciborium::from_reader(bytes).ok()?;
+    let value = read_cbor(bytes).ok()?;
     (encode(&value) == bytes).then_some(value)
 }

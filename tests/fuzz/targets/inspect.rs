@@ -12,6 +12,7 @@ use super::{
 use quorate_base::fuzz::{Target, split_kind, with_kind};
 use quorate_core::State;
 use quorate_providers::{Finding, Grade, Grant};
+use quorate_stored::bounded::read_cbor;
 
 pub const TARGETS: &[Target] = &[Target {
     name: "inspection",
@@ -24,10 +25,10 @@ fn read(input: &[u8]) {
         return;
     };
     if kind == 0 {
-        let _ = ciborium::from_reader::<InspectionRequest, _>(bytes);
+        let _ = read_cbor::<InspectionRequest>(bytes);
         return;
     }
-    let Ok(found) = ciborium::from_reader::<NodeFindings, _>(bytes) else {
+    let Ok(found) = read_cbor::<NodeFindings>(bytes) else {
         return;
     };
     let site = "oslo".parse().expect("a name");
