@@ -165,10 +165,10 @@ impl Success {
             switch.status(),
             SwitchStatus::Written | SwitchStatus::Observed
         );
-        // A restored cluster only observes, until a person confirms it.
+        // A restored cluster only observes, until a person confirms it. Then it has no primary until it adopts again.
         let is_only_read = case.file.is_observed()
             || case.world.restored_at.is_some()
-                && case.poll.is_frozen
+                && (case.poll.is_frozen || case.poll.primary.is_none())
                 && ["adopt", "outside"].contains(&switch.cause.as_str());
         if is_only_read {
             self.0.insert((switch.epoch, switch.status));
