@@ -10,7 +10,7 @@ from pathlib import Path
 
 PARTS = """
 good = { shows = "one", run = "echo good >> target/calls; echo 'RESULT: a | b'" }
-picky = { shows = "two", run = "echo picky >> target/calls; . target/behaviour" }
+picky = { shows = "two", run = "echo picky >> target/calls; . target/behaviour", replay = ". target/behaviour" }
 """
 
 
@@ -96,6 +96,27 @@ class Proof(unittest.TestCase):
             _, (_, seed) = self.release("picky")
             seeds.append(seed)
         self.assertEqual([seed == seeds[0] for seed in seeds], [True, True, True, False])
+
+    def test_a_replay_needs_a_mend_and_every_failed_world(self):
+        replay = ["--replay", "a judge", "picky"]
+        self.write("target/behaviour", "printf 'RESULT: world %s fails\\n' 7 9; false")
+        self.release("picky")
+        self.assertEqual(self.release(*replay), (2, []))
+        self.commit("mend")
+        self.write("target/behaviour", "echo $FIRST_SEED >> target/calls; test $FIRST_SEED = 7")
+        self.assertEqual(self.release(*replay), (1, ["7", "9"]))
+        self.assertIn("**FAILED**", self.page())
+        self.write("target/behaviour", "true")
+        self.assertEqual(self.release(*replay), (0, []))
+        self.assertEqual(self.release(), (0, ["good"]))
+        self.assertRegex(self.page(), "(?s)passed: after a mend.*world 7 fails; world 9 fails.*`picky`: a judge")
+
+    def test_a_replay_mends_no_other_failure(self):
+        for number, failure in enumerate(["false", "echo RESULT: world 7 fails; echo edit >> code"]):
+            self.write("target/behaviour", failure)
+            self.release("picky")
+            self.commit(f"mend{number}")
+            self.assertEqual(self.release("--replay", "a judge", "picky"), (2, []))
 
     def test_code_outside_the_commit_proves_nothing(self):
         self.write("target/behaviour", "echo edit >> code")
