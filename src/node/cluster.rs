@@ -40,7 +40,12 @@ impl Cluster for Node {
         if consistency == Consistency::Stale || Sabotage::StaleReads.active() {
             return Ok(());
         }
-        self.confirm_state().await
+        self.confirm_state().await?;
+        if self.raft.is_new() {
+            // The first leader commits the version before it begins. Until then, a new cluster would look like an old one.
+            self.local_leader().await;
+        }
+        Ok(())
     }
 
     fn standing(&self) -> Standing {

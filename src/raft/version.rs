@@ -63,13 +63,11 @@ impl Raft {
     ///
     /// If a member is silent or older, the cluster begins with version 0 and goes on as an upgraded one.
     pub async fn begin_with_newest_version(&self, term: u64, wall: u64) -> Result<(), NotLeader> {
-        let is_new =
-            || !self.0.state_machine.is_current() && !self.with_state(State::is_provisional);
-        if is_new() {
+        if self.is_new() {
             // Only after a confirmation is everything applied that earlier terms committed.
             self.confirm().await?;
         }
-        if is_new()
+        if self.is_new()
             && let VersionProgress::OnTrial { .. } = self.ask_version_progress().await
         {
             let command = Command {
@@ -82,5 +80,10 @@ impl Raft {
             }
         }
         Ok(())
+    }
+
+    /// Whether this node has applied no command yet, and so does not know the cluster's version.
+    pub fn is_new(&self) -> bool {
+        !self.0.state_machine.is_current() && !self.with_state(State::is_provisional)
     }
 }
