@@ -328,6 +328,11 @@ impl ReportTracker {
             return;
         }
 
+        // A spell must not go on while its results do not count: its end would be late.
+        runs.spells.end(SpellEnd::SightLost, started);
+        if runs.spells.has_news() {
+            self.with_spell_news.insert(id);
+        }
         runs.blind_passes = match observation.outcome {
             Outcome::Pass => runs.blind_passes + 1,
             Outcome::Fail => 0,
