@@ -215,11 +215,17 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 .calls_since(case.service.born_at)
                 .filter(|other| other.sent_at < call.sent_at)
                 .last();
-            if earlier.is_some_and(|earlier| {
-                earlier.command == Command::Freeze(*scope)
-                    && earlier.accepted().is_some()
-                    && !earlier.may_act_since(call.sent_at)
-            }) {
+            let may_be_overtaken = case.calls_since(call.sent_at).any(|other| {
+                !std::ptr::eq(other, call)
+                    && matches!(other.command, Command::Unfreeze(it) | Command::FreezeFor(it, _) if it == *scope)
+            });
+            if !may_be_overtaken
+                && earlier.is_some_and(|earlier| {
+                    earlier.command == Command::Freeze(*scope)
+                        && earlier.accepted().is_some()
+                        && !earlier.may_act_since(call.sent_at)
+                })
+            {
                 court.require(
                     "previews/ended-hold",
                     answer.contains("replaced_by\":\""),
