@@ -195,8 +195,16 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
         }
         (Command::Switch(..), Answer::Switched { blocked_by, .. }) => {
             let rule = blocked_by.as_deref().unwrap_or_default();
+            // A watchdog may confirm between the question and the switch.
+            let is_resuming = rule.contains("fence")
+                && case
+                    .calls_since(call.sent_at.saturating_sub(5_000))
+                    .any(|other| other.command == Command::ResumeFence(case.app));
             let is_timeless = unless(
-                rule.starts_with("gate") || rule.starts_with("candidate") || rule == "drained",
+                rule.starts_with("gate")
+                    || rule.starts_with("candidate")
+                    || rule == "drained"
+                    || is_resuming,
                 "the rule may have just ended",
             );
             court.judge(
