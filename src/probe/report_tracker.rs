@@ -321,27 +321,14 @@ impl ReportTracker {
                 rise: runs.rise,
             };
             runs.spells.observe(&observation, started, thresholds);
-            if runs.spells.has_news() {
-                self.with_spell_news.insert(id);
-            }
             self.is_urgent |= runs.observe(observation, now);
-            return;
+        } else {
+            // A spell must not go on while its results do not count: its end would be late.
+            runs.spells.end(SpellEnd::SightLost, started);
+            runs.observe_blind(&observation, now);
         }
-
-        // A spell must not go on while its results do not count: its end would be late.
-        runs.spells.end(SpellEnd::SightLost, started);
         if runs.spells.has_news() {
             self.with_spell_news.insert(id);
-        }
-        runs.blind_passes = match observation.outcome {
-            Outcome::Pass => runs.blind_passes + 1,
-            Outcome::Fail => 0,
-        };
-        // The passes that show the site's sight also show that the endpoint is up.
-        if runs.blind_passes >= runs.rise {
-            for _ in 0..runs.rise {
-                runs.observe(observation.clone(), now);
-            }
         }
     }
 
@@ -545,6 +532,19 @@ impl ReportTracker {
 }
 
 impl EndpointRuns {
+    fn observe_blind(&mut self, observation: &Observation, now: Instant) {
+        self.blind_passes = match observation.outcome {
+            Outcome::Pass => self.blind_passes + 1,
+            Outcome::Fail => 0,
+        };
+        // The passes that show the site's sight also show that the endpoint is up.
+        if self.blind_passes >= self.rise {
+            for _ in 0..self.rise {
+                self.observe(observation.clone(), now);
+            }
+        }
+    }
+
     fn keep_check(&mut self, outcome: Outcome, took: Duration) {
         match self.recent.len() {
             0 => self.recent.reserve_exact(RECENT_CHECKS),
