@@ -160,7 +160,7 @@ impl State {
         let Some(active) = cause.leaving().or(service.target()) else {
             return RuleResult::new(Rule::ActiveDown, false, Sentence::NotAdopted);
         };
-        let latest = self.signs_of_return(service, active);
+        let latest = self.latest_results(service, active);
         RuleResult::active_down(active, self.tally(service, active), latest)
     }
 

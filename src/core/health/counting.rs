@@ -30,19 +30,6 @@ impl State {
         })
     }
 
-    /// The latest results of a region that is down. A probe beyond the policy's tolerance passes now and then, and that is no return.
-    pub(crate) fn signs_of_return(&self, service: &ServiceState, region: &RegionName) -> Tally {
-        let policy = &service.config().policy;
-        let tolerance = policy.tolerance().filter(|_| self.places_targets());
-        let sign = |run: &LoggedRun| match tolerance {
-            Some(tolerance) if tolerance.is_exceeded(run.recent) => Opinion::Down,
-            _ => run.latest(),
-        };
-        self.tally_nodes(Quorum::Majority, |node| {
-            self.opinion_of(node, service, region, sign)
-        })
-    }
-
     /// The opinion of each site of the electorate on a region.
     pub fn site_opinions(
         &self,

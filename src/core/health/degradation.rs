@@ -175,17 +175,35 @@ impl State {
 
     /// The sites that see a region exceed the policy's tolerance. `None` without a tolerance.
     pub(crate) fn excess(&self, service: &ServiceState, region: &RegionName) -> Option<Tally> {
+        self.excess_by(service, region, |run| run.opinion)
+    }
+
+    fn excess_by(
+        &self,
+        service: &ServiceState,
+        region: &RegionName,
+        opinion: fn(&LoggedRun) -> Opinion,
+    ) -> Option<Tally> {
         let tolerance = service.config().policy.tolerance()?;
         let has_spare = service.config().region(region)?.has_spares();
         // A probe that is down has used up what `need` spares.
         Some(self.tally_bad(service, region, |run| {
-            tolerance.is_exceeded(run.recent) || has_spare && run.opinion == Opinion::Down
+            tolerance.is_exceeded(run.recent) || has_spare && opinion(run) == Opinion::Down
         }))
     }
 
     pub(crate) fn exceeds_tolerance(&self, service: &ServiceState, region: &RegionName) -> bool {
         self.excess(service, region)
             .is_some_and(|it| it.verdict() == Verdict::Down)
+    }
+
+    /// Whether a region that is down passes its latest checks, but still exceeds the tolerance.
+    /// It may never get `rise` passes in a row, so `active-down` could wait for its recovery for ever.
+    pub(crate) fn returns_degraded(&self, service: &ServiceState, region: &RegionName) -> bool {
+        let excess = self.excess_by(service, region, LoggedRun::latest);
+        self.places_targets()
+            && excess.is_some_and(|it| it.verdict() == Verdict::Down)
+            && self.latest_results(service, region).verdict() == Verdict::Up
     }
 
     /// The rule `active-degraded`.

@@ -50,7 +50,7 @@ impl State {
     /// Why an active region should lose its traffic, the most urgent first.
     pub(super) fn departures(&self, service: &ServiceState, region: &RegionName) -> Vec<Departure> {
         let mut reasons = vec![];
-        if service.verdict(region) == Verdict::Down {
+        if service.verdict(region) == Verdict::Down && !self.returns_degraded(service, region) {
             reasons.push(Departure::Down);
         } else if self.exceeds_tolerance(service, region) {
             reasons.push(Departure::Degraded);
