@@ -102,7 +102,8 @@ const CAUSES: [&str; 2] = ["0 switch app us", "0 down app eu"];
 fn one_promotion(cause: &str, troubles: &str) -> String {
     format!(
         "service app steps=database promotion=automatic lease=6s\n{cause}\n{troubles}until writers app is us\n\
-         until status app phase is serving\nexpect decisions app is eu us\nexpect promotions app is 1"
+         until status app active_region is us\nuntil status app phase is serving\n\
+         expect decisions app is eu us\nexpect promotions app is 1"
     )
 }
 
