@@ -112,13 +112,14 @@ class Proof(unittest.TestCase):
         self.assertRegex(self.page(), "(?s)passed: after a mend.*world 7 fails; world 9 fails.*`picky`: a judge")
 
     def test_a_replay_does_not_cover_a_mend_of_the_product(self):
-        self.write("target/behaviour", "echo RESULT: world 7 fails; false")
-        self.release("picky")
-        (self.root / "src").mkdir()
-        self.commit("src/mend.rs")
-        self.write("target/behaviour", "true")
-        self.assertEqual(self.release("--replay", "a rule", "picky"), (2, []))
-        self.assertIn("**FAILED**", self.page())
+        for file in ["src/mend.rs", "Cargo.toml", ".cargo/config.toml"]:
+            self.write("target/behaviour", "echo RESULT: world 7 fails; false")
+            self.release("picky")
+            (self.root / file).parent.mkdir(exist_ok=True)
+            self.commit(file)
+            self.write("target/behaviour", "true")
+            self.assertEqual(self.release("--replay", "a rule", "picky"), (2, []))
+            self.assertIn("**FAILED**", self.page())
 
     def test_a_replay_mends_no_other_failure(self):
         for number, failure in enumerate(["false", "echo RESULT: world 7 fails; echo edit >> code"]):
