@@ -200,9 +200,13 @@ impl State {
     /// Whether a region that is down passes its latest checks, but still exceeds the tolerance.
     /// It may never get `rise` passes in a row, so `active-down` could wait for its recovery for ever.
     pub(crate) fn returns_degraded(&self, service: &ServiceState, region: &RegionName) -> bool {
-        let excess = self.excess_by(service, region, LoggedRun::latest);
-        self.places_targets()
-            && excess.is_some_and(|it| it.verdict() == Verdict::Down)
+        if !self.places_targets() {
+            return false;
+        }
+        let Some(excess) = self.excess_by(service, region, LoggedRun::latest) else {
+            return false;
+        };
+        excess.verdict() == Verdict::Down
             && self.latest_results(service, region).verdict() == Verdict::Up
     }
 
