@@ -7,6 +7,7 @@ use anyhow::{Context, Result, anyhow};
 
 use quorate_base::node_user::{NodeUser, PACKAGE_DIRECTORY};
 use quorate_base::permissions;
+use quorate_base::settings::plain_table;
 use quorate_config::{self as config, Config};
 
 /// What a node must be able to use in its data directory. Anything else may be root's, such as `lost+found`.
@@ -22,7 +23,8 @@ pub fn run(file: &Path, given: Option<NodeUser>, warn: &dyn Fn(String)) -> Resul
         return check_text(file, &text, warn);
     };
     if is_packaged && Path::new("/run/systemd/system").exists() {
-        for path in hidden_by_unit(&toml::Value::Table(text.parse().unwrap_or_default())) {
+        let settings = plain_table(&text, None).unwrap_or_default();
+        for path in hidden_by_unit(&toml::Value::Table(settings)) {
             warn(format!(
                 "warning: quorated.service hides {path} from the node: move it to {PACKAGE_DIRECTORY}"
             ));

@@ -7,7 +7,7 @@ use serde::Serialize;
 use toml::{Table, Value};
 
 use super::schema;
-use quorate_base::settings::Document;
+use quorate_base::settings::plain_table;
 
 /// One setting, with its values in TOML. A value is `None` where the file leaves it out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -79,8 +79,7 @@ struct Setting {
 
 impl Settings {
     fn of(text: &str) -> Option<Self> {
-        Document::parse(text, None).ok()?;
-        let mut file: Table = text.parse().ok()?;
+        let mut file = plain_table(text, None).ok()?;
         for (list, key) in [("region", "regions"), ("step", "steps")] {
             let tables = file
                 .get(list)

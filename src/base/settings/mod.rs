@@ -26,6 +26,16 @@ use quorate_core::validate::{Path, Problem, Segment, Warning, is_secret_header, 
 /// Further problems are only counted, so that a hostile file costs little.
 const MAX_KEPT: usize = 1_000;
 
+/// The whole text as a table, within the limits of [`Document::parse`]. The parser alone allows enough levels to exhaust the stack.
+pub fn plain_table(text: &str, private: Option<&'static str>) -> Result<toml::Table, Problems> {
+    let document = Document::parse(text, private)?;
+    let table = text.parse().inspect_err(|error: &toml::de::Error| {
+        let (span, message) = (error.span().unwrap_or(0..0), error.message().to_owned());
+        document.problem(Path::default(), span, message, None);
+    });
+    document.finish(table.ok())
+}
+
 /// A parsed text and its problems so far.
 #[derive(Debug)]
 pub struct Document<'t> {

@@ -8,13 +8,14 @@ use toml::Spanned;
 use toml::de::DeTable;
 use toml_parser::Source;
 use toml_parser::lexer::{Token, TokenKind};
+use toml_parser::parser::{Event, EventKind, RecursionGuard, parse_document};
 
 use quorate_core::is_unprintable;
 
 /// The largest text, in bytes.
 pub const MAX_BYTES: usize = 256 * 1024;
 /// How deep tables and lists may be nested. Whatever walks them uses the stack.
-const MAX_DEPTH: usize = 32;
+const MAX_DEPTH: u32 = 32;
 /// With more tokens, the parser reports only its first error. Each token can cause an error, which takes hundreds of bytes.
 const MAX_RECOVERED_TOKENS: usize = 20_000;
 
@@ -43,9 +44,9 @@ pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Vec<Mistake>> {
         return Err(vec![Mistake::new(0..0, message, None)]);
     }
     let tokens = Source::new(text).lex().into_vec();
-    if let Some(token) = too_deep(&tokens) {
+    if let Some(place) = too_deep(&tokens) {
         let message = format!("tables and lists are nested more than {MAX_DEPTH} deep");
-        return Err(vec![Mistake::new(span(token), message, None)]);
+        return Err(vec![Mistake::new(place, message, None)]);
     }
     let errors = match DeTable::parse(text) {
         Ok(root) => return Ok(root),
@@ -82,26 +83,34 @@ fn span(token: &Token) -> Range<usize> {
     token.span().start()..token.span().end()
 }
 
-/// The first token beyond [`MAX_DEPTH`]. Each bracket is a level, and so is each dot of a key.
-fn too_deep(tokens: &[Token]) -> Option<&Token> {
-    let mut outer = vec![];
-    let mut depth = 0;
-    tokens.iter().find(|token| {
-        match token.kind() {
-            TokenKind::Dot => depth += 1,
-            TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => {
+/// The first place beyond [`MAX_DEPTH`]. Each bracket of a value is a level, and so is each dot of a key.
+///
+/// It follows the parser's events: in a malformed text, the tokens do not tell which bracket closes a level.
+fn too_deep(tokens: &[Token]) -> Option<Range<usize>> {
+    let (mut outer, mut depth, mut first) = (vec![], 0, None);
+    let mut count = |event: Event| {
+        match event.kind() {
+            EventKind::KeySep => depth += 1,
+            EventKind::InlineTableOpen | EventKind::ArrayOpen => {
                 depth += 1;
                 outer.push(depth);
             }
-            TokenKind::RightCurlyBracket | TokenKind::RightSquareBracket => {
+            EventKind::InlineTableClose | EventKind::ArrayClose => {
                 outer.pop();
                 depth = outer.last().copied().unwrap_or(0);
             }
-            TokenKind::Comma | TokenKind::Newline => depth = outer.last().copied().unwrap_or(0),
+            EventKind::Scalar => depth = outer.last().copied().unwrap_or(0),
+            EventKind::Newline if outer.is_empty() => depth = 0,
             _ => {}
         }
-        depth > MAX_DEPTH
-    })
+        if depth > MAX_DEPTH {
+            first.get_or_insert(event.span().start()..event.span().end());
+        }
+    };
+    // The guard hides what lies beyond its own limit.
+    let mut guard = RecursionGuard::new(&mut count, MAX_DEPTH + 1);
+    parse_document(tokens, &mut guard, &mut ());
+    first
 }
 
 /// A text that was meant as something else.
@@ -300,5 +309,26 @@ mod tests {
             assert!(mistakes(&text)[0].1.contains("more than 32 deep"));
         }
         assert!(parse(&format!("a = [{}]", "1.5, ".repeat(100))).is_ok());
+    }
+
+    #[test]
+    fn no_stray_sign_hides_a_level() {
+        let key = ["a"; 20].join(".");
+        for before in ["", "]", "[b]", "[b]]", "{}", ",", "\n", "b = 1 ]"] {
+            for after in ["", "]", ",", "\n", "# b\n"] {
+                let level = format!("{{{before} {key} {after}= ");
+                for levels in [2, 1_000] {
+                    let found = mistakes(&format!("a = {}1", level.repeat(levels)));
+                    assert!(found[0].1.contains("32 deep"), "{level:?}: {found:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn mistakes_side_by_side_are_no_levels() {
+        for line in ["[a.b\n", "app.example.com\n", "a.b = [1]]\n"] {
+            assert_eq!(mistakes(&line.repeat(50)).len(), 50, "{line}");
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::{Table, Value};
 
-use quorate_base::settings::diagnostic::{Diagnostic, Problems};
+use quorate_base::settings::{diagnostic::Problems, plain_table};
 use quorate_core::validate::{Path, Segment, is_secret_header, url};
 
 /// The keys of `[node]` that belong to the machine, as `[tls]` does. The cluster file has none of them.
@@ -84,10 +84,7 @@ pub(super) struct Settings(pub BTreeMap<Key, Value>);
 
 impl Settings {
     pub fn parse(text: &str) -> Result<Self, Problems> {
-        let table = text.parse().map_err(|error: toml::de::Error| {
-            let (span, message) = (error.span().unwrap_or(0..0), error.message().to_owned());
-            Problems::one(Diagnostic::at(text, span, Path::default(), message, None))
-        })?;
+        let table = plain_table(text, Some("provider"))?;
         let mut settings = Self::default();
         settings.add_table(&[], table);
         Ok(settings)
@@ -206,5 +203,17 @@ mod tests {
         let settings = Settings::parse(text).unwrap();
         let paths: Vec<_> = settings.files().map(|(_, path)| path).collect();
         assert_eq!(paths, ["1", "2", "3"]);
+    }
+
+    #[test]
+    fn a_file_of_a_machine_has_the_limit_of_depth() {
+        let level = format!("{{{}a=", "a.".repeat(70));
+        let text = format!("a = {}1{}", level.repeat(70), "}".repeat(70));
+        let problems = Settings::parse(&text).unwrap_err();
+        assert!(
+            problems
+                .iter()
+                .any(|it| it.description().contains("32 deep"))
+        );
     }
 }

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::provider::{self, Setting, Settings};
 use quorate_base::secret::Secret;
+use quorate_base::settings::Document;
 use quorate_config::ConfigError;
 use quorate_core::{ClusterId, NodeId, Site, file_duration};
 
@@ -202,10 +203,12 @@ impl NodeFile<'_> {
 
 /// A setting of the command line as TOML. Digits are mostly text, as in `account_id`.
 fn typed(key: &str, text: &str) -> String {
-    match (text.parse(), text.parse()) {
+    let is_within_limits = Document::parse(&format!("value = {text}"), None).is_ok();
+    let as_toml = is_within_limits.then(|| text.parse().ok()).flatten();
+    match (text.parse(), as_toml) {
         (Ok(value @ (Value::Bool(_) | Value::Array(_))), _) => value.to_string(),
-        (_, Ok(toml::Value::Table(_) | toml::Value::Array(_))) => text.to_owned(),
-        (_, Ok(toml::Value::Integer(_))) if matches!(key, "max_runs" | "call_limit.calls") => {
+        (_, Some(toml::Value::Table(_) | toml::Value::Array(_))) => text.to_owned(),
+        (_, Some(toml::Value::Integer(_))) if matches!(key, "max_runs" | "call_limit.calls") => {
             text.to_owned()
         }
         _ => Value::from(text).to_string(),
@@ -259,5 +262,8 @@ mod tests {
             assert_eq!(typed(key, text), text);
         }
         assert_eq!(typed("account_id", "123456789012"), r#""123456789012""#);
+        let level = format!("{{{}a=", "a.".repeat(70));
+        let deep = format!("{}1{}", level.repeat(70), "}".repeat(70));
+        assert_eq!(typed("key", &deep), format!("\"{deep}\""));
     }
 }
