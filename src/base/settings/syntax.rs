@@ -46,7 +46,11 @@ pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Vec<Mistake>> {
     let tokens = Source::new(text).lex().into_vec();
     if let Some(place) = too_deep(&tokens) {
         let message = format!("tables and lists are nested more than {MAX_DEPTH} deep");
-        return Err(vec![Mistake::new(place, message, None)]);
+        let line_start = text[..place.start].rfind('\n').unwrap_or(0);
+        let deep = Mistake::new(place, message, None);
+        // A lost quote or bracket makes levels of what follows.
+        let cause = unclosed(text, &tokens).filter(|it| it.span.end <= line_start);
+        return Err(cause.into_iter().chain([deep]).collect());
     }
     let errors = match DeTable::parse(text) {
         Ok(root) => return Ok(root),
@@ -319,10 +323,18 @@ mod tests {
                 let level = format!("{{{before} {key} {after}= ");
                 for levels in [2, 1_000] {
                     let found = mistakes(&format!("a = {}1", level.repeat(levels)));
-                    assert!(found[0].1.contains("32 deep"), "{level:?}: {found:?}");
+                    let (_, last) = found.last().unwrap();
+                    assert!(last.contains("32 deep"), "{level:?}: {found:?}");
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_lost_quote_is_named_before_the_levels_that_it_causes() {
+        let found = mistakes(&"a = { b = 'c }\n".repeat(100));
+        assert_eq!(found[0], (1, "a quote is missing in this line".to_owned()));
+        assert!(found[1].1.contains("32 deep"), "{found:?}");
     }
 
     #[test]
