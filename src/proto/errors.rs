@@ -1,4 +1,6 @@
-//! Errors as canonical gRPC codes. The details are `ErrorInfo` (a reason for programs) and `BadRequest` (every violation).
+//! Errors as canonical gRPC codes. The details are `ErrorInfo` (a reason for programs) and `BadRequest` (the violations).
+
+mod size;
 
 use std::collections::HashMap;
 
@@ -40,19 +42,20 @@ pub fn status<const N: usize>(
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value))
         .collect();
-    Status::with_error_details(
-        code,
-        message,
-        ErrorDetails::with_error_info(reason, DOMAIN, metadata),
-    )
+    size::fitted(code, &message.into(), vec![], |_| {
+        ErrorDetails::with_error_info(reason, DOMAIN, metadata.clone())
+    })
 }
 
 /// Everything that is wrong with a request.
 pub fn invalid(message: impl Into<String>, violations: Vec<Violation>) -> Status {
-    let violation = |v: Violation| FieldViolation::new(v.field, v.description);
-    let mut details = ErrorDetails::with_error_info("INVALID", DOMAIN, HashMap::new());
-    details.set_bad_request(violations.into_iter().map(violation).collect::<Vec<_>>());
-    Status::with_error_details(Code::InvalidArgument, message, details)
+    let violation = |v: &Violation| FieldViolation::new(&v.field, &v.description);
+    let details = |listed: &[Violation]| {
+        let mut details = ErrorDetails::with_error_info("INVALID", DOMAIN, HashMap::new());
+        details.set_bad_request(listed.iter().map(violation).collect::<Vec<_>>());
+        details
+    };
+    size::fitted(Code::InvalidArgument, &message.into(), violations, details)
 }
 
 /// One field that is wrong.
@@ -70,10 +73,18 @@ pub fn invalid_field(field: &str, description: impl Into<String>) -> Status {
 
 /// A refusal whose causes are outside the request, one violation each.
 pub fn forbidden(reason: &str, message: impl Into<String>, violations: Vec<Violation>) -> Status {
-    let violation = |v: Violation| PreconditionViolation::new(reason, v.field, v.description);
-    let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
-    details.set_precondition_failure(violations.into_iter().map(violation).collect::<Vec<_>>());
-    Status::with_error_details(Code::FailedPrecondition, message, details)
+    let violation = |v: &Violation| PreconditionViolation::new(reason, &v.field, &v.description);
+    let details = |listed: &[Violation]| {
+        let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
+        details.set_precondition_failure(listed.iter().map(violation).collect::<Vec<_>>());
+        details
+    };
+    size::fitted(
+        Code::FailedPrecondition,
+        &message.into(),
+        violations,
+        details,
+    )
 }
 
 /// The violations that a status carries.

@@ -48,6 +48,7 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
     let before = snapshot(&cluster, &server);
 
     ten_errors(&cluster);
+    more_errors_than_an_answer_holds(&cluster, &good);
     let edited = |from: &str, to: &str| {
         assert!(good.contains(from), "`{from}` is not in the file");
         good.replacen(from, to, 1)
@@ -119,6 +120,22 @@ async fn wrong_input_is_refused_whole_and_changes_nothing() {
     cluster.check_switches(&["adopt"]);
     cluster.check_hashes();
     assert_eq!(server.dig(RECORD, "A"), [WEST]);
+}
+
+fn more_errors_than_an_answer_holds(cluster: &Cluster, good: &str) {
+    let keys: Vec<_> = (0..100).map(|key| format!("k{key} = 1")).collect();
+    let toml = good.replacen("rise = 2", &keys.join("\n"), 1);
+    let error = apply(cluster, &toml, &[]).refused(8);
+    let violations = violations(&error);
+    assert!(violations[0].contains("unknown key `k0`"), "{error}");
+    let ending = format!(
+        "100 problems in the service file; only the first {} are listed",
+        violations.len()
+    );
+    assert!(
+        error["message"].as_str().unwrap().ends_with(&ending),
+        "{error}"
+    );
 }
 
 /// A file with ten errors: all are listed, each with its line, and the exit code is 8.
