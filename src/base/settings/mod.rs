@@ -30,8 +30,8 @@ const MAX_KEPT: usize = 1_000;
 pub fn plain_table(text: &str, private: Option<&'static str>) -> Result<toml::Table, Problems> {
     let document = Document::parse(text, private)?;
     let table = text.parse().inspect_err(|error: &toml::de::Error| {
-        let (span, message) = (error.span().unwrap_or(0..0), error.message().to_owned());
-        document.problem(Path::default(), span, message, None);
+        let span = error.span().unwrap_or(0..0);
+        document.problem(Path::default(), span, error.message().to_owned(), None);
     });
     document.finish(table.ok())
 }

@@ -49,7 +49,7 @@ pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Vec<Mistake>> {
         let line_start = text[..place.start].rfind('\n').unwrap_or(0);
         let deep = Mistake::new(place, message, None);
         // A lost quote or bracket makes levels of what follows.
-        let cause = unclosed(text, &tokens).filter(|it| it.span.end <= line_start);
+        let cause = unclosed(text, &tokens).filter(|mistake| mistake.span.end <= line_start);
         return Err(cause.into_iter().chain([deep]).collect());
     }
     let errors = match DeTable::parse(text) {
@@ -91,7 +91,10 @@ fn span(token: &Token) -> Range<usize> {
 ///
 /// It follows the parser's events: in a malformed text, the tokens do not tell which bracket closes a level.
 fn too_deep(tokens: &[Token]) -> Option<Range<usize>> {
-    let (mut outer, mut depth, mut first) = (vec![], 0, None);
+    // The depth inside each bracket that is still open.
+    let mut outer: Vec<u32> = vec![];
+    let mut depth = 0;
+    let mut first = None;
     let mut count = |event: Event| {
         match event.kind() {
             EventKind::KeySep => depth += 1,

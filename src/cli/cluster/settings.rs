@@ -213,7 +213,7 @@ mod tests {
         assert!(
             problems
                 .iter()
-                .any(|it| it.description().contains("32 deep"))
+                .any(|problem| problem.description().contains("32 deep"))
         );
     }
 }

@@ -204,7 +204,11 @@ impl NodeFile<'_> {
 /// A setting of the command line as TOML. Digits are mostly text, as in `account_id`.
 fn typed(key: &str, text: &str) -> String {
     let is_within_limits = Document::parse(&format!("value = {text}"), None).is_ok();
-    let as_toml = is_within_limits.then(|| text.parse().ok()).flatten();
+    let as_toml = if is_within_limits {
+        text.parse().ok()
+    } else {
+        None
+    };
     match (text.parse(), as_toml) {
         (Ok(value @ (Value::Bool(_) | Value::Array(_))), _) => value.to_string(),
         (_, Some(toml::Value::Table(_) | toml::Value::Array(_))) => text.to_owned(),
