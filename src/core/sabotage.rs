@@ -128,6 +128,8 @@ sabotages! {
     SilentWriter = "silent-writer",
     /// A planned switch fences the primary without a look at the new region.
     NoPreflight = "no-preflight",
+    /// A held switch stays pending, although another one could leave the primary.
+    HeldSwitchStays = "held-switch-stays",
     /// One site's word is enough for a finding about what DNS answers.
     LoneDnsWitness = "lone-dns-witness",
     /// A provider's health checks get no time to follow a switch.

@@ -15,7 +15,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `procedure`, `pending` | the steps of one switch; a decision that is not in effect yet |
-//! | `plan` | which steps a decision gets, and which decisions may replace a pending one |
+//! | `plan`, `succession` | which steps a decision gets, and which decisions may replace a pending one |
 //! | `next`, `advance` | what comes next, and how the state takes it |
 //! | `intervention` | what a person can do: approve, retry, skip |
 //! | `loss` | which writes a switch may lose |
@@ -32,3 +32,4 @@ pub(crate) mod pending;
 mod plan;
 pub(crate) mod preflight;
 pub(crate) mod procedure;
+mod succession;

@@ -9,7 +9,7 @@ use crate::decision::rules::{Rule, RuleOutcome, RuleResult};
 use crate::decision::sentence::Sentence;
 use crate::decision::switch::Switch;
 use crate::model::action::ActionCall;
-use crate::model::names::{RegionName, ServiceName, StepName};
+use crate::model::names::{LogTime, RegionName, ServiceName, StepName};
 use crate::model::step::{InOutage, Promotion, StepPhase, Work};
 use crate::model::text::human_duration;
 use crate::state::{ServiceState, State};
@@ -19,7 +19,7 @@ use crate::writer::alarms::{COMMIT_TTL, NoWrites};
 use crate::writer::clearance::WriterObstacle;
 
 /// For this long, a rule that holds a prepared switch may be the effect of an election.
-const ELECTION_DOUBT: Duration = Duration::from_secs(10);
+pub(super) const ELECTION_DOUBT: Duration = Duration::from_secs(10);
 /// How long a watchdog may take to confirm a switch, beside the time of its promises.
 pub(super) const WATCHDOG_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -138,6 +138,23 @@ impl NextMove {
     }
 }
 
+impl ServiceState {
+    /// When `promote_after` is over, if it applies to this automatic switch.
+    pub(super) fn end_of_promotion_delay(
+        &self,
+        switch: &Switch,
+        procedure: &Procedure,
+    ) -> Option<LogTime> {
+        let Promotion::Automatic { after } = self.config().policy.promotion else {
+            return None;
+        };
+        let since = self
+            .down_since(&procedure.from)
+            .unwrap_or(switch.authorised.at);
+        (!procedure.is_planned && procedure.approval.is_none()).then(|| since.after(after))
+    }
+}
+
 impl State {
     /// `None` if no step is left.
     pub fn next_move(&self, service: &ServiceState) -> Option<NextMove> {
@@ -214,19 +231,28 @@ impl State {
                 service: name,
                 to: switch.to.clone(),
             })),
-            Promotion::Automatic { after } => {
-                let since = service
-                    .down_since(&procedure.from)
-                    .unwrap_or(switch.authorised.at);
-                let left = since.after(after).since(self.log_time);
-                (!procedure.is_planned && !left.is_zero()).then_some(NextMove::Wait(
-                    StepWait::LongerOutage {
-                        service: name,
-                        left,
-                    },
-                ))
+            Promotion::Automatic { .. } => {
+                let end = service.end_of_promotion_delay(switch, procedure)?;
+                let left = end.since(self.log_time);
+                (!left.is_zero()).then_some(NextMove::Wait(StepWait::LongerOutage {
+                    service: name,
+                    left,
+                }))
             }
         }
+    }
+
+    /// The rules that do not permit a pending switch now.
+    pub(super) fn objections(
+        &self,
+        service: &ServiceState,
+        switch: &Switch,
+    ) -> impl Iterator<Item = RuleResult> {
+        let results = self.check_rules(&service.next_intent(&switch.to, switch.cause.clone()));
+        // `steady` would count this very switch.
+        results
+            .into_iter()
+            .filter(|result| !result.permits() && result.rule != Rule::Steady)
     }
 
     /// Preparing and approving may take hours, so verdicts and gates must still allow the switch.
@@ -236,20 +262,8 @@ impl State {
         switch: &Switch,
         procedure: &Procedure,
     ) -> Option<NextMove> {
-        let results = self.check_rules(&service.next_intent(&switch.to, switch.cause.clone()));
-        // `steady` would count this very switch.
-        let result = Box::new(
-            results
-                .into_iter()
-                .find(|it| !it.permits() && it.rule != Rule::Steady)?,
-        );
-
-        let events = procedure
-            .steps
-            .iter()
-            .filter_map(|run| run.ended)
-            .chain(procedure.approval.as_ref().map(|it| it.at));
-        let ready_since = events.fold(switch.authorised.at, |last, event| last.max(event.at));
+        let result = Box::new(self.objections(service, switch).next()?);
+        let ready_since = procedure.last_progress(switch.authorised.at);
         let is_about_reports = result.outcome == RuleOutcome::Unknown
             || matches!(
                 result.rule,

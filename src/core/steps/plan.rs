@@ -1,16 +1,13 @@
-//! Which steps a decision gets, and which decisions may replace one that is pending.
+//! Which steps a decision gets, and that no decision goes round them.
 
-use crate::decision::cause::{Author, Cause, Departure, Subject};
+use crate::decision::cause::{Author, Cause};
 use crate::decision::switch::{Intent, Switch};
-use crate::health::verdict::Verdict;
 use crate::model::names::{Epoch, RegionName};
 use crate::model::step::StepPhase;
-use crate::sabotage::Sabotage;
 use crate::state::refusal::Refusal;
 use crate::state::{HISTORY, ServiceState, State};
 use crate::steps::intervention::StepRefusal;
-use crate::steps::next::{NextMove, StepHold, StepWait};
-use crate::steps::pending::{Pending, Writer};
+use crate::steps::pending::Writer;
 use crate::steps::procedure::{Procedure, StepRun};
 
 impl ServiceState {
@@ -197,79 +194,5 @@ impl State {
         } else {
             Ok(())
         }
-    }
-
-    /// The only automatic decisions while one is pending: its withdrawal, a change of servers, or the failover that overtakes it.
-    pub(crate) fn due_beside_steps(&self, service: &ServiceState) -> Option<Intent> {
-        if let Some(withdrawal) = self.withdrawal(service) {
-            return Some(withdrawal);
-        }
-        if self.gives_way_to_servers(service) {
-            let mut wanted = self.wanted_switches(service).into_iter();
-            let change = wanted.find(|it| {
-                it.cause.powers().subject == Subject::Servers && self.blocking_rule(it).is_none()
-            });
-            if change.is_some() {
-                return change;
-            }
-        }
-        let expects_live_primary =
-            service.procedure()?.is_planned || service.pending()?.cause == Cause::Degraded;
-        if service.is_fenced() || !expects_live_primary {
-            return None;
-        }
-        let mut wanted = self.wanted_switches(service).into_iter();
-        wanted.find(|intent| intent.cause.ends_outage() && self.blocking_rule(intent).is_none())
-    }
-
-    /// Consent may take hours. Until then nothing is lost if a change of servers takes the next epoch, and the decision the one after.
-    fn gives_way_to_servers(&self, service: &ServiceState) -> bool {
-        let awaits_consent = matches!(
-            self.next_move(service),
-            Some(
-                NextMove::Hold(StepHold::Approval { .. })
-                    | NextMove::Wait(StepWait::LongerOutage { .. })
-            )
-        );
-        self.places_targets()
-            && awaits_consent
-            && !service.is_fenced()
-            && service
-                .request_to_repeat()
-                .is_none_or(|it| self.blocking_rule(&it).is_none())
-    }
-
-    /// Whether a pending decision should be withdrawn. The log shows that it has changed nothing yet, so any leader may do that.
-    pub(crate) fn has_lost_reason(&self, service: &ServiceState, pending: &Pending) -> bool {
-        let Switch {
-            cause,
-            to,
-            from: Some(from),
-            ..
-        } = &pending.switch
-        else {
-            return false;
-        };
-        let is_too_late =
-            pending.writer != Writer::Untouched && !Sabotage::WithdrawPromotion.active();
-        if is_too_late || !cause.powers().recall.allows_withdrawal() {
-            return false;
-        }
-
-        let may_stay = match cause.departure() {
-            Some(Departure::Down) => service.verdict(from) == Verdict::Up,
-            Some(Departure::Degraded) => self
-                .excess(service, from)
-                .is_none_or(|it| it.verdict() == Verdict::Up),
-            Some(Departure::Drained) => !service.counts_as_drained(from),
-            Some(Departure::Short) => {
-                service.verdict(from) == Verdict::Up && !self.is_short(service, from)
-            }
-            None => false,
-        };
-        let cannot_arrive = service.verdict(to) == Verdict::Down
-            && !service.takes_over_in_part(to, cause)
-            || service.counts_as_drained(to) && !pending.switch.is_last_resort();
-        may_stay || cannot_arrive || self.is_frozen(service)
     }
 }

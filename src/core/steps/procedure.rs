@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::sentence::Sentence;
 use crate::model::action::ActionAnswer;
-use crate::model::names::{Epoch, RegionName, StepName};
+use crate::model::names::{Epoch, LogTime, RegionName, StepName};
 use crate::model::stamp::Stamp;
 use crate::model::step::{Step, StepPhase};
 use crate::sabotage::Sabotage;
@@ -93,6 +93,13 @@ impl Procedure {
         self.steps
             .iter_mut()
             .find(|run| !run.is_over(self.is_planned))
+    }
+
+    /// The latest of the decision, the ends of its steps and its approval.
+    pub(super) fn last_progress(&self, authorised: LogTime) -> LogTime {
+        let ends = self.steps.iter().filter_map(|run| run.ended);
+        ends.chain(self.approval.as_ref().map(|approval| approval.at))
+            .fold(authorised, |last, event| last.max(event.at))
     }
 
     pub fn is_finished(&self) -> bool {

@@ -30,6 +30,7 @@ mod scene;
 mod servers;
 mod steady;
 mod steps;
+mod succession;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -94,6 +95,7 @@ impl Panel {
             high_ttl::look,
             steps::look,
             promotions::look,
+            succession::look,
             alarms::look,
             agreement::look_at_service,
             notices::look_at_service,

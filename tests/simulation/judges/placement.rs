@@ -22,7 +22,7 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
     judge_practice(case, court);
 }
 
-fn is_ready(case: &Case<'_>, region: Region) -> bool {
+pub fn is_ready(case: &Case<'_>, region: Region) -> bool {
     case.is_clean(region) && !case.is_drained(region) && case.has_open_gates(region)
 }
 
