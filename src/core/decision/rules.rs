@@ -200,6 +200,21 @@ impl RuleResult {
         }
     }
 
+    /// Whether a gate is unknown only because the leader has no fresh reading.
+    pub(crate) fn lacks_reading(&self) -> bool {
+        let why = match &self.detail {
+            Sentence::OfAction(_, why) => why.as_ref(),
+            why => why,
+        };
+        matches!(
+            why,
+            Sentence::NotRead
+                | Sentence::NotReadInTerm
+                | Sentence::NotReadSince(_)
+                | Sentence::LastRead(_)
+        )
+    }
+
     /// Whether too little is known, and the policy accepts that.
     pub(crate) fn is_accepted_unknown(&self, policy: &Policy) -> bool {
         self.outcome == RuleOutcome::Unknown && policy.gate_unknown == GateUnknown::Pass

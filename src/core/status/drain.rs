@@ -243,6 +243,12 @@ impl State {
                     .iter()
                     .all(|it| it.permits() || is_brief(it))
         };
+        if let DrainHold::Steps(StepHold::Rule {
+            successor: Some(_), ..
+        }) = hold
+        {
+            return true;
+        }
         if let DrainHold::Rule(result) = hold
             && (is_brief(result)
                 || result.rule == Rule::MinActive

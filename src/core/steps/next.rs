@@ -79,11 +79,18 @@ pub enum StepHold {
         service: ServiceName,
         to: RegionName,
     },
-    #[error("rule `{rule}` holds the switch to {to}: {}; to go on, `quoratectl switch start {service} --to {to} --override {rule}`", .result.detail, rule = .result.rule)]
+    #[error(
+        "rule `{}` holds the switch to {to}: {}; {}",
+        .result.rule,
+        .result.detail,
+        way_on(.service, .to, .result.rule, .successor.as_ref())
+    )]
     Rule {
         service: ServiceName,
         to: RegionName,
         result: Box<RuleResult>,
+        /// Where the switch leads that will replace this one if nothing changes.
+        successor: Option<RegionName>,
     },
     #[error(
         "step `{step}` has failed: {why}; `quoratectl switch retry {service}` runs it again, and `quoratectl switch skip {service} {step} --reason …` goes on without it"
@@ -119,6 +126,21 @@ pub enum StepHold {
     },
     #[error("traffic has moved, but {why}; see `quoratectl watchdog list {service}`")]
     NoCommit { service: ServiceName, why: NoWrites },
+}
+
+/// Nobody should override a rule while a switch that needs no override is coming.
+fn way_on(
+    service: &ServiceName,
+    to: &RegionName,
+    rule: Rule,
+    successor: Option<&RegionName>,
+) -> String {
+    match successor {
+        Some(region) => format!("if that lasts, a new switch to {region} replaces it"),
+        None => {
+            format!("to go on, `quoratectl switch start {service} --to {to} --override {rule}`")
+        }
+    }
 }
 
 impl NextMove {
@@ -277,6 +299,7 @@ impl State {
                     service: service.config().name.clone(),
                     to: switch.to.clone(),
                     result,
+                    successor: self.alternative(service, |_| true).map(|intent| intent.to),
                 })
             },
         )

@@ -51,11 +51,15 @@ impl ServiceState {
         }
     }
 
+    /// The pending switch and those that it follows since the one in effect, the newest first.
+    pub(super) fn switches_without_effect(&self) -> impl Iterator<Item = &Switch> {
+        self.switches()
+            .take_while(|switch| switch.epoch > self.epoch())
+    }
+
     /// The newest switch to this region since the one in effect.
     pub(super) fn interrupted_switch_to(&self, region: &RegionName) -> Option<&Switch> {
-        self.switches()
-            .take_while(|it| it.epoch > self.epoch())
-            .find(|it| it.to == *region)
+        self.switches_without_effect().find(|it| it.to == *region)
     }
 
     /// Whether it is too late to abort what is under way.

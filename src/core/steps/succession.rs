@@ -11,13 +11,15 @@
 //! The last two rows spare a person's switch.
 
 use crate::decision::cause::{Cause, Departure, Subject};
-use crate::decision::rules::RuleOutcome;
 use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
 use crate::sabotage::Sabotage;
 use crate::state::{ServiceState, State};
 use crate::steps::next::{ELECTION_DOUBT, NextMove, StepHold, StepWait};
 use crate::steps::pending::{Pending, Writer};
+
+/// How often the wait before a replacement can double.
+const MAX_DOUBLINGS: usize = 5;
 
 impl State {
     /// The only automatic decision that is allowed while another is pending.
@@ -74,27 +76,40 @@ impl State {
 
     /// A switch that cannot go on must not keep traffic where another one would take it away.
     fn successor_of_held(&self, service: &ServiceState) -> Option<Intent> {
-        let held = service.pending()?;
-        if !self.places_targets()
-            || !held.cause.powers().recall.allows_withdrawal()
-            || Sabotage::HeldSwitchStays.active()
-        {
+        let switch = service.pending()?;
+        let hold = self.step_hold(service)?;
+        let is_outdated =
+            matches!(hold, StepHold::Rule { .. }) || self.has_lasting_obstacle(service, switch);
+        if is_outdated && self.has_waited_for_rules(service) {
+            return self.alternative(service, |_| true);
+        }
+        if matches!(hold, StepHold::Approval { .. } | StepHold::Rule { .. }) {
             return None;
         }
-        let is_outdated = match self.step_hold(service)? {
-            StepHold::Approval { .. } => return None,
-            StepHold::Rule { .. } => self.has_waited_for_rules(service),
-            _ => self.has_lasting_obstacle(service, held),
-        };
-        let prevails = |why| is_outdated || held.cause.departure().is_none_or(|own| why < own);
+        let is_more_urgent = |why| switch.cause.departure().is_none_or(|own| why < own);
+        self.alternative(service, is_more_urgent)
+    }
+
+    /// A switch that could leave the primary now, in place of the pending one, for a reason that `counts`.
+    pub(super) fn alternative(
+        &self,
+        service: &ServiceState,
+        counts: impl Fn(Departure) -> bool,
+    ) -> Option<Intent> {
+        let may_give_way = self.places_targets()
+            && !service.is_fenced()
+            && service.pending()?.cause.powers().recall.allows_withdrawal();
+        if !may_give_way || Sabotage::HeldSwitchStays.active() {
+            return None;
+        }
         self.first_permitted(service, |intent| {
             let obstacle = service.obstacle_to_fence(&intent.to, self.log_time);
-            intent.cause.departure().is_some_and(prevails) && obstacle.is_none()
+            intent.cause.departure().is_some_and(&counts) && obstacle.is_none()
         })
     }
 
-    /// Whether the pending switch has been ready for longer than an election or a recovery takes.
-    /// A successor repeats the prepare steps and needs its own approval, so it must not follow single probes.
+    /// Whether the pending switch has been prepared for longer than an election and a recovery take.
+    /// The time doubles with each replacement, because a prepare step may itself close its region's gate for a while.
     fn has_waited_for_rules(&self, service: &ServiceState) -> bool {
         let (Some(switch), Some(procedure)) = (service.pending(), service.procedure()) else {
             return false;
@@ -102,20 +117,22 @@ impl State {
         let probes = service.probes(&procedure.from);
         let interval = probes.map(|(probe, _)| probe.interval).max();
         let recovery = interval.unwrap_or_default() * service.config().policy.rise;
+        let replacements = service.switches_without_effect().skip(1).count();
+        let patience = (ELECTION_DOUBT + recovery) * (1_u32 << replacements.min(MAX_DOUBLINGS));
 
         let prepared = procedure.last_progress(switch.authorised.at);
         let consented = service.end_of_promotion_delay(switch, procedure);
         let ready = prepared.max(consented.unwrap_or_default());
-        self.log_time.since(ready) >= ELECTION_DOUBT + recovery
+        self.log_time.since(ready) >= patience
     }
 
     /// Whether more than the last probes or a missing reading stands against a switch.
     fn has_lasting_obstacle(&self, service: &ServiceState, switch: &Switch) -> bool {
         let obstacle = service.obstacle_to_fence(&switch.to, self.log_time);
         obstacle.is_some()
-            || self.objections(service, switch).any(|result| {
-                result.outcome == RuleOutcome::Fail && result.latest_results().is_none()
-            })
+            || self
+                .objections(service, switch)
+                .any(|result| !result.lacks_reading() && result.latest_results().is_none())
     }
 
     /// Whether a pending decision should be withdrawn. The log shows that it has changed nothing yet, so any leader may do that.

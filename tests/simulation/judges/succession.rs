@@ -67,5 +67,8 @@ fn limit(case: &Case<'_>, primary: Region) -> Result<u64, Excuse> {
     } else {
         file.recovery()
     };
-    Ok(case.time_to_judge()? + case.longest_steady() + detection.max(PATIENCE + recovery))
+    let without_effect = case.service.switches.range(case.poll.epoch + 1..);
+    let replacements = without_effect.skip(1).count();
+    let patience = (PATIENCE + recovery) << replacements.min(5);
+    Ok(case.time_to_judge()? + case.longest_steady() + detection.max(patience))
 }
