@@ -141,8 +141,11 @@ impl State {
             self.server_excess(service, region, address)
                 .is_some_and(|it| it.verdict() == Verdict::Down)
         };
+        let is_left_out = || service.dropped_in(&region.name).contains(&address);
         match verdict {
             Verdict::Down if !turns(Verdict::Up) => Health::Down,
+            // A degraded server may fill in, and a return needs a quorum that sees it pass (invariant 3).
+            Verdict::Undecided if is_left_out() && !turns(Verdict::Up) => Health::Undecided,
             Verdict::Up | Verdict::Undecided if exceeds() && !turns(Verdict::Down) => {
                 Health::Degraded
             }
