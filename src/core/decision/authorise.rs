@@ -52,7 +52,7 @@ impl State {
             self.refresh_verdicts_of(&intent.service..=&intent.service);
         }
         if let Some(request) = displaced {
-            // Its rules passed before the servers changed. If they do not now, it could not be approved either.
+            // If a rule forbids it now, it could not have gone on either.
             let _ = self.authorise(
                 stamp,
                 &Intent {

@@ -57,14 +57,20 @@ impl State {
             return planned;
         }
 
-        self.wanted_switches(service)
-            .into_iter()
-            .find(|intent| {
-                !service.was_simulated(intent, self.log_time)
-                    && self.blocking_rule(intent).is_none()
-            })
+        let is_new = |intent: &Intent| !service.was_simulated(intent, self.log_time);
+        self.first_permitted(service, is_new)
             .or(planned)
             .or_else(|| self.practice_intent(service))
+    }
+
+    /// The most urgent wanted switch that `fits`, and that no rule blocks.
+    pub(crate) fn first_permitted(
+        &self,
+        service: &ServiceState,
+        fits: impl Fn(&Intent) -> bool,
+    ) -> Option<Intent> {
+        let mut wanted = self.wanted_switches(service).into_iter();
+        wanted.find(|intent| fits(intent) && self.blocking_rule(intent).is_none())
     }
 
     /// The failover that a drill checks: to `to`, or to where one would go now. `None` without a second region.

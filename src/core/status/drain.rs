@@ -84,6 +84,9 @@ impl State {
             && (placement.has(region) || pending.to == *region)
         {
             return match self.step_hold(service) {
+                Some(hold) if hold.has_successor() => {
+                    DrainProgress::Waiting(DrainHold::Steps(hold))
+                }
                 Some(hold) => DrainProgress::Held(DrainHold::Steps(hold)),
                 None => DrainProgress::Moving(None),
             };
@@ -175,9 +178,15 @@ impl State {
             ways.min_by_key(|(_, rule)| rule.is_some()),
             self.step_hold(service),
         ) {
-            (_, Some(hold))
+            (way, Some(hold))
                 if service.pending().is_some() && self.due_beside_steps(service).is_none() =>
             {
+                let gives_way = hold.has_successor()
+                    || matches!(hold, StepHold::Rule { .. })
+                        && self.servers_beside_steps(service).is_some();
+                if gives_way && way.is_some_and(|(_, rule)| rule.is_none()) {
+                    return DrainProgress::Waiting(DrainHold::Steps(hold));
+                }
                 DrainHold::Steps(hold)
             }
             (Some((placement, None)), _) => return DrainProgress::Due(placement),
@@ -243,12 +252,6 @@ impl State {
                     .iter()
                     .all(|it| it.permits() || is_brief(it))
         };
-        if let DrainHold::Steps(StepHold::Rule {
-            successor: Some(_), ..
-        }) = hold
-        {
-            return true;
-        }
         if let DrainHold::Rule(result) = hold
             && (is_brief(result)
                 || result.rule == Rule::MinActive

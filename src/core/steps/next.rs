@@ -128,6 +128,13 @@ pub enum StepHold {
     NoCommit { service: ServiceName, why: NoWrites },
 }
 
+impl StepHold {
+    /// Whether another switch will replace the held one if nothing changes.
+    pub(crate) fn has_successor(&self) -> bool {
+        matches!(self, Self::Rule { successor, .. } if successor.is_some())
+    }
+}
+
 /// Nobody should override a rule while a switch that needs no override is coming.
 fn way_on(
     service: &ServiceName,

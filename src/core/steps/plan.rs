@@ -59,7 +59,8 @@ impl ServiceState {
 
     /// The newest switch to this region since the one in effect.
     pub(super) fn interrupted_switch_to(&self, region: &RegionName) -> Option<&Switch> {
-        self.switches_without_effect().find(|it| it.to == *region)
+        self.switches_without_effect()
+            .find(|switch| switch.to == *region)
     }
 
     /// Whether it is too late to abort what is under way.

@@ -10,7 +10,7 @@
 //!
 //! The last two rows spare a person's switch.
 
-use crate::decision::cause::{Cause, Departure, Subject};
+use crate::decision::cause::{Author, Cause, Departure, Subject};
 use crate::decision::switch::{Intent, Switch};
 use crate::health::verdict::Verdict;
 use crate::sabotage::Sabotage;
@@ -30,32 +30,34 @@ impl State {
         if service.is_fenced() {
             return None;
         }
-        self.overtaking_servers(service)
+        let next = self.next_move(service)?;
+        self.overtaking_servers(service, &next)
             .or_else(|| self.overtaking_failover(service))
-            .or_else(|| self.successor_of_held(service))
-    }
-
-    fn first_permitted(
-        &self,
-        service: &ServiceState,
-        fits: impl Fn(&Intent) -> bool,
-    ) -> Option<Intent> {
-        let mut wanted = self.wanted_switches(service).into_iter();
-        wanted.find(|intent| fits(intent) && self.blocking_rule(intent).is_none())
+            .or_else(|| self.successor_of_held(service, &next))
     }
 
     /// Consent and rules may take hours. So a change of servers takes the next epoch, and the decision a later one.
-    fn overtaking_servers(&self, service: &ServiceState) -> Option<Intent> {
-        let is_idle = match self.next_move(service)? {
+    fn overtaking_servers(&self, service: &ServiceState, next: &NextMove) -> Option<Intent> {
+        let is_idle = match next {
             NextMove::Hold(StepHold::Approval { .. })
             | NextMove::Wait(StepWait::LongerOutage { .. }) => true,
             NextMove::Hold(StepHold::Rule { .. }) => self.has_waited_for_rules(service),
             _ => false,
         };
-        if !is_idle || !self.places_targets() {
+        if !is_idle {
             return None;
         }
+        self.servers_beside_steps(service)
+    }
+
+    /// The change of servers that can overtake the pending switch once that is idle.
+    pub(crate) fn servers_beside_steps(&self, service: &ServiceState) -> Option<Intent> {
+        if !self.places_targets() {
+            return None;
+        }
+        // A request that a rule forbids cannot be repeated. A practice may be lost that way, but not a person's switch.
         if let Some(request) = service.request_to_repeat()
+            && request.cause.powers().author == Author::Person
             && self.blocking_rule(&request).is_some()
         {
             return None;
@@ -75,9 +77,11 @@ impl State {
     }
 
     /// A switch that cannot go on must not keep traffic where another one would take it away.
-    fn successor_of_held(&self, service: &ServiceState) -> Option<Intent> {
+    fn successor_of_held(&self, service: &ServiceState, next: &NextMove) -> Option<Intent> {
         let switch = service.pending()?;
-        let hold = self.step_hold(service)?;
+        let NextMove::Hold(hold) = next else {
+            return None;
+        };
         let is_outdated =
             matches!(hold, StepHold::Rule { .. }) || self.has_lasting_obstacle(service, switch);
         if is_outdated && self.has_waited_for_rules(service) {
@@ -156,7 +160,7 @@ impl State {
             Some(Departure::Down) => service.verdict(from) == Verdict::Up,
             Some(Departure::Degraded) => self
                 .excess(service, from)
-                .is_none_or(|it| it.verdict() == Verdict::Up),
+                .is_none_or(|excess| excess.verdict() == Verdict::Up),
             Some(Departure::Drained) => !service.counts_as_drained(from),
             Some(Departure::Short) => {
                 service.verdict(from) == Verdict::Up && !self.is_short(service, from)
