@@ -255,7 +255,9 @@ fn advice(code: Code, reason: &str, rule: &str) -> Option<&'static str> {
         (_, "RULE") if rule == Rule::CandidateUp.as_str() => {
             "wait until it is up; `--override candidate-up` switches all the same, and freezes the service if the region is down"
         }
-        (_, "RULE") if rule == Rule::Drift.as_str() => "`--override drift` overwrites those values",
+        (_, "RULE") if rule == Rule::Drift.as_str() => {
+            "`--override drift` overwrites what the records hold"
+        }
         (_, "RULE") => {
             "`quoratectl explain SERVICE` shows every rule; `switch start --override RULE` overrides one by name"
         }

@@ -8,6 +8,7 @@ use crate::decision::sentence::Sentence;
 use crate::decision::switch::Intent;
 use crate::model::names::{LogTime, RegionName};
 use crate::model::service::{Failback, Region};
+use crate::model::version::Version;
 use crate::model::window;
 use crate::sabotage::Sabotage;
 use crate::state::command::Freeze;
@@ -96,6 +97,9 @@ impl State {
             Rule::Addresses => self.changed_addresses(service, to),
             Rule::Frozen => self.frozen(service),
             Rule::Steady => self.steady(service, to, cause),
+            Rule::Drift if self.version.number >= Version::V1 && service.would_skip_steps() => {
+                RuleResult::new(rule, false, Sentence::SkipsSteps)
+            }
             Rule::Drift => drift(service),
             Rule::Failback => failback(service),
             Rule::Window => self.window(service, cause),

@@ -98,6 +98,10 @@ pub enum Sentence {
     NotPreferred(RegionName),
     #[error("the record has values of a region")]
     NoForeignValues,
+    #[error(
+        "the records are not adopted yet, so a switch would run none of its steps. Override this only for the region that already takes the writes"
+    )]
+    SkipsSteps,
     #[error("the service has no records")]
     NoRecords,
     #[error("a fence has a later epoch than this cluster knows")]

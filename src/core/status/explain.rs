@@ -286,6 +286,13 @@ impl State {
         if !service.has_foreign_values() || service.config().observe_only {
             return None;
         }
+        if service.would_skip_steps() {
+            return Some(format!(
+                " To overwrite it without any step, name the region that already takes the writes: \
+                 `quoratectl switch start {} --to REGION --override drift`.",
+                service.config().name
+            ));
+        }
         let to = service
             .target()
             .into_iter()

@@ -72,6 +72,11 @@ impl ServiceState {
             || self.config().promotes() && self.delivery.origin().is_some()
     }
 
+    /// Whether a switch would run none of the service's steps, because it has no region to leave.
+    pub(crate) fn would_skip_steps(&self) -> bool {
+        self.config().has_steps() && self.target().is_none()
+    }
+
     /// `None` if the decision takes effect at once, and nothing follows it.
     pub(crate) fn procedure_for(&self, intent: &Intent) -> Option<Procedure> {
         if !self.config().has_steps() || self.is_only_observed() || intent.cause == Cause::Withdraw

@@ -8,7 +8,7 @@
 //! | is held, and would not be decided now | any permitted switch that leaves the primary for a reason |
 //! | is held by a step or a check | such a switch with a more urgent reason |
 //!
-//! The last two rows spare a person's switch.
+//! The last two rows spare a person's switch. So does a change of servers, while a rule forbids that switch.
 
 use crate::decision::cause::{Author, Cause, Departure, Subject};
 use crate::decision::switch::{Intent, Switch};

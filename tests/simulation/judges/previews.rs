@@ -200,10 +200,19 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                 && case
                     .calls_since(call.sent_at.saturating_sub(5_000))
                     .any(|other| other.command == Command::ResumeFence(case.app));
+            // So may a person confirm a restore, and the leader adopt the records.
+            let lately = call.sent_at.saturating_sub(2_000);
+            let is_confirming = case.world.restored_at.is_some()
+                && case
+                    .calls_since(lately)
+                    .any(|other| matches!(other.command, Command::Unfreeze(_)));
+            let is_adopting = (rule == "drift" || rule.contains("restored"))
+                && (is_confirming || !case.was_always(lately, |poll| poll.primary.is_some()));
             let is_timeless = unless(
                 rule.starts_with("gate")
                     || rule.starts_with("candidate")
                     || rule == "drained"
+                    || is_adopting
                     || is_resuming,
                 "the rule may have just ended",
             );

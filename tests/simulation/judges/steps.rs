@@ -56,7 +56,24 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
             )
         });
     }
+    judge_first_primary(case, court);
     judge_databases(case, court);
+}
+
+/// A switch from no region has no steps, so a person must ask for just that.
+fn judge_first_primary(case: &Case<'_>, court: &mut Court) {
+    for decision in case.decisions().filter(|it| it.cause == "manual") {
+        let is_meant = case.calls_since(0).any(
+            |call| matches!(&call.command, Command::Override(_, _, rules) if rules.contains("drift")),
+        );
+        let is_allowed = decision.switch.from.is_some() || is_meant;
+        let is_promised = case
+            .had_version(decision.at)
+            .and(case.has_same_file(decision.at));
+        court.judge("21/first-primary", is_promised.map(|()| is_allowed), || {
+            format!("no step has run for: {}", decision.switch.summary)
+        });
+    }
 }
 
 fn runs_of<'a>(case: &'a Case<'_>, epoch: u64) -> impl Iterator<Item = &'a Run> {
