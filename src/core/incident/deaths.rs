@@ -128,8 +128,12 @@ impl Testimony<'_> {
             .values()
             .flat_map(|witness| self.watching(witness));
         let spans = failing.chain(watching).chain(self.alive.iter());
+        // A spell that was lost from sight ends later than its sure failures.
+        let ends = self.spells.iter().filter_map(|spell| spell.end);
         let mut times: Vec<_> = spans
-            .flat_map(|span| [span.start.max(from), span.end.max(from)])
+            .flat_map(|span| [span.start, span.end])
+            .chain(ends.map(|(_, at)| at))
+            .map(|at| at.max(from))
             .collect();
         times.sort_unstable();
         times.dedup();
@@ -210,5 +214,51 @@ impl Testimony<'_> {
             .sight
             .iter()
             .map(move |span| span.start.saturating_add(margin)..span.end.saturating_sub(margin))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::names::EndpointId;
+
+    #[test]
+    fn a_death_ends_with_its_removed_probe_however_long_the_node_watches() {
+        let spell = Spell {
+            node: 1,
+            process: 1,
+            endpoint: EndpointId(1),
+            number: 1,
+            tested: Tested::Region,
+            counts: true,
+            began: 10_000,
+            reported: 13_000,
+            end: Some((SpellEnd::SightLost, 40_000)),
+            reason: "".into(),
+        };
+        for heard in [50_000, 90_000] {
+            let witness = Witness {
+                site: "paris".parse().unwrap(),
+                process: 1,
+                joined: 0,
+                heard,
+                is_seeing: true,
+                sight: std::iter::once(0..heard).collect(),
+            };
+            let testimony = Testimony {
+                witnesses: &[(1, witness)].into(),
+                spells: vec![&spell],
+                server: None,
+                spare_probes: 0,
+                quorum: Quorum::Majority,
+                times: ProbeTimes {
+                    result: 1_500,
+                    fall: 3_500,
+                    rise: 5_500,
+                },
+                alive: &Spans::default(),
+            };
+            assert_eq!(testimony.deaths(0, false).last(), Some(10_000..40_000));
+        }
     }
 }

@@ -132,6 +132,21 @@ impl Ledger {
 
 impl Life {
     fn count(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes, spells: &[Spell]) {
+        let current = match self.server {
+            Some(address) => count.service.address_verdict(&region.name, address),
+            None => count.service.verdicts().get(&region.name),
+        };
+        let verdict = current.map(|current| current.verdict).unwrap_or_default();
+        let up_since = current
+            .filter(|current| current.verdict == Verdict::Up)
+            .map(|current| count.clock.moment(current.since).elapsed);
+        // A recovery that no spell dates, as after blindness, has happened by the time of its verdict.
+        if let Some((died, up)) = self.dead.open_since().zip(up_since)
+            && died < up
+        {
+            self.alive.insert(up..up.saturating_add(1));
+        }
+
         let is_own = |spell: &&Spell| {
             self.server
                 .is_none_or(|address| spell.tested == Tested::Server(address))
@@ -147,11 +162,6 @@ impl Life {
         };
         let deaths = testimony.deaths(count.from, self.dead.contains(count.from.saturating_sub(1)));
 
-        let current = match self.server {
-            Some(address) => count.service.address_verdict(&region.name, address),
-            None => count.service.verdicts().get(&region.name),
-        };
-        let verdict = current.map(|current| current.verdict).unwrap_or_default();
         // The first site to report is always alone. So a death counts with its verdict, or once the others could have objected.
         let heard = count.heard.saturating_sub(OBJECTION_TIME);
         let undisputed = heard.saturating_sub(times.fall);
@@ -169,10 +179,7 @@ impl Life {
         self.dead.add(&certain);
 
         // Nodes whose controls fail are no witnesses, but their passes count in a verdict.
-        if let Some((died, current)) = deaths.open_since().zip(current)
-            && verdict == Verdict::Up
-        {
-            let up_since = count.clock.moment(current.since).elapsed;
+        if let Some((died, up_since)) = deaths.open_since().zip(up_since) {
             self.alive.insert(died.max(up_since)..undisputed);
         }
         self.dead.forget_before(count.from);

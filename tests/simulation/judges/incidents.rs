@@ -76,7 +76,27 @@ pub fn look(case: &Case<'_>, court: &mut Court) {
 fn error_of_one(case: &Case<'_>) -> u64 {
     // With other members a node moves its probes within the interval, after a pause of half of one.
     let has_moved = case.seen.commands_since(0).any(Command::changes_members);
-    case.file.interval + case.file.timeout + u64::from(has_moved) * case.file.interval * 3 / 2
+    case.file.interval
+        + case.file.timeout
+        + u64::from(has_moved) * case.file.interval * 3 / 2
+        + u64::from(has_unseen_edit(case)) * case.file.recovery()
+}
+
+/// Whether probes may have been edited, and changed back between two reads. A probe that is replaced cannot date a recovery.
+fn has_unseen_edit(case: &Case<'_>) -> bool {
+    let probes = |file: &ServiceFile| -> Vec<String> {
+        let regions = file.servers.regions();
+        regions.map(|region| file.region_text(region)).collect()
+    };
+    case.calls_since(0).any(|call| {
+        let (Command::Apply(_, change) | Command::ApplyUnconfirmed(_, change)) = &call.command
+        else {
+            return false;
+        };
+        let edited = probes(&case.deployment.file.with(change));
+        let mut seen = case.service.files.iter();
+        call.accepted().is_some() && seen.all(|(_, file)| probes(file) != edited)
+    })
 }
 
 /// The longest time until a node has an opinion on a change.
