@@ -127,7 +127,7 @@ impl Node {
     ) -> Comparison {
         let news = state.news_with(own);
         let open: BTreeSet<&Topic> = state.notices().open().collect();
-        since.retain(|topic, _| news.contains_key(topic));
+        since.retain(|topic, _| news.contains_key(topic) || state.keeps_notice_delay(topic));
         let mut changes = vec![];
         for topic in open
             .iter()

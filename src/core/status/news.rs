@@ -116,6 +116,12 @@ impl State {
             })
     }
 
+    /// Whether the delay of a topic goes on although it has left the news. A single probe can hide a block, while users still get
+    /// something dead.
+    pub fn keeps_notice_delay(&self, topic: &Topic) -> bool {
+        matches!(topic, Topic::Blocked(_)) && !self.is_over(topic)
+    }
+
     /// The switches that move traffic and are news: recent ones without a notice, and the last announced one while it is open.
     fn switches_to_announce<'s>(
         &'s self,
