@@ -31,9 +31,11 @@ impl Sign {
     fn due_entry(&self, state: &State) -> Option<Action> {
         let service = state.services().get(&self.service)?;
         let now = state.log_time();
+        let is_first = state.awaits_first_sign(service, &self.region);
         let takes_reports = self.name.is_some() && state.watches_writers();
         if !takes_reports {
-            let is_due = self.is_in_force && service.should_log_watchdog(&self.region, now);
+            let is_due =
+                self.is_in_force && (is_first || service.should_log_watchdog(&self.region, now));
             return is_due.then(|| Action::Watchdog {
                 service: self.service.clone(),
                 region: self.region.clone(),
@@ -41,13 +43,12 @@ impl Sign {
         }
         // Without a report, its fence is not in force yet.
         let report = self.report.as_ref()?;
-        service
-            .should_log_report(report, now)
-            .then(|| Action::WatchdogReport {
-                service: self.service.clone(),
-                report: Box::new(report.clone()),
-                certificate: self.certificate.clone(),
-            })
+        let is_due = is_first || service.should_log_report(report, now);
+        is_due.then(|| Action::WatchdogReport {
+            service: self.service.clone(),
+            report: Box::new(report.clone()),
+            certificate: self.certificate.clone(),
+        })
     }
 }
 

@@ -54,6 +54,13 @@ impl State {
         (self.log_time.since(last_commit) >= COMMIT_TTL).then(|| self.why_no_commit(service))
     }
 
+    /// Whether the next sign of this region's watchdog starts the time until the alarm.
+    pub fn awaits_first_sign(&self, service: &ServiceState, region: &RegionName) -> bool {
+        self.watches_writers()
+            && service.target() == Some(region)
+            && service.roster.last_commit().is_none()
+    }
+
     pub(crate) fn why_no_commit(&self, service: &ServiceState) -> NoWrites {
         let now = self.log_time;
         let Some(primary) = service.target() else {

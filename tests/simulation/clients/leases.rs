@@ -11,6 +11,7 @@ use super::seen::{Lease, News};
 use super::watchdogs::Caller;
 use super::{Clients, pause, within};
 use crate::simulation::clock::now;
+use crate::simulation::node::address;
 use crate::simulation::script::{App, Region};
 use crate::simulation::world::actions::name_of;
 use crate::simulation::world::writers::WriterLease;
@@ -88,9 +89,7 @@ impl Clients {
                 answered: now(),
                 ends,
             });
-            if answer.leader_address.is_some() {
-                node = self.favourite.get();
-            }
+            node = self.leader_in(&answer).unwrap_or(node);
             if ends.is_some() {
                 pause((answer.length_ms / 5).clamp(RENEWAL_INTERVAL, 2 * RENEWAL_INTERVAL)).await;
             } else {
@@ -106,6 +105,17 @@ impl Clients {
                 let _ = within(interval, client.wait_for_lease_change(change)).await;
             }
         }
+    }
+
+    /// The node that a follower's answer sends a watchdog to.
+    pub(super) fn leader_in(&self, answer: &pb::GetLeaseResponse) -> Option<u64> {
+        let leader = answer.leader_address.as_ref()?;
+        let world = self.world.lock();
+        world
+            .nodes
+            .keys()
+            .copied()
+            .find(|id| address(*id) == *leader)
     }
 
     fn take_lease(&self, lease: Lease) {

@@ -172,12 +172,8 @@ impl Caller {
         if has_reported && is_listed && answer.leader_address.is_none() {
             writer.reported_at = millis(asked);
         }
-        let leader = answer.leader_address.as_ref()?;
-        world
-            .nodes
-            .keys()
-            .copied()
-            .find(|id| crate::simulation::node::address(*id) == *leader)
+        drop(world);
+        self.clients.leader_in(answer)
     }
 
     /// Returns when the answer is outdated. Each wait brings the report to the leader, so one with news begins again at once.
