@@ -180,7 +180,7 @@ final class DependenciesTest extends TestCase
         self::assertNotSame('UP', $answer['cache']);
         $page = $this->app->get('/count');
         self::assertSame(500, $page['status'], 'the pages agree');
-        self::assertLessThan(25, $page['seconds'], 'Laravel would wait for ever');
+        self::assertLessThan(25, $page['waited'], 'Laravel would wait for ever');
     }
 
     public static function dynamoDbOutages(): array
@@ -206,7 +206,7 @@ final class DependenciesTest extends TestCase
     {
         $answer = $this->app->get('/health');
         self::assertSame($status, $answer['status'], $answer['body'].$this->app->log());
-        self::assertLessThan($bound, $answer['seconds']);
+        self::assertLessThan($bound, $answer['waited']);
 
         return $answer['json']['dependencies'];
     }

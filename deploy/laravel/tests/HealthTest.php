@@ -99,7 +99,7 @@ final class HealthTest extends TestCase
         $answer = $this->app->get('/health');
         self::assertSame(503, $answer['status']);
         self::assertSame(self::DOWN, $answer['body'], 'names and words, and nothing that an error said');
-        self::assertLessThan(self::BOUND, $answer['seconds']);
+        self::assertLessThan(self::BOUND, $answer['waited']);
         self::assertContains(count($this->dynamo->requests()), $isLate ? [1, 2] : [1], 'only a late check is repeated, and only once');
         self::assertStringContainsString('a health check failed', $this->app->log());
         $this->nothingSecretIn($this->app->log());
@@ -140,7 +140,7 @@ final class HealthTest extends TestCase
         $this->app = new App(App::env("http://127.0.0.1:$port"));
         $answer = $this->app->get('/health');
         self::assertSame(self::DOWN, $answer['body']);
-        self::assertLessThan(self::BOUND, $answer['seconds']);
+        self::assertLessThan(self::BOUND, $answer['waited']);
         self::assertStringNotContainsString((string) $port, $answer['headers'].$answer['body']);
     }
 

@@ -80,20 +80,28 @@ $code
         exec('rm -rf '.implode(' ', $made));
     }
 
-    /** @return array{status: int, headers: string, body: string, json: ?array, seconds: float} status 0 when no answer came in time */
+    /**
+     * `waited` is the part of `seconds` in which PHP needed no processor. Use it for upper limits: on a busy machine,
+     * compiling the framework alone takes seconds.
+     *
+     * @return array{status: int, headers: string, body: string, json: ?array, seconds: float, waited: float} status 0 when no answer came in time
+     */
     public function get(string $path, string $method = 'GET', int $patience = 30): array
     {
+        $busyBefore = $this->process->busySeconds();
         $began = microtime(true);
         $context = stream_context_create(['http' => ['method' => $method, 'ignore_errors' => true, 'timeout' => $patience]]);
         $body = @file_get_contents("http://127.0.0.1:$this->port$path", false, $context);
         $headers = implode("\n", $http_response_header ?? []);
+        $seconds = microtime(true) - $began;
 
         return [
             'status' => (int) (explode(' ', $headers)[1] ?? 0),
             'headers' => $headers,
             'body' => (string) $body,
             'json' => json_decode((string) $body, true),
-            'seconds' => microtime(true) - $began,
+            'seconds' => $seconds,
+            'waited' => $seconds - ($this->process->busySeconds() - $busyBefore),
         ];
     }
 

@@ -39,6 +39,18 @@ final class Process
         return proc_get_status($this->process)['pid'];
     }
 
+    /** How long the process has used a processor or queued for one. Zero where the system does not tell. */
+    public function busySeconds(): float
+    {
+        $statistics = "/proc/{$this->pid()}/schedstat";
+        if (! is_readable($statistics)) {
+            return 0.0;
+        }
+        [$running, $queued] = explode(' ', (string) file_get_contents($statistics));
+
+        return ((int) $running + (int) $queued) / 1e9;
+    }
+
     public function runs(): bool
     {
         return proc_get_status($this->process)['running'];
