@@ -166,17 +166,20 @@
 //!    The exception is a *spread*: with `overload = "spread"`, targets that have died in turn get traffic for a while without a quorum's "up".
 //! 4. Silent or expired is never down. Nor is blind, unless the site has reached the region since its controls began to fail.
 //! 5. A record is never emptied, and never gets a value that belongs to no region. The shares of a rollout add up to all traffic.
+//!    The exception is lexicon: some of its providers empty a record during a write.
 //! 6. A write of a superseded epoch never lasts: the provider refuses it (grades A and B), or the leader finds and corrects it (grade C).
+//!    At grade C, one that takes longer than the provider's longest request, and leaves the fence alone, can count as drift.
 //! 7. What was acknowledged survives `kill -9` of any minority and the power loss of all nodes.
 //! 8. Equal logs give equal states: the state hash at an index is the same on every node.
 //! 9. While a majority is connected, `from` is dead for a majority of sites and another region is up, DNS switches within the time
-//!    that the policy implies, and that the steps take.
+//!    that the policy implies, and that the steps take, unless a hold of invariant 12 applies.
 //! 10. A leader lost at any moment of a switch costs time. It never causes a second epoch, a half-written record or a stuck service.
 //! 11. One outage causes one switch. A region that came back takes over only after it was up for a while, longer after recent switches.
 //! 12. Live traffic: while the active region is down for a quorum and another one is up, traffic moves. Only a freeze, a maintenance
 //!     window, `min_active` or a configured gate holds a switch without a time limit. So does a tolerance, while the other region is unreliable and
 //!     the active one still passes once in each window. So do, with an alarm, an approval, a failed step, a paused fence, and a
-//!     watchdog that has not confirmed the switch or the end of a pause.
+//!     watchdog that has not confirmed the switch or the end of a pause. So does a record that may be somebody else's: it has only
+//!     unknown values, or its fence is foreign or ahead.
 //! 13. No surprise: a configuration change moves no traffic unless a person confirmed that change.
 //! 14. Fresh decisions: an automatic decision whose reason is gone, or that a freeze has overtaken, is withdrawn before anything is
 //!     sent. A later leader cannot know what was sent, so it delivers it, unless that would lead from a live region to a dead one.
@@ -191,7 +194,7 @@
 //! 19. If a service is protected, no fault is younger than a period of the checks, and its active region dies, traffic moves within the
 //!     time of invariant 9. Unless the service is at risk, that also holds if one node dies with the region.
 //! 20. One writer: with a step that waits for the lease, no two regions accept writes at once, unless a person skipped that step, or
-//!     forgot or disarmed a watchdog. No more is lost than the evidence says.
+//!     forgot or disarmed a watchdog. No more is lost than the evidence says. Writes that bypass the watchdog's firewall are not covered.
 //! 21. Steps run in their order, each after its start is committed. Traffic moves only when each step before it is done, was allowed to
 //!     fail, or was skipped. The fence phase begins only with the consent that the policy asks for.
 //! 22. Once the fence phase has begun, nothing is withdrawn automatically. Once promotion has begun, the only way back is a new switch
