@@ -44,6 +44,7 @@ pub mod hetzner;
 pub mod http;
 mod impossible_write;
 pub mod inspect;
+mod json;
 pub mod kind;
 pub mod ovh;
 pub mod powerdns;

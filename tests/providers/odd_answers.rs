@@ -8,6 +8,9 @@ use super::contract::Subject;
 use super::over_http::Call;
 use crate::common::fault_proxy::{Fault, FaultProxy, Reply};
 
+/// No answer may make a finding longer than this.
+const LONGEST_DETAIL: usize = 2_000;
+
 /// An answer, and the words of it that a finding must quote.
 pub type OddAnswer = (Fault, String);
 
@@ -24,7 +27,9 @@ pub fn answer(status: u16, body: &str, words: &str) -> OddAnswer {
 fn of_gateways() -> Vec<OddAnswer> {
     let pages = [302, 400, 401, 403, 404, 405, 409, 502]
         .map(|status| (Fault::html(status, false), status.to_string()));
-    let successes = ["", "{}", "null", "<html>Sign in</html>"].map(|body| answer(200, body, ""));
+    let flood = json!("x".repeat(2 * LONGEST_DETAIL)).to_string();
+    let successes =
+        ["", "{}", "null", "<html>Sign in</html>", &flood].map(|body| answer(200, body, ""));
     let silence = (Fault::Drop { applied: false }, String::new());
     pages
         .into_iter()
@@ -89,7 +94,10 @@ pub async fn assert_none_passes(
             let quotes = |found: &Finding| {
                 found.outcome != RuleOutcome::Pass && found.detail.contains(words)
             };
-            if findings.iter().any(is_proven) || !findings.iter().any(quotes) {
+            let floods = findings
+                .iter()
+                .any(|found| found.detail.len() > LONGEST_DETAIL);
+            if floods || findings.iter().any(is_proven) || !findings.iter().any(quotes) {
                 wrong.push(format!("{call:?} {fault:?}: {findings:?}"));
             }
         }

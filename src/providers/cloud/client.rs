@@ -220,11 +220,10 @@ impl Client {
 
     pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
         let body = self.send(&request).await?;
-        serde_json::from_slice(&body).map_err(|error| {
+        crate::json::decode(&body).map_err(|error| {
             let why = format!(
-                "{request}: the answer is not what {} documents: {}",
-                self.dialect.name,
-                excerpt(&error.to_string())
+                "{request}: the answer is not what {} documents: {error}",
+                self.dialect.name
             );
             Failure::Other(ProviderError::no_answer(why, request.kind))
         })

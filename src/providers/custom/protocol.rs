@@ -118,7 +118,7 @@ struct ReadAnswer {
 /// Parses the answer to a read.
 pub(crate) fn reading(record: &Record, body: &[u8]) -> Result<Reading, String> {
     let answer: ReadAnswer =
-        serde_json::from_slice(body).map_err(|error| format!("no answer to a read: {error}"))?;
+        crate::json::decode(body).map_err(|error| format!("no answer to a read: {error}"))?;
     let values: Result<BTreeSet<_>, _> = answer
         .values
         .iter()
@@ -171,7 +171,7 @@ struct WriteAnswer {
 /// Parses the answer to a write.
 pub(crate) fn receipt(body: &[u8]) -> Result<Receipt, String> {
     let answer: WriteAnswer =
-        serde_json::from_slice(body).map_err(|error| format!("no answer to a write: {error}"))?;
+        crate::json::decode(body).map_err(|error| format!("no answer to a write: {error}"))?;
     Ok(Receipt(excerpt(&answer.receipt)))
 }
 

@@ -231,7 +231,7 @@ impl Ovh {
         query: &[(&str, &str)],
     ) -> Result<T, CallError> {
         let body = self.client.call(Method::GET, path, query, None).await?;
-        serde_json::from_slice(&body).map_err(|error| {
+        crate::json::decode(&body).map_err(|error| {
             http::CallError::Unanswered(format!(
                 "GET {path}: the answer is not what OVH documents: {error}"
             ))

@@ -28,6 +28,7 @@ use serde_json::{Value, json};
 use super::budget::{Budget, CheckPrice};
 use super::conditional_write::{require_dns, zone_file_text};
 use super::http::{self, Answer, BaseUrl, CallKind, Meter};
+use super::json::{self, Malformed};
 use super::{
     ConditionalWrite, FenceReading, Finding, Grade, Grant, Provider, ProviderError, Reading,
     Receipt, Result, Scratch,
@@ -242,8 +243,8 @@ impl PowerDns {
 }
 
 /// Finds one RRset in the answer.
-fn found(body: &[u8], name: &DomainName, rtype: &str) -> serde_json::Result<ZoneRrset> {
-    let zone: Zone = serde_json::from_slice(body)?;
+fn found(body: &[u8], name: &DomainName, rtype: &str) -> Result<ZoneRrset, Malformed> {
+    let zone: Zone = json::decode(body)?;
     let at = |set: &WireSet| {
         set.name
             .trim_end_matches('.')

@@ -474,7 +474,7 @@ impl Ovh {
         let path = place.at_balancer("refresh");
         let body = self.client.call(Method::POST, &path, &[], None).await;
         let body = body.map_err(|error| error.into_provider_error(CallKind::Write))?;
-        serde_json::from_slice(&body).map_err(|error| {
+        crate::json::decode(&body).map_err(|error| {
             ProviderError::Indeterminate(format!(
                 "POST {path}: the answer is not what OVH documents: {error}"
             ))
