@@ -76,10 +76,12 @@ class Proof(unittest.TestCase):
         self.assertEqual(self.release(), (0, ["picky"]))
         self.assertIn("is complete:** 2 of 2", self.page())
         self.assertIn("for `good`: It changes only picky.", self.page())
+        self.assertIn("1 ran with earlier code", self.page())
         self.assertNotIn("A slip.", self.page())
         self.commit("another mend")
         self.assertEqual(self.release(), (0, ["good", "picky"]))
         self.assertNotIn("Kept", self.page())
+        self.assertNotIn("earlier code", self.page())
 
     def test_only_a_pass_can_be_kept_and_only_with_a_reason(self):
         self.write("target/behaviour", "false")
