@@ -254,6 +254,13 @@ impl State {
         if down_since.is_none() && end.is_none_or(|end| end <= now.elapsed) {
             if impact.ended.is_none() {
                 impact.is_worked_around = !outages.still_dead.is_disjoint(&waves.servers);
+                // If each site saw another server fail, the region was down although nothing was dead for a quorum.
+                if end.is_none()
+                    && let Some(spell) = &outages.just_mended
+                {
+                    let earliest = impact.verdict.before(service.detection_time(region));
+                    impact.date_by(spell, earliest.elapsed.max(waves.since));
+                }
             }
             impact.ended = end
                 .map(|end| impact.verdict.moved_to(end))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -149,6 +150,13 @@ impl Impact {
     pub fn dead_servers(&self) -> impl Iterator<Item = IpAddr> {
         let partial = self.waves.iter().filter(|waves| !waves.is_whole);
         partial.flat_map(|waves| waves.servers.iter().copied())
+    }
+
+    /// Ends it with the times of one site's spell of failures, which count from `earliest` on.
+    pub(super) fn date_by(&mut self, spell: &Range<u64>, earliest: u64) {
+        let began = spell.start.max(earliest).min(self.first_failure.elapsed);
+        self.first_failure = self.verdict.moved_to(began);
+        self.ended = Some(self.verdict.moved_to(spell.end.max(began)));
     }
 
     /// Takes its waves out. One from cluster version 0 gets them from its verdicts, of which `down_since` is the present one.

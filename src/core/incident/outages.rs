@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Range;
 
+use crate::health::timing::SpellEnd;
 use crate::health::verdict::Verdict;
 use crate::incident::caches::Caches;
 use crate::incident::clock::Clock;
@@ -44,6 +45,8 @@ pub(super) struct Outages {
     pub servers: Vec<(IpAddr, Spans)>,
     /// The servers that are dead now, with users or without.
     pub still_dead: BTreeSet<IpAddr>,
+    /// The latest spell whose end a node has only just noticed.
+    pub just_mended: Option<Range<u64>>,
 }
 
 impl Ledger {
@@ -71,7 +74,10 @@ impl Ledger {
             !life.dead.is_empty() || !life.alive.is_empty()
         });
         self.follow_verdict(count, region, times);
-        self.outages(count, region)
+        Outages {
+            just_mended: self.last_mended_spell(count.now.saturating_sub(times.rise)),
+            ..self.outages(count, region)
+        }
     }
 
     fn follow_verdict(&mut self, count: &Count<'_>, region: &Region, times: ProbeTimes) {
@@ -87,6 +93,15 @@ impl Ledger {
             let began = deaths.filter(|died| *died >= recent).min();
             self.down.insert(began.unwrap_or(count.now)..ENDLESS);
         }
+    }
+
+    /// The time of the last spell that has ended with passes, if it did so at `since` or later.
+    fn last_mended_spell(&self, since: u64) -> Option<Range<u64>> {
+        let mended = self.spells.iter().filter_map(|spell| match spell.end {
+            Some((SpellEnd::Passed, end)) if spell.counts && end >= since => Some(spell.began..end),
+            _ => None,
+        });
+        mended.max_by_key(|time| time.start)
     }
 
     /// When none of the region's servers could serve.
