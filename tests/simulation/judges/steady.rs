@@ -76,14 +76,15 @@ pub fn judge(case: &Case<'_>, decision: &Decision<'_>, court: &mut Court) {
         } else {
             "11/steady"
         };
-        // One server that no quorum has called down is enough to end an outage.
+        // One server that no quorum has called down is enough to end an outage, or to fill in for `min_active`.
         let own = case.file.of(entered.first().0);
         let were_all_down = case
             .deployment
             .were_dead(own, left.at..left.at + case.file.detection() + 1_000)
             && !case.was_shaken(left.at);
+        let fills_in = decision.cause == "join" && entered != own && case.file.min_active() > 1;
         let is_clear = unless(
-            decision.cause == "failover" && own.len() > 1 && !were_all_down,
+            (decision.cause == "failover" || fills_in) && own.len() > 1 && !were_all_down,
             "a server may never have counted as down",
         );
         court.judge(
