@@ -155,6 +155,11 @@ impl Tally {
         }
     }
 
+    /// Whether the sites that do not report "up" are too few for a verdict.
+    pub(crate) fn rules_out_down(self) -> bool {
+        self.sites.saturating_sub(self.up) < self.needed
+    }
+
     /// The verdict. An empty electorate decides nothing, because it still needs one site.
     pub fn verdict(&self) -> Verdict {
         if self.down >= self.needed {

@@ -57,14 +57,24 @@ impl State {
         } else if self.is_short(service, region) {
             reasons.push(Departure::Short);
         }
-        // A dead region leaves by a failover, with the gates and the consent that an outage needs.
         if self.is_drained_away(service, region)
-            && service.is_live(region)
+            && self.may_leave_by_plan(service, region)
             && !service.is_only_observed()
         {
             reasons.push(Departure::Drained);
         }
         reasons
+    }
+
+    /// A dead region leaves by a failover, with the gates and the consent that an outage needs.
+    ///
+    /// But none comes while so many sites see the region up again that the rest are no quorum. Only steps, which may promote a
+    /// database, still wait for a verdict then.
+    fn may_leave_by_plan(&self, service: &ServiceState, region: &RegionName) -> bool {
+        service.is_live(region)
+            || self.places_targets()
+                && !service.config().has_steps()
+                && self.tally(service, region).rules_out_down()
     }
 
     /// The differences that keep the primary.
