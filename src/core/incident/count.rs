@@ -121,6 +121,7 @@ impl State {
         let mut heard: Vec<_> = witnesses.map(|witness| witness.heard).collect();
         heard.sort_unstable();
         let count = Count {
+            state: self,
             service,
             witnesses: &book.witnesses,
             caches,

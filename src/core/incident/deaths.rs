@@ -56,6 +56,8 @@ pub(super) struct Testimony<'a> {
     pub times: ProbeTimes,
     /// When the verdict showed that it lived, whatever the spells say.
     pub alive: &'a Spans,
+    /// Whether a site reports it down now, and no quorum reports it up.
+    pub is_still_failing: bool,
 }
 
 /// One node's part of a testimony.
@@ -100,7 +102,7 @@ impl Testimony<'_> {
             let of_all = tally.verdict();
             let verdict = tally.without_unknown(self.quorum).verdict();
 
-            if verdict == Verdict::Up || self.alive.contains(at) {
+            if verdict == Verdict::Up && !self.awaits_report(at) || self.alive.contains(at) {
                 deaths.insert(died.take().unwrap_or(at)..at);
             } else if verdict == Verdict::Down && died.is_none() {
                 // One site may have failed for days. That becomes no outage when the others stop probing.
@@ -118,6 +120,19 @@ impl Testimony<'_> {
         }
         deaths.insert(died.unwrap_or(ENDLESS)..ENDLESS);
         deaths
+    }
+
+    /// The latest failures are never sure. That alone must not leave the count to the sites that have long seen it up.
+    fn awaits_report(&self, at: u64) -> bool {
+        let is_unsure =
+            |spell: &&Spell| spell.counts && spell.end.is_none() && self.failing(spell).end <= at;
+        self.is_still_failing
+            && self.spells.iter().any(is_unsure)
+            && !self.spells.iter().any(|it| self.has_just_passed(it, at))
+    }
+
+    fn has_just_passed(&self, spell: &Spell, at: u64) -> bool {
+        matches!(spell.end, Some((SpellEnd::Passed, end)) if end <= at && at - end < self.times.rise)
     }
 
     /// The times at which an opinion may change, the earliest first.
@@ -163,13 +178,10 @@ impl Testimony<'_> {
             if spell.counts && failing.contains(&at) {
                 certain.add(spell.tested);
             }
-            match spell.end {
-                Some((how, end)) if end <= at => {
-                    has_just_passed |= how == SpellEnd::Passed && at - end < self.times.rise;
-                }
-                _ if spell.began <= at => possible.add(spell.tested),
-                _ => {}
+            if spell.began <= at && spell.end.is_none_or(|(_, end)| at < end) {
+                possible.add(spell.tested);
             }
+            has_just_passed |= self.has_just_passed(spell, at);
         }
 
         if self.are_fatal(&certain) {
@@ -220,12 +232,11 @@ impl Testimony<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::names::EndpointId;
+    use crate::model::names::{EndpointId, NodeId};
 
-    #[test]
-    fn a_death_ends_with_its_removed_probe_however_long_the_node_watches() {
-        let spell = Spell {
-            node: 1,
+    fn spell(node: NodeId, end: Option<(SpellEnd, u64)>) -> Spell {
+        Spell {
+            node,
             process: 1,
             endpoint: EndpointId(1),
             number: 1,
@@ -233,32 +244,81 @@ mod tests {
             counts: true,
             began: 10_000,
             reported: 13_000,
-            end: Some((SpellEnd::SightLost, 40_000)),
+            end,
             reason: "".into(),
-        };
-        for heard in [50_000, 90_000] {
+        }
+    }
+
+    /// Nodes from 1 on, each at its own site, that have watched until these times.
+    fn witnesses(heard: &[u64]) -> Witnesses {
+        let witness = |(node, &heard)| {
             let witness = Witness {
-                site: "paris".parse().unwrap(),
+                site: format!("site{node}").parse().unwrap(),
                 process: 1,
                 joined: 0,
                 heard,
                 is_seeing: true,
                 sight: std::iter::once(0..heard).collect(),
             };
-            let testimony = Testimony {
-                witnesses: &[(1, witness)].into(),
-                spells: vec![&spell],
-                server: None,
-                spare_probes: 0,
-                quorum: Quorum::Majority,
-                times: ProbeTimes {
-                    result: 1_500,
-                    fall: 3_500,
-                    rise: 5_500,
-                },
-                alive: &Spans::default(),
-            };
-            assert_eq!(testimony.deaths(0, false).last(), Some(10_000..40_000));
+            (node, witness)
+        };
+        (1..).zip(heard).map(witness).collect()
+    }
+
+    fn last_death(
+        heard: &[u64],
+        spells: &[Spell],
+        quorum: Quorum,
+        is_still_failing: bool,
+    ) -> Option<Range<u64>> {
+        let testimony = Testimony {
+            witnesses: &witnesses(heard),
+            spells: spells.iter().collect(),
+            server: None,
+            spare_probes: 0,
+            quorum,
+            times: ProbeTimes {
+                result: 1_500,
+                fall: 3_500,
+                rise: 5_500,
+            },
+            alive: &Spans::default(),
+            is_still_failing,
+        };
+        testimony.deaths(0, false).last()
+    }
+
+    #[test]
+    fn a_death_ends_with_its_removed_probe_however_long_the_node_watches() {
+        let spells = [spell(1, Some((SpellEnd::SightLost, 40_000)))];
+        for heard in [50_000, 90_000] {
+            let death = last_death(&[heard], &spells, Quorum::Majority, false);
+            assert_eq!(death, Some(10_000..40_000));
         }
+    }
+
+    #[test]
+    fn a_death_lasts_while_sites_disagree_whichever_has_reported_last() {
+        let passed = Some((SpellEnd::Passed, 20_000));
+        let one_fails = [spell(1, None), spell(2, passed), spell(3, passed)];
+        let two_fail = [spell(1, None), spell(2, None), spell(3, passed)];
+        for (spells, quorum) in [(one_fails, Quorum::All), (two_fail, Quorum::Majority)] {
+            for heard in [
+                [60_000; 3],
+                [60_000, 50_000, 50_000],
+                [50_000, 50_000, 60_000],
+            ] {
+                let death = last_death(&heard, &spells, quorum, true);
+                assert_eq!(death, Some(10_000..ENDLESS), "{quorum:?}, {heard:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_site_that_has_fallen_silent_no_longer_disagrees() {
+        let passed = Some((SpellEnd::Passed, 20_000));
+        let spells = [spell(1, None), spell(2, passed), spell(3, passed)];
+        let death = last_death(&[50_000, 90_000, 90_000], &spells, Quorum::All, false);
+        assert_eq!(death, Some(10_000..44_500));
     }
 }

@@ -14,13 +14,14 @@ use crate::incident::spans::{ENDLESS, Spans};
 use crate::incident::witnesses::{Spell, Tested, Witnesses};
 use crate::model::service::Region;
 use crate::placement::target::TargetName;
-use crate::state::ServiceState;
+use crate::state::{ServiceState, State};
 
 /// For how long the other nodes may contradict an outage that has no verdict, in ms.
 const OBJECTION_TIME: u64 = 3_000;
 
 /// What a count needs beside the ledger.
 pub(super) struct Count<'a> {
+    pub state: &'a State,
     pub service: &'a ServiceState,
     pub witnesses: &'a Witnesses,
     pub caches: &'a Caches,
@@ -166,6 +167,10 @@ impl Life {
             self.server
                 .is_none_or(|address| spell.tested == Tested::Server(address))
         };
+        let tally = || match self.server {
+            Some(address) => count.state.address_tally(count.service, region, address),
+            None => count.state.tally(count.service, &region.name),
+        };
         let testimony = Testimony {
             witnesses: count.witnesses,
             spells: spells.iter().filter(is_own).collect(),
@@ -174,6 +179,11 @@ impl Life {
             quorum: count.service.config().policy.quorum,
             times,
             alive: &self.alive,
+            is_still_failing: match verdict {
+                Verdict::Down => true,
+                Verdict::Undecided => tally().down > 0,
+                Verdict::Up => false,
+            },
         };
         let deaths = testimony.deaths(count.from, self.dead.contains(count.from.saturating_sub(1)));
 
