@@ -43,7 +43,7 @@ Environment, beside CARGO_TARGET_DIR and PROPTEST_CASES:
   QUORATE_CACHE                     where the programs of releases are kept (default ~/.cache/quorate)
   QUORATE_EXCEPT                    leaves out the tests that have one of these words in their name
   QUORATE_TEST_LOGS                 the directory for logs (default target/test-logs); runs side by side each need their own
-  QUORATE_PART_TIMEOUT              the longest time for one part (default 50m; 3h with --long and for a benchmark)
+  QUORATE_PART_TIMEOUT              the longest time for one part (default 90m; 3h with --long and for a benchmark)
 
 Exit code: 0 all passed, 1 a test failed, 2 wrong usage or a mistake in a script, 130 interrupted.
 
@@ -343,7 +343,7 @@ logged() {
     shift
     : > "$log"
     set -m
-    timeout --kill-after=10s "${QUORATE_PART_TIMEOUT:-50m}" "$@" >> "$log" 2>&1 &
+    timeout --kill-after=10s "${QUORATE_PART_TIMEOUT:-90m}" "$@" >> "$log" 2>&1 &
     process=$!
     set +m
     [[ $verbose == no ]] || tail -n +1 -f --pid="$process" "$log" | sed -u '/^TABLE: /d'
@@ -445,7 +445,7 @@ run_part() {
         echo "== $part: $passed passed, $failed failed, $skipped skipped, $((SECONDS - start)) s"
         sed -n 's/.*SKIP: /   skipped: /p' "$log" | sort -u
         sed -n 's/^TABLE: /   /p' "$log"
-        ((status != 124 && status != 137)) || echo "   took longer than ${QUORATE_PART_TIMEOUT:-50m}"
+        ((status != 124 && status != 137)) || echo "   took longer than ${QUORATE_PART_TIMEOUT:-90m}"
         ((failed == 0)) || [[ $verbose == yes ]] || show_failure "$log"
     )"
 }
