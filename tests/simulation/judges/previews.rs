@@ -208,10 +208,14 @@ fn judge_answer(case: &Case<'_>, call: &Call, answer: &Answer, court: &mut Court
                     .any(|other| matches!(other.command, Command::Unfreeze(_)));
             let is_adopting = (rule == "drift" || rule.contains("restored"))
                 && (is_confirming || !case.was_always(lately, |poll| poll.primary.is_some()));
+            // A file may end the mode `observe` meanwhile.
+            let is_activating =
+                rule.contains("only observes") && case.has_same_file(call.sent_at).is_err();
             let is_timeless = unless(
                 rule.starts_with("gate")
                     || rule.starts_with("candidate")
                     || rule == "drained"
+                    || is_activating
                     || is_adopting
                     || is_resuming,
                 "the rule may have just ended",
