@@ -272,12 +272,14 @@ pub(super) fn look_at_service(case: &Case<'_>, court: &mut Court) {
         case.deployment.changed_at(),
     );
 
-    for pb::StatusFinding { key, kind, .. } in findings {
+    for finding @ pb::StatusFinding { key, kind, .. } in findings {
         if let Some((_, delay)) = NOTICE_DELAYS.iter().find(|(known, _)| known == kind)
             && !is_open(case, key)
         {
             let limit = time_to_begin(case).map(|time| time + delay * 1_000);
-            court.owe("agreement/notice", (key, era), limit, || {
+            // Planned work may end by a timer, and its time does not count towards an alarm.
+            let subject = (key, finding.is_planned, era);
+            court.owe("agreement/notice", subject, limit, || {
                 format!("{key} has no open notice")
             });
         }
