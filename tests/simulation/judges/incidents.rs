@@ -385,7 +385,8 @@ fn is_witnessed(case: &Case<'_>, at: u64) -> bool {
         .voters
         .iter()
         .filter(|id| **id <= first_voters || !may_join_later);
-    voters.any(|id| is_witness(case.world.nodes[id].seat))
+    // A lost machine stays a voter if its replacement has failed.
+    voters.any(|id| !case.world.nodes[id].is_lost && is_witness(case.world.nodes[id].seat))
 }
 
 /// When the probes cannot tell whether the servers of a region live.
