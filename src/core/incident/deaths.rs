@@ -3,6 +3,7 @@
 //! A verdict needs a quorum of all sites, and a leader. This needs neither, so one node can tell what happened while the others were off.
 //! While the sites disagree or none probes, things count as they were.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use crate::health::timing::SpellEnd;
 use crate::health::verdict::{Tally, Verdict};
 use crate::incident::spans::{ENDLESS, Spans};
 use crate::incident::witnesses::{Spell, Tested, Witness, Witnesses};
-use crate::model::names::{Site, millis};
+use crate::model::names::{NodeId, Site, millis};
 use crate::model::service::{Policy, Quorum, Region};
 
 /// The longest times that one node needs, in ms.
@@ -47,6 +48,8 @@ impl ProbeTimes {
 /// All that the nodes have said about one target.
 pub(super) struct Testimony<'a> {
     pub witnesses: &'a Witnesses,
+    /// The other witnesses were removed from the cluster.
+    pub voters: &'a BTreeMap<NodeId, Site>,
     /// Those of the target's probes.
     pub spells: Vec<&'a Spell>,
     /// `None` for what takes down the whole region.
@@ -63,6 +66,8 @@ pub(super) struct Testimony<'a> {
 /// One node's part of a testimony.
 struct Account<'a> {
     site: &'a Site,
+    /// Until when it counts towards the size of a quorum.
+    voted_until: u64,
     watching: Vec<Range<u64>>,
     /// Each with the time in which its endpoint surely failed.
     spells: Vec<(&'a Spell, Range<u64>)>,
@@ -95,9 +100,7 @@ impl Testimony<'_> {
         let mut deaths = Spans::default();
         let mut died = was_dead.then_some(from);
         for at in self.changes(from) {
-            let opinions = sites
-                .iter()
-                .map(|nodes| Opinion::from_nodes(nodes.iter().map(|node| self.opinion(node, at))));
+            let opinions = sites.iter().filter_map(|site| self.site_opinion(site, at));
             let tally = Tally::of_sites(opinions, self.quorum);
             let of_all = tally.verdict();
             let verdict = tally.without_unknown(self.quorum).verdict();
@@ -120,6 +123,19 @@ impl Testimony<'_> {
         }
         deaths.insert(died.unwrap_or(ENDLESS)..ENDLESS);
         deaths
+    }
+
+    /// `None` for a site that has left the cluster, and has nothing to say about this time.
+    fn site_opinion(&self, nodes: &[Account<'_>], at: u64) -> Option<Opinion> {
+        let opinion = Opinion::from_nodes(nodes.iter().map(|node| self.opinion(node, at)));
+        let votes = nodes.iter().any(|node| at < node.voted_until);
+        (votes || opinion != Opinion::Unknown).then_some(opinion)
+    }
+
+    /// The last report of a node that was removed.
+    fn departure(&self, node: NodeId) -> Option<u64> {
+        let witness = self.witnesses.get(&node)?;
+        (!self.voters.contains_key(&node)).then_some(witness.heard)
     }
 
     /// The latest failures are never sure. That alone must not leave the count to the sites that have long seen it up.
@@ -145,9 +161,11 @@ impl Testimony<'_> {
         let spans = failing.chain(watching).chain(self.alive.iter());
         // A spell that was lost from sight ends later than its sure failures.
         let ends = self.spells.iter().filter_map(|spell| spell.end);
+        let departures = self.witnesses.keys().filter_map(|id| self.departure(*id));
         let mut times: Vec<_> = spans
             .flat_map(|span| [span.start, span.end])
             .chain(ends.map(|(_, at)| at))
+            .chain(departures)
             .map(|at| at.max(from))
             .collect();
         times.sort_unstable();
@@ -162,6 +180,7 @@ impl Testimony<'_> {
             let own = self.spells.iter().filter(|spell| spell.node == *node);
             accounts.push(Account {
                 site: &witness.site,
+                voted_until: self.departure(*node).unwrap_or(ENDLESS),
                 watching: self.watching(witness).collect(),
                 spells: own.map(|spell| (*spell, self.failing(spell))).collect(),
             });
@@ -232,7 +251,7 @@ impl Testimony<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::names::{EndpointId, NodeId};
+    use crate::model::names::EndpointId;
 
     fn spell(node: NodeId, end: Option<(SpellEnd, u64)>) -> Spell {
         Spell {
@@ -271,8 +290,11 @@ mod tests {
         quorum: Quorum,
         is_still_failing: bool,
     ) -> Option<Range<u64>> {
+        let witnesses = witnesses(heard);
+        let voters = witnesses.iter().map(|(id, it)| (*id, it.site.clone()));
         let testimony = Testimony {
-            witnesses: &witnesses(heard),
+            witnesses: &witnesses,
+            voters: &voters.collect(),
             spells: spells.iter().collect(),
             server: None,
             spare_probes: 0,

@@ -173,6 +173,7 @@ impl Life {
         };
         let testimony = Testimony {
             witnesses: count.witnesses,
+            voters: &count.state.voters,
             spells: spells.iter().filter(is_own).collect(),
             server: self.server,
             spare_probes: region.spare_probes(),
