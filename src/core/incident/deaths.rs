@@ -59,6 +59,8 @@ pub(super) struct Testimony<'a> {
     pub times: ProbeTimes,
     /// When the verdict showed that it lived, whatever the spells say.
     pub alive: &'a Spans,
+    /// When it was dead by the last count.
+    pub counted: &'a Spans,
     /// Whether a site reports it down now, and no quorum reports it up.
     pub is_still_failing: bool,
 }
@@ -66,8 +68,8 @@ pub(super) struct Testimony<'a> {
 /// One node's part of a testimony.
 struct Account<'a> {
     site: &'a Site,
-    /// Until when it counts towards the size of a quorum.
-    voted_until: u64,
+    /// When it was a voter, as far as its reports show.
+    voting: Range<u64>,
     watching: Vec<Range<u64>>,
     /// Each with the time in which its endpoint surely failed.
     spells: Vec<(&'a Spell, Range<u64>)>,
@@ -125,10 +127,13 @@ impl Testimony<'_> {
         deaths
     }
 
-    /// `None` for a site that has left the cluster, and has nothing to say about this time.
+    /// `None` for a site that was no part of the quorum at this time, and has nothing to say about it.
     fn site_opinion(&self, nodes: &[Account<'_>], at: u64) -> Option<Opinion> {
         let opinion = Opinion::from_nodes(nodes.iter().map(|node| self.opinion(node, at)));
-        let votes = nodes.iter().any(|node| at < node.voted_until);
+        // A newcomer may replace a node that was silent, so it counts before its first report. But it undoes no death.
+        let votes = nodes.iter().any(|node| {
+            node.voting.contains(&at) || at < node.voting.start && !self.counted.contains(at)
+        });
         (votes || opinion != Opinion::Unknown).then_some(opinion)
     }
 
@@ -180,7 +185,7 @@ impl Testimony<'_> {
             let own = self.spells.iter().filter(|spell| spell.node == *node);
             accounts.push(Account {
                 site: &witness.site,
-                voted_until: self.departure(*node).unwrap_or(ENDLESS),
+                voting: witness.joined..self.departure(*node).unwrap_or(ENDLESS),
                 watching: self.watching(witness).collect(),
                 spells: own.map(|spell| (*spell, self.failing(spell))).collect(),
             });
@@ -305,6 +310,7 @@ mod tests {
                 rise: 5_500,
             },
             alive: &Spans::default(),
+            counted: &Spans::default(),
             is_still_failing,
         };
         testimony.deaths(0, false).last()

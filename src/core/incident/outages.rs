@@ -180,6 +180,7 @@ impl Life {
             quorum: count.service.config().policy.quorum,
             times,
             alive: &self.alive,
+            counted: &self.dead,
             is_still_failing: match verdict {
                 Verdict::Down => true,
                 Verdict::Undecided => tally().down > 0,
