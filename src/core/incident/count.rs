@@ -175,7 +175,15 @@ impl State {
             return None;
         }
 
-        let began = first.map_or(now.elapsed, |first| first.start);
+        // A change of members can bring a verdict, and the first entry after that may be its failover.
+        let verdict = service
+            .down_since(region)
+            .map_or(now, |since| book.clock.moment(since));
+        let earliest = now
+            .before(service.detection_time(region))
+            .elapsed
+            .max(ledger.closed);
+        let began = first.map_or(verdict.elapsed.max(earliest), |first| first.start);
         let mut impact = self.new_impact(book, service, region, now.moved_to(began), now);
         let mut spells = ledger
             .spells

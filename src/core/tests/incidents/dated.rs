@@ -225,3 +225,22 @@ fn an_incident_stops_growing_however_often_its_region_fails() {
         "{earlier} bytes, then {later}"
     );
 }
+
+#[test]
+fn a_failover_after_the_removal_of_a_site_is_part_of_its_incident() {
+    let mut world = World::new(1, &["west", "east"], |service| {
+        service.policy.quorum = Quorum::All;
+    });
+    world.take_version();
+    world.dissenter = Some(3);
+    world.kill("west", 0..1);
+    world.run(20);
+    assert_eq!(world.state.incidents().len(), 0);
+
+    let mut voters = world.state.voters.clone();
+    voters.remove(&3);
+    world.state.set_voters(world.state.position(), voters);
+    world.run(20);
+    assert_eq!(second_of(world.impact(1).first_failure), 50);
+    assert_eq!(world.impact(1).moves.len(), 1);
+}

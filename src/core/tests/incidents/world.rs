@@ -27,6 +27,8 @@ pub struct World {
     pub dead_servers: BTreeSet<IpAddr>,
     /// What probes say that begin to fail.
     pub reason: &'static str,
+    /// The node whose probes never fail.
+    pub dissenter: Option<NodeId>,
     leaderless: u64,
     position: Position,
     dead: BTreeSet<(ServiceName, RegionName)>,
@@ -53,6 +55,7 @@ impl World {
             second: 0,
             dead_servers: BTreeSet::new(),
             reason: "timeout",
+            dissenter: None,
             leaderless: 0,
             position: Position { term: 1, index: 1 },
             dead: BTreeSet::new(),
@@ -212,7 +215,7 @@ impl World {
         }
     }
 
-    fn timing(&self) -> Timing {
+    fn timing(&self, node: NodeId) -> Timing {
         let age = |second| (self.second - second) * 1_000;
         let spells = self.spells.iter().map(|(id, spell)| ReportedSpell {
             endpoint: *id,
@@ -224,7 +227,7 @@ impl World {
         Timing {
             process: 1,
             seeing_for: Some(age(0)),
-            spells: spells.collect(),
+            spells: spells.filter(|_| self.dissenter != Some(node)).collect(),
         }
     }
 
@@ -239,6 +242,7 @@ impl World {
             let runs = self
                 .runs
                 .values()
+                .filter(|it| it.outcome == Outcome::Pass || self.dissenter != Some(node))
                 .filter(|it| known.is_none() || it.count <= 3);
             Report {
                 node,
@@ -257,7 +261,10 @@ impl World {
                     }),
                     ..SelfCheck::default()
                 }),
-                timing: self.state.dates_outages().then(|| Box::new(self.timing())),
+                timing: self
+                    .state
+                    .dates_outages()
+                    .then(|| Box::new(self.timing(node))),
                 ..Report::default()
             }
         };
