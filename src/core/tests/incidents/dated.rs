@@ -240,6 +240,8 @@ fn a_failover_after_the_removal_of_a_site_is_part_of_its_incident() {
     let mut voters = world.state.voters.clone();
     voters.remove(&3);
     world.state.set_voters(world.state.position(), voters);
+    world.second += 1;
+    world.apply(Action::Authorise(world.state.due().remove(0)));
     world.run(20);
     assert_eq!(second_of(world.impact(1).first_failure), 50);
     assert_eq!(world.impact(1).moves.len(), 1);
