@@ -12,8 +12,9 @@ use tonic::transport::Channel;
 
 use crate::block_on;
 use crate::common::cluster::{Person, until};
-use crate::common::dns_server::{available, free_port};
+use crate::common::dns_server::available;
 use crate::common::link::Link;
+use crate::common::ports::free_port;
 use crate::nodes;
 use crate::process::Process;
 

@@ -11,7 +11,8 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::common::cluster::{SOON, until};
-use crate::common::dns_server::{available, free_port};
+use crate::common::dns_server::available;
+use crate::common::ports::free_port;
 use crate::nodes::Service;
 use crate::process::Process;
 

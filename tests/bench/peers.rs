@@ -9,7 +9,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::common::cluster::{ZONE, until};
-use crate::common::dns_server::{available, free_port, has_soa};
+use crate::common::dns_server::{available, has_soa};
+use crate::common::ports::free_port;
 use crate::endpoints::{self, ALSO_HEALTHY, HEALTHY};
 use crate::process::Process;
 

@@ -12,6 +12,7 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 
 use crate::cli::fake::{Fake, Pki};
 use crate::cli::{World, run};
+use crate::common::servers::vacant;
 
 pub(super) async fn channel(
     world: &World,
@@ -237,13 +238,7 @@ async fn a_bad_request_lists_every_violation() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_are_tried_in_turn_and_each_is_named() {
     let world = World::new().await;
-    // Bound and dropped: nothing listens there.
-    let dead = TcpListener::bind("127.0.0.1:0")
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .to_string();
+    let dead = vacant().to_string();
     let live = world.server.address;
     world
         .run_at(
@@ -338,11 +333,7 @@ async fn a_node_that_becomes_leader_meanwhile_is_asked_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_waits_for_an_election() {
     let world = World::new().await;
-    let dead = TcpListener::bind("127.0.0.1:0")
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let dead = vacant();
     for leader in [None, Some((2, dead.to_string()))] {
         world
             .fake
@@ -361,11 +352,7 @@ async fn a_change_waits_for_an_election() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_the_error_says_what_can_still_be_done() {
     let world = World::new().await;
-    let dead = TcpListener::bind("127.0.0.1:0")
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let dead = vacant();
     let leader = Some((2, dead.to_string()));
     *world.fake.fails.lock().unwrap() = Some(ClusterError::Unavailable {
         why: "not here".into(),

@@ -21,7 +21,8 @@ use crate::cluster::stage::{POLICY, Regions};
 use crate::common::cluster::{
     Cluster, FENCE, Person, Place, SOON, ZONE, make_person, rfc2136, until,
 };
-use crate::common::dns_server::{DnsServer, free_port, update_zone};
+use crate::common::dns_server::{DnsServer, update_zone};
+use crate::common::ports::free_port;
 
 const ACTIVE: &str = "/v1/services/app/regions/west/active";
 const LEASE: &str = "/v1/services/app/regions/west/lease";

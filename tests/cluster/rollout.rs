@@ -11,8 +11,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, Place, SOON, until};
-use crate::common::dns_server::{available, free_port};
+use crate::common::dns_server::available;
 use crate::common::fake_http::{FakeHttp, Reply};
+use crate::common::ports::free_port;
 use crate::laravel::{app, php_is_there};
 use crate::readme;
 

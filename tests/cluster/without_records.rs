@@ -9,7 +9,7 @@ use crate::cluster::stage::{Health, Regions, Watch, log_time};
 use crate::common::cluster::{
     Answer, Cluster, EAST, Place, RECORD, SOON, WEST, ZONE, quoratectl, until,
 };
-use crate::common::dns_server::free_port;
+use crate::common::ports::free_port;
 use crate::common::powerdns_server::PowerDnsServer;
 
 pub fn service(regions: &Regions) -> String {

@@ -26,6 +26,7 @@ use crate::common::dns_server::{self, DnsServer, KEY_NAME, SECRET};
 use crate::common::fake_ovh::{self, FakeOvh};
 use crate::common::link::Link;
 use crate::common::polls;
+use crate::common::ports::free_port;
 use crate::common::powerdns_server::{self, PowerDnsServer};
 use crate::common::programs;
 use crate::common::seat::Seat;
@@ -418,7 +419,7 @@ impl Cluster {
             if place.netns.is_some() {
                 fixed
             } else {
-                dns_server::free_port_on(place.ip)
+                free_port()
             }
         };
         let (grpc, http) = ((place.ip, port(7700)).into(), (place.ip, port(7780)).into());

@@ -7,13 +7,14 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+
+use super::ports::free_port;
 
 /// The key that may update.
 pub const KEY_NAME: &str = "quorate-key";
@@ -148,7 +149,7 @@ impl DnsServer {
     fn start_with(kind: Kind, ip: Ipv4Addr, zone: &str, grants: Grants<'_>) -> Self {
         // A port that was free a moment ago may be taken by now: then another one is tried.
         for _ in 0..5 {
-            let port = free_port_on(ip);
+            let port = free_port();
             let dir = tempfile::Builder::new()
                 .prefix("quorate-dns-")
                 .tempdir()
@@ -311,28 +312,6 @@ fn dig_once(server: SocketAddr, name: &str, rtype: &str) -> Option<Vec<String>> 
         .collect();
     lines.sort();
     Some(lines)
-}
-
-/// A port that is free for both TCP and UDP on 127.0.0.1.
-pub fn free_port() -> u16 {
-    free_port_on(Ipv4Addr::LOCALHOST)
-}
-
-/// The same on another address of this machine. Below the ports that the kernel gives to clients (32768 and up): `dig`
-/// and BIND share ports (`SO_REUSEPORT`), and a client that got the server's own port would hear itself.
-pub fn free_port_on(ip: Ipv4Addr) -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..1000 {
-        let offset = std::process::id()
-            .wrapping_mul(97)
-            .wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))
-            % 12_000;
-        let port = 20_000 + u16::try_from(offset).expect("below 12,000");
-        if TcpListener::bind((ip, port)).is_ok() && UdpSocket::bind((ip, port)).is_ok() {
-            return port;
-        }
-    }
-    panic!("no port is free for TCP and UDP");
 }
 
 fn zone_file(zone: &str) -> String {

@@ -15,7 +15,7 @@ use aws_sdk_dynamodb::types::{
 };
 use tempfile::TempDir;
 
-use crate::common::{dns_server::free_port, python};
+use crate::common::{ports::free_port, python};
 
 /// The versions that were tried.
 pub const PACKAGES: [&str; 2] = ["ministack==1.5.33", "boto3==1.43.106"];

@@ -8,6 +8,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use super::ports::free_port;
+
 static NETS: AtomicU8 = AtomicU8::new(0);
 
 /// What is cut at a site.
@@ -57,18 +59,32 @@ fn run(words: &[&str]) -> Result<(), String> {
     ))
 }
 
+/// The first three bytes of a network's addresses. They come from a port, because no other test gets that number.
+fn free_prefix() -> [u8; 3] {
+    loop {
+        let [high, low] = free_port().to_be_bytes();
+        // A test that was killed leaves its bridge behind, and the bridge keeps its route.
+        let addresses = Command::new("ip")
+            .args(["address", "show", "to", &format!("10.{high}.{low}.0/24")])
+            .output();
+        let is_taken = addresses.is_ok_and(|output| !output.stdout.is_empty());
+        if !is_taken {
+            return [10, high, low];
+        }
+    }
+}
+
 impl Net {
     /// A bridge with this many sites; `None` when that is not possible here and skipping is allowed.
     pub fn build(sites: u8) -> Option<Self> {
         let number = NETS.fetch_add(1, Ordering::Relaxed);
         let pid = std::process::id();
-        // Interface names hold 15 characters; two test processes at once get other numbers and other addresses.
+        // Interface names hold 15 characters. Two test processes at once get other names.
         let tag = format!("{:x}{number:02x}", pid % 0x10_0000);
-        let [low, high, ..] = pid.to_le_bytes();
         let mut net = Self {
             bridge: format!("qb{tag}"),
             spaces: vec![],
-            prefix: [10, 64 + (high & 0x3f), low.wrapping_add(number)],
+            prefix: free_prefix(),
         };
         match net.raise(&tag, sites) {
             Ok(()) => Some(net),

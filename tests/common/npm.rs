@@ -1,12 +1,11 @@
 //! Programs from npm: each set of packages in a directory of its own under the build directory, installed once and kept.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nix::fcntl::{Flock, FlockArg};
-
 use crate::common::dns_server::available;
+use crate::common::locks::lock;
 
 /// The directory whose `node_modules` has these packages, named with their versions (`axe-core@4.14.1`). When they cannot be
 /// installed says so and, under `QUORATE_NO_SKIP=1`, fails.
@@ -18,14 +17,11 @@ pub fn install(packages: &[&str]) -> Option<PathBuf> {
     let name = packages.join("+").replace('/', "-");
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .join("npm")
-        .join(name);
+        .join(&name);
     fs::create_dir_all(&directory).expect("a directory for the packages");
 
     // Several tests want the same packages at the same time.
-    let lock = File::create(directory.join("lock")).expect("a lock file");
-    let _lock = Flock::lock(lock, FlockArg::LockExclusive)
-        .map_err(|(_, error)| error)
-        .expect("the lock");
+    let _lock = lock(&format!("npm-{name}"));
     let whole = directory.join("whole");
     if whole.exists() {
         return Some(directory);

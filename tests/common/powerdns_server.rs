@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::common::dns_server::{
-    KEY_NAME, POWERLESS_KEY, SECRET, ZONE_KEY, available, dig, free_port, has_soa,
+    KEY_NAME, POWERLESS_KEY, SECRET, ZONE_KEY, available, dig, has_soa,
 };
+use crate::common::ports::free_port;
 
 pub const API_KEY: &str = "fake-powerdns-key-0815";
 const SCHEMA: &str = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql";

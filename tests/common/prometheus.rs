@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 
 use super::cluster::{SOON, until};
-use super::dns_server::free_port;
+use super::ports::free_port;
 
 pub struct Prometheus {
     child: Child,

@@ -1,13 +1,12 @@
 //! Programs from `PyPI`: each set of packages in a virtual environment under the build directory, made once and kept.
 #![allow(dead_code)]
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nix::fcntl::{Flock, FlockArg};
-
 use crate::common::dns_server::available;
+use crate::common::locks::lock;
 
 /// The `bin` directory of an environment with these packages, named with their versions (`boto3==1.43.106`). When they
 /// cannot be installed says so and, under `QUORATE_NO_SKIP=1`, fails.
@@ -19,10 +18,7 @@ pub fn environment(packages: &[&str]) -> Option<PathBuf> {
     fs::create_dir_all(&root).expect("a directory for Python's environments");
     let name = packages.join("+").replace("==", "-");
     // Several tests, and several test programs, want the same one at the same time.
-    let lock = File::create(root.join(format!("{name}.lock"))).expect("a lock file");
-    let _lock = Flock::lock(lock, FlockArg::LockExclusive)
-        .map_err(|(_, error)| error)
-        .expect("the lock");
+    let _lock = lock(&format!("python-{name}"));
     let venv = root.join(&name);
     let (bin, whole) = (venv.join("bin"), venv.join("whole"));
     if whole.exists() {

@@ -1,16 +1,17 @@
 //! Lets only three clusters of three nodes run at a time. On a small machine more would starve each other.
 
-use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::Instant;
+use std::fs::File;
+use std::time::{Duration, Instant};
+
+use super::locks::{lock, try_lock};
 
 const NODES_OF_A_CLUSTER: usize = 3;
 const NODES_LIMIT: usize = 3 * NODES_OF_A_CLUSTER;
-static TAKEN: Mutex<usize> = Mutex::new(0);
-static FREED: Condvar = Condvar::new();
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The right to run one cluster.
 pub struct Seat {
-    nodes: usize,
+    _slots: Vec<File>,
 }
 
 impl Seat {
@@ -26,22 +27,23 @@ impl Seat {
 
     fn take_for(nodes: usize) -> Self {
         let began = Instant::now();
-        // A failed test has released its permit, too.
-        let taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut taken = FREED
-            .wait_while(taken, |taken| *taken + nodes > NODES_LIMIT)
-            .unwrap_or_else(PoisonError::into_inner);
-        *taken += nodes;
-        // `tests/run.sh` subtracts it from the time of the test.
-        println!("QUEUED: {}", began.elapsed().as_secs());
-        Self { nodes }
+        loop {
+            if let Some(slots) = try_lock_slots(nodes) {
+                // `tests/run.sh` subtracts it from the time of the test.
+                println!("QUEUED: {}", began.elapsed().as_secs());
+                return Self { _slots: slots };
+            }
+            std::thread::sleep(RETRY_DELAY);
+        }
     }
 }
 
-impl Drop for Seat {
-    fn drop(&mut self) {
-        *TAKEN.lock().unwrap_or_else(PoisonError::into_inner) -= self.nodes;
-        // Several small clusters may fit, or only one that is not the first to wait.
-        FREED.notify_all();
-    }
+/// Takes all or none, and one test at a time. Tests that each kept a part would wait for each other.
+fn try_lock_slots(nodes: usize) -> Option<Vec<File>> {
+    let _turn = lock("seats");
+    let slots: Vec<File> = (0..NODES_LIMIT)
+        .filter_map(|slot| try_lock(&format!("seat-{slot}")))
+        .take(nodes)
+        .collect();
+    (slots.len() == nodes).then_some(slots)
 }

@@ -6,6 +6,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
+use super::ports::free_port;
+
 /// A server on loopback that lives as long as this value.
 pub struct Server {
     pub address: SocketAddr,
@@ -34,12 +36,9 @@ where
     Server { address, task }
 }
 
-/// An address where nothing listens.
+/// An address where nothing listens, and that no other test gets.
 pub fn vacant() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
+    ([127, 0, 0, 1], free_port()).into()
 }
 
 /// A response to a request's head.

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::common::databases::Kind;
-use crate::common::dns_server::free_port;
+use crate::common::ports::free_port;
 
 fn run_cases(script: &str, kind: Kind, fence: &str) {
     if !kind.is_installed() {

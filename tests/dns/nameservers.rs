@@ -12,8 +12,9 @@ use quorate::providers::rfc2136::{Rfc2136, Rfc2136Config};
 use quorate::providers::{ConditionalWrite, FenceReading, Provider, Reading};
 use quorate::secret::Secret;
 
-use crate::common::dns_server::{DnsServer, KEY_NAME, SECRET, free_port};
+use crate::common::dns_server::{DnsServer, KEY_NAME, SECRET};
 use crate::common::fake_ovh::FakeOvh;
+use crate::common::ports::free_port;
 
 const ZONE: &str = "example.test";
 

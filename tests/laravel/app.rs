@@ -9,7 +9,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::common::cluster::{SOON, until};
-use crate::common::dns_server::free_port;
+use crate::common::ports::free_port;
 
 /// For tests in which no dependency is slow. On a busy machine, the stand-in for `DynamoDB` can miss the package's time limits.
 pub const PATIENT: (&str, &str) = ("TEST_PATIENT", "1");

@@ -1,9 +1,9 @@
 //! Mail servers on loopback: Mailpit, and a fake for the answers that Mailpit cannot give.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,8 +13,8 @@ use tokio_rustls::TlsAcceptor;
 use super::recipes::{block, certify};
 use crate::common::cluster::{SOON, until, write_secret};
 use crate::common::conda;
-use crate::common::dns_server::free_port;
 use crate::common::nginx::Daemon;
+use crate::common::ports::free_port;
 use crate::common::servers::{Server, serve};
 
 pub const PASSWORD: &str = "correct-horse-7";
@@ -39,12 +39,7 @@ pub struct Mailpit {
 impl Mailpit {
     /// `required` is `starttls` or `tls`.
     pub fn start(required: &str) -> Option<Self> {
-        static BIN: LazyLock<Option<PathBuf>> =
-            LazyLock::new(|| conda::program("mailpit", "1.30.1"));
-        let Some(bin) = &*BIN else {
-            crate::common::skip("Mailpit is missing");
-            return None;
-        };
+        let bin = conda::program("mailpit", "1.30.1")?;
         let dir = tempfile::tempdir().unwrap();
         certify(dir.path(), &["127.0.0.1"]);
         fs::write(

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+use crate::common::locks::lock;
+
 /// Servers and tools of the system live where an unprivileged PATH may not look.
 fn path() -> String {
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin"
@@ -14,10 +16,22 @@ fn path() -> String {
 /// The directory with a package of this build's programs. Packing takes no compiler, but a while, so all tests share it.
 pub fn packages() -> &'static Path {
     static PACKAGES: OnceLock<PathBuf> = OnceLock::new();
-    PACKAGES.get_or_init(|| build(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("package")))
+    PACKAGES.get_or_init(|| {
+        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("package");
+        let _lock = lock("package");
+        // Under cargo-nextest, only the first process of a run packs. A second one would delete files that tests are using.
+        let run = std::env::var("NEXTEST_RUN_ID").ok();
+        let mark = directory.join("run");
+        let is_packed = run.is_some() && fs::read_to_string(&mark).ok() == run;
+        if !is_packed {
+            build(&directory);
+            fs::write(mark, run.unwrap_or_default()).unwrap();
+        }
+        directory.join("packages")
+    })
 }
 
-fn build(directory: &Path) -> PathBuf {
+fn build(directory: &Path) {
     let programs = Path::new(env!("CARGO_BIN_EXE_quorated")).parent().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(root.join("deploy/package"));
@@ -32,7 +46,6 @@ fn build(directory: &Path) -> PathBuf {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    directory.join("packages")
 }
 
 /// Runs `life.sh` in a fresh Debian, in a way that `run` knows.

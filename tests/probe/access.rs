@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use super::{client, expect_results};
 use crate::common::cluster::write_secret;
-use crate::common::dns_server::free_port;
 use crate::common::nginx::{Daemon, write_chain};
+use crate::common::ports::free_port;
 
 const LOCATIONS: &str = r#"
     default_type application/json;

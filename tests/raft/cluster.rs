@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tonic::{Status, transport::Server};
 
-use crate::common::{dns_server::free_port, eventually, link::Link, pki::Pki};
+use crate::common::{eventually, link::Link, pki::Pki, ports::free_port};
 
 pub const LIMIT: Duration = Duration::from_secs(20);
 

@@ -53,7 +53,6 @@ pub fn until<T>(what: &str, within: Duration, mut look: impl FnMut() -> Option<T
 }
 
 /// Lets one cluster run at a time: the load of another would be a fault that no history has.
-pub async fn exclusive() -> tokio::sync::MutexGuard<'static, ()> {
-    static RUNNING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    RUNNING.lock().await
+pub fn exclusive() -> std::fs::File {
+    crate::common::locks::lock("torture")
 }

@@ -39,7 +39,7 @@ async fn a_follower_that_was_taken_over_disturbs_nothing_for_ten_minutes() {
 }
 
 async fn attack(length: Duration) {
-    let _running = exclusive().await;
+    let _running = exclusive();
     let Some(server) = DnsServer::bind(ZONE, &["app"]) else {
         return;
     };

@@ -34,7 +34,7 @@ async fn faults_of_every_kind_violate_nothing() {
     let seed = from_environment("TORTURE_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
     let command = format!("tests/torture/long --seconds {seconds} --seed {seed}");
     println!("{command}");
-    let _running = exclusive().await;
+    let _running = exclusive();
     let Some(world) = World::start(SLACK, TIMING, vec![]).await else {
         return;
     };

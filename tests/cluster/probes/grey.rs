@@ -4,9 +4,10 @@ use super::{service, west_says};
 use crate::common::cluster::{
     Cluster, Place, SOON, ZONE, quoratectl, rfc2136, until, write_secret,
 };
-use crate::common::dns_server::{DnsServer, free_port};
+use crate::common::dns_server::DnsServer;
 use crate::common::fake_channels::{CHAT, FakeChannels};
 use crate::common::nginx::{Daemon, write_chain};
+use crate::common::ports::free_port;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: tests/run.sh --long runs it"]

@@ -59,7 +59,7 @@ async fn violations(
     timing: &str,
     scenario: Scenario,
 ) -> Option<Vec<String>> {
-    let _running = exclusive().await;
+    let _running = exclusive();
     let environment = broken.map(|rule| ("QUORATE_SABOTAGE".to_owned(), rule.as_str().to_owned()));
     let world = World::start(SLACK, timing, environment.into_iter().collect()).await?;
     let number = broken.map_or(0, |rule| rule as u64 + 1);

@@ -7,6 +7,12 @@ namespace Quorate\Laravel\Tests\Support;
 /** A child process, killed by its id when it is no longer needed. */
 final class Process
 {
+    private const FIRST_PORT = 20_000;
+
+    private const BLOCK_SIZE = 32;
+
+    private const BLOCK_COUNT = 375;
+
     /** @var resource */
     private $process;
 
@@ -85,13 +91,28 @@ final class Process
         $this->stop();
     }
 
-    /** A port of loopback that nothing listens on, below those that the kernel gives to clients. */
+    /**
+     * A port of loopback that nothing listens on, below those that the kernel gives to clients.
+     *
+     * A process owns a block of ports while it listens on the block's first one, so tests that run side by side never get the
+     * same port. Quorate's own tests follow the same rule.
+     */
     public static function freePort(): int
     {
-        for ($try = 0; $try < 100; $try++) {
-            $port = random_int(20000, 32000);
-            $server = @stream_socket_server("tcp://127.0.0.1:$port");
-            if ($server !== false) {
+        static $guards = [], $owned = [];
+
+        for ($try = 0; $try < 1000; $try++) {
+            if ($owned === []) {
+                $first = self::FIRST_PORT + self::BLOCK_SIZE * random_int(0, self::BLOCK_COUNT - 1);
+                if ($guard = @stream_socket_server("tcp://127.0.0.1:$first")) {
+                    $guards[] = $guard;
+                    $owned = range($first + 1, $first + self::BLOCK_SIZE - 1);
+                }
+
+                continue;
+            }
+            $port = array_pop($owned);
+            if ($server = @stream_socket_server("tcp://127.0.0.1:$port")) {
                 fclose($server);
 
                 return $port;
